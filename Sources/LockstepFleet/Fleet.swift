@@ -43,15 +43,17 @@ package final class Fleet {
         package var stateBytes = 0
         /// True if members reach each other over TCP, as between hosts.
         package var isOverTCP = false
+        /// True if one replica of the ledger runs each update before the others.
+        package var usesCanary = false
 
         package init(
             members: Int, pollers: Int = 1, callers: Int = 2, tolerated: Set<ProcessStatus> = [],
             sharesMore: Bool = false, mixesCalls: Bool = false, clients: Int = 0, stateBytes: Int = 0,
-            isOverTCP: Bool = false
+            isOverTCP: Bool = false, usesCanary: Bool = false
         ) {
             (self.members, self.pollers, self.callers, self.tolerated) = (members, pollers, callers, tolerated)
             (self.sharesMore, self.mixesCalls, self.clients) = (sharesMore, mixesCalls, clients)
-            (self.stateBytes, self.isOverTCP) = (stateBytes, isOverTCP)
+            (self.stateBytes, self.isOverTCP, self.usesCanary) = (stateBytes, isOverTCP, usesCanary)
         }
     }
 
@@ -79,6 +81,7 @@ package final class Fleet {
             "cluster": cluster, "name": name, "expecting": "\(setup.members)", "parent": "\(getpid())",
             "pollers": "\(setup.pollers)", "callers": "\(setup.callers)", "state": "\(setup.stateBytes)",
             "shares": setup.sharesMore ? "1" : "0", "mixed": setup.mixesCalls ? "1" : "0",
+            "canary": setup.usesCanary ? "1" : "0",
             "listen": setup.isOverTCP ? address : "", "seeds": seeds.joined(separator: ","),
         ])
         let process = try ChildProcess("/proc/self/exe", [FleetWorker.command] + words)

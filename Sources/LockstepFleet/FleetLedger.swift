@@ -10,16 +10,28 @@ distributed actor FleetLedger {
         let sequence: UInt64
     }
 
+    /// The error of an update that came behind one that has not run.
+    struct Gap: Error, Codable {}
+
+    private let refusesGaps: Bool
     private var noted = FleetAccount()
     private var ballast: [UInt8] = []
     private var finishers: [String] = []
+
+    /// - Parameter refusesGaps: True in a group with a canary, where an update in the middle of a pipeline may be passed over. A caller
+    ///   that gets a ``Gap`` without having heard of that fails.
+    init(refusingGaps refusesGaps: Bool, actorSystem: LockstepSystem) {
+        self.refusesGaps = refusesGaps
+        self.actorSystem = actorSystem
+    }
 
     /// Notes an update of a caller, who has the result of the one before.
     ///
     /// - Parameter attempt: Grows when the caller does not know what became of the update, and sends it again.
     /// - Returns: A digest of all updates so far.
-    distributed func note(_ sequence: UInt64, attempt: UInt64, of caller: UInt64) -> UInt64 {
-        noted.note(sequence, attempt: attempt, of: caller)
+    distributed func note(_ sequence: UInt64, attempt: UInt64, of caller: UInt64) throws -> UInt64 {
+        if refusesGaps, sequence > (noted.callers[caller]?.sequence ?? 0) + 1 { throw Gap() }
+        return noted.note(sequence, attempt: attempt, of: caller)
     }
 
     /// Has something done outside for an update of a caller.

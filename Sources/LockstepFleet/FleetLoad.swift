@@ -44,6 +44,8 @@ final class FleetLoad: Sendable {
         let id = Self.id(of: caller, in: getpid())
         /// The last update whose result is known.
         var (known, attempt): (UInt64, UInt64) = (0, 1)
+        /// The value of `known` when an outcome was last unknown.
+        var doubted: UInt64?
         while !isOver.load(ordering: .relaxed) {
             do {
                 if callsAtOnce == 1 {
@@ -61,7 +63,9 @@ final class FleetLoad: Sendable {
                 }
             } catch let error as LockstepError {
                 switch error.code {
-                case .outcomeUnknown: attempt += 1
+                case .outcomeUnknown: (attempt, doubted) = (attempt + 1, known)
+                // The update has not run, so the ledger must not have it, unless it ran in an earlier attempt.
+                case .replicaCrashed: if doubted == known { attempt += 1 }
                 // A client's member was killed during a query, which has changed nothing.
                 case .noAnswer: break
                 case .excluded, .notMember: return
@@ -76,7 +80,7 @@ final class FleetLoad: Sendable {
         while true {
             do {
                 return try await ledger.askForEffect(sequence, of: caller)
-            } catch let error as LockstepError where error.code == .outcomeUnknown {}
+            } catch let error as LockstepError where [.outcomeUnknown, .replicaCrashed].contains(error.code) {}
         }
     }
 

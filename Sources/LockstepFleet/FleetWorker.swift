@@ -17,7 +17,7 @@ package struct FleetWorker {
     private let configuration: NodeConfiguration
     private let callers: Int
     private let state: Int
-    private let (sharesMore, mixesCalls): (Bool, Bool)
+    private let (sharesMore, mixesCalls, usesCanary): (Bool, Bool, Bool)
 
     /// - Parameter words: The arguments behind ``command``.
     package init(_ words: some Collection<String>) throws {
@@ -35,6 +35,7 @@ package struct FleetWorker {
         state = try arguments.number("state")
         sharesMore = try arguments.text("shares") == "1"
         mixesCalls = try arguments.text("mixed") == "1"
+        usesCanary = try arguments.text("canary") == "1"
     }
 
     /// Works until the member leaves.
@@ -66,7 +67,7 @@ package struct FleetWorker {
                 Terminal.writeLine(FleetMessage.effect(update, version: id.version).line)
             }
             let ledger = try await node.host("ledger", options: groupOptions, performing: perform) {
-                FleetLedger(actorSystem: $0)
+                [usesCanary] in FleetLedger(refusingGaps: usesCanary, actorSystem: $0)
             }
             try await fill(ledger, node.membership.view)
             let load = try FleetLoad(ledger, callers: callers, isMixed: mixesCalls)
@@ -107,6 +108,7 @@ package struct FleetWorker {
         if state > 0 { options.auditInterval = 0 }
         // The first, if there are several, has the catalogue.
         options.poller = 1
+        options.usesCanary = usesCanary
         return options
     }
 

@@ -50,6 +50,8 @@ package enum Line {
     static let released = 24
     /// The round after its last message: a hint that tells messages from nulls without reading the ring.
     static let spoken = 32
+    /// The ``CanaryStep`` of the canary; at another member, the last step of an announcing canary that it has seen.
+    static let canaryStep = 40
     /// One more than the position that the canary runs, 0 between two batches. It is written for each message, and read when a
     /// view ends, like the next.
     static let running = 64

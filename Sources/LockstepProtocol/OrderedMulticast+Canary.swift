@@ -1,26 +1,48 @@
 import LockstepFabric
 import Synchronization
 
-// Contained execution: one member of a shard, the canary, runs each message before the others, so that a message at which a
-// process ends costs one process. `docs/membership.md` has the rules, and `docs/models/membership/canary.pml` checks them.
+// Contained execution: the part of a shard's ``Canary``, and that of the members that follow it.
 extension OrderedMulticast {
     /// True if this member runs each message before the others.
-    package var isCanary: Bool { canary == layout.me }
+    package var isCanary: Bool { canary?.place == layout.me }
+
+    /// True if the shard has a canary that announces each message.
+    package var hasAnnouncements: Bool { canary?.announces == true }
+
+    // MARK: - At the canary
 
     /// True if messages may be taken. From when it has wedged to the trim, a member of a shard with a canary takes none.
     mutating func canTake() throws(ProtocolError) -> Bool {
         guard canary != nil, stage != .trimmed else { return true }
-        guard stage == .running else { return false }
-        guard isCanary, cursor < stable else { return true }
-        if hasMoreFilled { try lookAgain() }
-        // The next view may leave out the message that the canary notes: every member must have received it.
-        let next = sources.reduce(.max) { min($0, $1.next) }
-        return next >= stable ? cleared == .max : beginAhead(at: next)
+        guard stage == .running, !isAhead else { return false }
+        guard isCanary, let next = try nextStableMessage() else { return true }
+        guard hasAnnouncements else { return beginAhead(at: next) }
+        announce(next)
+        return true
     }
 
-    /// Says that the canary is about to run messages; false if it must not, because a member has wedged the view.
+    /// Returns the position of the next message if it is stable. The next view may pass over the message that the canary names, so
+    /// every member must have received it.
+    private mutating func nextStableMessage() throws(ProtocolError) -> UInt64? {
+        guard cursor < stable else { return nil }
+        do {
+            if hasMoreFilled { try lookAgain() }
+        } catch {
+            try checkPlace()
+            throw error
+        }
+        let next = sources.reduce(.max) { min($0, $1.next) }
+        return next < stable ? next : nil
+    }
+
+    private mutating func announce(_ position: UInt64) {
+        line.canaryStep = CanaryStep(announcing: position).count
+        if !rules.contains(.announce) { cleared = position + 1 }
+    }
+
+    /// Notes that the canary is about to run messages; false if it must not, because a member has wedged the view.
     ///
-    /// A member that wedges either reads this, or is seen here.
+    /// A member that wedges either reads this note, or is seen here.
     private mutating func beginAhead(at position: UInt64) -> Bool {
         guard cleared == .max else { return false }
         runningMark?.set(position)
@@ -31,46 +53,67 @@ extension OrderedMulticast {
         return false
     }
 
-    /// The canary runs what it has taken, and takes nothing more until ``clear()``.
+    /// The canary runs the messages that it has taken, and takes no more until ``noteSurvived()``.
     mutating func endTaking(hasMessages: Bool) {
         guard isCanary, stage == .running else { return }
-        if hasMessages { (cleared, hasRunAhead) = (cursor, true) } else { runningMark?.clear() }
+        if hasMessages { isAhead = true } else { runningMark?.clear() }
     }
 
-    /// Notes at the canary that the messages that were taken have run. The others run them after the next ``publish(_:)``.
-    ///
-    /// - Returns: True if their results may be shown: every member that wedges from now on finds that the canary has survived
-    ///   them, so no decision on the next view leaves them out.
-    package mutating func clear() -> Bool {
-        guard isCanary, stage == .running else { return true }
-        region.storeReleasing(Counter.pack(cursor, tag), at: layout.members[layout.me].line + Line.survived)
-        runningMark?.clear()
-        atomicMemoryFence(ordering: .sequentiallyConsistent)
-        guard !isViewEnding || !rules.contains(.clear) else { return false }
-        cleared = .max
-        return true
+    /// Notes at the canary that the messages that were taken have run. The others hear of it with the next ``publish(_:)``.
+    package mutating func noteSurvived() throws(ProtocolError) {
+        guard isAhead, stage == .running else { return }
+        isAhead = false
+        line.canaryStep = CanaryStep(survived: cursor).count
+        if hasAnnouncements {
+            if let next = try nextStableMessage() { announce(next) }
+        } else {
+            region.storeReleasing(Counter.pack(cursor, tag), at: layout.members[layout.me].line + Line.survived)
+            runningMark?.clear()
+            atomicMemoryFence(ordering: .sequentiallyConsistent)
+            if isViewEnding { cleared = cursor }
+        }
     }
 
-    /// Where the canary notes the position that it runs; nil at the other members.
+    /// True if the canary may show the results of all messages that it has taken: every member that wedges reports that it has
+    /// survived them, so no decision on the next view leaves them out.
+    package var isConfirmed: Bool {
+        guard !isAhead else { return false }
+        return !rules.contains(.clear) || (hasAnnouncements ? echoedStep.survived >= cursor : cleared == .max)
+    }
+
+    /// The word in which this member notes the position that it runs; nil unless it is a canary that does not announce.
     package var runningMark: RunningMark? {
-        isCanary ? RunningMark(region: region, offset: layout.members[layout.me].line + Line.running, tag: tag) : nil
+        guard isCanary, !hasAnnouncements else { return nil }
+        return RunningMark(region: region, offset: layout.members[layout.me].line + Line.running, tag: tag)
     }
 
-    /// Lets this member run what the canary had published at the last ``observe()``, unless a member has wedged: that one may have
-    /// read less. To be called after a push, for which others wait.
+    // MARK: - At every member
+
+    /// Repeats the step of an announcing canary in this member's counters.
+    mutating func echoCanary() {
+        if hasAnnouncements, let other = otherCanary { line.canaryStep = max(line.canaryStep, count(other.canaryStep)) }
+    }
+
+    /// Lets this member run the messages that the last ``observe()`` has cleared. To be called after a push, for which others wait.
     package mutating func followCanary() {
-        guard stage == .running, let other = otherCanary else { return }
-        let published = count(other.released)
-        if published > cleared, !isViewEnding { cleared = published }
+        guard canary != nil, stage == .running else { return }
+        if hasAnnouncements {
+            let step = isCanary || rules.contains(.echo) ? echoedStep : CanaryStep(count: line.canaryStep)
+            cleared = max(cleared, isCanary ? step.announced : step.survived)
+        } else if let other = otherCanary {
+            let survived = CanaryStep(count: count(other.canaryStep)).survived
+            // A member that has wedged may have read less.
+            if survived > cleared, !isViewEnding { cleared = survived }
+        }
+    }
+
+    /// The last step of the canary that the counters of all members show.
+    private var echoedStep: CanaryStep {
+        CanaryStep(count: others.reduce(line.canaryStep) { min($0, count($1.canaryStep)) })
     }
 
     /// The canary, if that is another member.
-    private var otherCanary: Other? { canary == nil || isCanary ? nil : others.first { $0.member == canary } }
-
-    /// Returns a counter of the canary, which is another member; 0 if there is none.
-    private func ofCanary(_ word: Int) -> UInt64 {
-        otherCanary.map { count($0.load(word)) } ?? 0
-    }
+    private var otherCanary: Other? { isCanary ? nil : others.first { $0.member == canary?.place } }
 
     /// True if a member has wedged the view, or uses the same memory for a later one.
     private var isViewEnding: Bool {
@@ -78,27 +121,16 @@ extension OrderedMulticast {
         return others.contains { $0.hasBegun && $0.load(Line.wedged) != running }
     }
 
-    /// How far the canary got, as this member finds it behind its own mark that it has wedged; and whether the canary was in the
-    /// middle of the next message then.
+    /// Marks this member as wedged. Returns how far the canary had got behind that mark, and whether it may be in the middle of the
+    /// next message.
     mutating func findCanary() -> (position: UInt64, canary: ShardFinal.Canary) {
         region.storeReleasing(Counter.pack(1, tag), at: layout.members[layout.me].line + Line.wedged)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
-        let running = ofCanary(Line.running)
-        let survived = max(cursor, ofCanary(Line.survived))
         cleared = cursor
-        return running > survived ? (running - 1, .running) : (survived, .well)
+        guard let other = otherCanary else { return (cursor, .itself) }
+        let step = CanaryStep(count: line.canaryStep)
+        let begun = hasAnnouncements ? step.announced : count(other.load(Line.running))
+        let survived = max(cursor, hasAnnouncements ? step.survived : count(other.load(Line.survived)))
+        return begun > survived ? (begun - 1, .running) : (survived, .well)
     }
-}
-
-/// The word in which a canary notes the position that it runs, so that it can be read there when its process has ended.
-package struct RunningMark: Sendable {
-    let region: Region
-    let offset: Int
-    let tag: ViewTag
-
-    /// A message is about to run.
-    @inline(__always)
-    package func set(_ position: UInt64) { region.storeReleasing(Counter.pack(position + 1, tag), at: offset) }
-
-    func clear() { region.storeReleasing(Counter.pack(0, tag), at: offset) }
 }

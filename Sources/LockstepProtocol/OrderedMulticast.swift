@@ -33,14 +33,14 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// True if rounds were filled that nobody has looked into.
     private(set) var hasMoreFilled = false
     /// What this node's line holds, and what of it has been pushed.
-    private(set) var line = Counters()
+    var line = Counters()
     private var published = Counters()
-    /// The place of the member that runs each message before the others (``OrderedMulticast/clear()``); nil if there is none.
-    package let canary: Int?
+    /// The member that runs each message before the others; nil if there is none.
+    let canary: Canary?
     /// No message from here on may run yet: `.max` without a canary.
     var cleared: UInt64
-    /// True if the canary has run messages of which the others have not heard.
-    var hasRunAhead = false
+    /// True if the canary has taken messages, and has not noted yet that it has survived them.
+    package internal(set) var isAhead = false
     /// The value of ``stable`` for which everything that may run has been taken.
     private var restedAt: UInt64 = 0
     private var hasSpokenThisTurn = false
@@ -83,10 +83,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var sent: UInt64 = 0
         var received: UInt64 = 0
         var spoken: UInt64 = 0
-        /// The end of the messages that the member has run, as it published that; read of a canary only.
-        var released: UInt64 = 0
-        /// All bits if this is the canary.
-        let canaryMask: UInt64
+        var canaryStep: UInt64 = 0
         /// True once its counters have shown the tag of this view.
         private(set) var hasBegun = false
 
@@ -96,7 +93,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         /// True if it has said more since.
         var hasNews: Bool {
             (load(Line.received) ^ received) | (load(Line.sent) ^ sent) | (load(Line.spoken) ^ spoken)
-                | (load(Line.released) ^ released) & canaryMask != 0
+                | (load(Line.canaryStep) ^ canaryStep) != 0
         }
 
         mutating func look(_ tag: ViewTag) {
@@ -104,7 +101,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             hasBegun = hasBegun || Counter.unpack(received, tag) != nil
             sent = load(Line.sent)
             spoken = load(Line.spoken)
-            released = load(Line.released)
+            canaryStep = load(Line.canaryStep)
         }
 
         func load(_ counter: Int) -> UInt64 { mirror.loadAcquiring(line &+ counter) }
@@ -115,8 +112,10 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var received: UInt64 = 0
         var released: UInt64 = 0
         var spoken: UInt64 = 0
+        var canaryStep: UInt64 = 0
 
         func write(to region: Region, at start: Int, _ tag: ViewTag) {
+            region.storeReleasing(Counter.pack(canaryStep, tag), at: start + Line.canaryStep)
             region.storeReleasing(Counter.pack(spoken, tag), at: start + Line.spoken)
             region.storeReleasing(Counter.pack(released, tag), at: start + Line.released)
             region.storeReleasing(Counter.pack(sent, tag), at: start + Line.sent)
@@ -163,11 +162,10 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     ///   - mirrors: Those of the members, in their order; this node's own is its region.
     ///   - copies: False if messages are read in the memory of their senders. A message can change while it is read then: if
     ///     this process is stopped, and left out of the view after the next.
-    ///   - canary: The place of the member that runs each message before the others. It needs the total order, and members that
-    ///     share their memory.
+    ///   - canary: The member that runs each message before the others. It needs the total order.
     package init(
         layout: ShardLayout, region: Region, mirrors: [Mirror], delivery: DeliveryOrder = .total, copies: Bool = true,
-        canary: Int? = nil, rules: Rules = .all, nullWindow: UInt64 = 32,
+        canary: Canary? = nil, rules: Rules = .all, nullWindow: UInt64 = 32,
         positionMax: UInt64 = OrderedMulticast.positionMax
     ) {
         let tag = rules.contains(.viewTag) ? layout.tag : layout.tag.unchecked
@@ -178,18 +176,18 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         self.region = region
         self.rules = rules
         self.canary = rules.contains(.canary) ? canary : nil
-        cleared = self.canary == nil || canary == layout.me ? .max : 0
+        cleared = self.canary.map { $0.place == layout.me && !$0.announces ? .max : 0 } ?? .max
         keepsOrder = rules.contains(.order)
         self.tag = tag
         self.delivery = delivery
         self.nullWindow = nullWindow
-        self.positionMax = positionMax
+        // The step of a canary counts each position twice.
+        self.positionMax = canary == nil ? positionMax : min(positionMax, Self.positionMax / 2)
         sendingPlace = layout.senders.firstIndex(of: layout.me)
-        let canaryPlace = self.canary
         others = layout.members.indices.filter { $0 != layout.me }.map { member in
             Other(
                 member: member, mirror: mirrors[member], line: layout.members[member].line,
-                place: layout.senders.firstIndex(of: member), canaryMask: member == canaryPlace ? .max : 0
+                place: layout.senders.firstIndex(of: member)
             )
         }
         writer = RingWriter(region: region, ring: layout.members[layout.me].ring, tag: tag)
@@ -251,7 +249,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// True if a turn may find something here: others have pushed since ``observe()``, or the last turn left something.
     package var hasNews: Bool {
-        hasMoreFilled || hasStable || hasRunAhead || owesRelease || hasFilledMore || seesNews(looks: 1)
+        hasMoreFilled || hasStable || owesCanaryStep || owesRelease || hasFilledMore || seesNews(looks: 1)
     }
 
     /// Looks so many times whether others have pushed since ``observe()``, and nothing else: how soon a message is seen
@@ -276,6 +274,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         }
     }
 
+    private var owesCanaryStep: Bool { line.canaryStep != published.canaryStep }
+
     /// True if this node has filled rounds that it has not received yet.
     private var hasFilledMore: Bool { sendingPlace.map { line.sent > sources[$0].filled } ?? false }
 
@@ -286,6 +286,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         if stage == .running || !rules.contains(.wedge) {
             fillNulls(upTo: spoken)
             line.received = filledPrefix
+            echoCanary()
         }
         if isInFlight { writer.prepare() }
         stable = rules.contains(.stability) ? min(received, line.received) : line.received
@@ -538,9 +539,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     package mutating func publish(_ push: (Range<Int>) -> Void) -> Publication {
         markRing()
         noteReleased()
-        let isNews = line.sent != published.sent || line.spoken != published.spoken || owesRelease || hasRunAhead
+        let isNews = line.sent != published.sent || line.spoken != published.spoken || owesRelease || owesCanaryStep
         guard isNews || line.received != published.received else { return .nothing }
-        (hasSpokenThisTurn, hasRunAhead) = (false, false)
+        hasSpokenThisTurn = false
         if isSender { writer.publish(push) }
         let start = layout.members[layout.me].line
         line.write(to: region, at: start, layout.tag)

@@ -77,6 +77,10 @@ package struct Rules: OptionSet, Sendable {
     package static let canary = Rules(rawValue: 1 << 31)
     /// Show a result when no decision can leave its message out.
     package static let clear = Rules(rawValue: 1 << 32)
+    /// Run a message on an announcing canary when all members have echoed the announcement.
+    package static let announce = Rules(rawValue: 1 << 33)
+    /// Follow an announcing canary as far as all members have echoed that it has survived.
+    package static let echo = Rules(rawValue: 1 << 34)
 
     package static let multicast: Rules = [
         .order, .null, .stability, .ringReuse, .pushOrder, .claimOrder, .viewTag, .wake,
@@ -84,7 +88,7 @@ package struct Rules: OptionSet, Sendable {
     package static let membership: Rules = [
         .hearing, .majority, .wedge, .promise, .adopt, .trim, .sameBallot, .drop, .slots, .transfer, .stop,
         .quorum, .channel, .grant, .query, .holder, .votes, .ahead,
-        .deadPromise, .deadValue, .halfWritten, .state, .place, .canary, .clear,
+        .deadPromise, .deadValue, .halfWritten, .state, .place, .canary, .clear, .announce, .echo,
     ]
 
     package static let all = multicast.union(membership)
@@ -98,6 +102,7 @@ package struct Rules: OptionSet, Sendable {
         ("transfer", .transfer), ("stop", .stop), ("quorum", .quorum), ("channel", .channel),
         ("grant", .grant), ("query", .query), ("holder", .holder), ("votes", .votes),
         ("ahead", .ahead), ("dead-promise", .deadPromise), ("dead-value", .deadValue), ("half-written", .halfWritten),
-        ("state", .state), ("place", .place), ("canary", .canary), ("clear", .clear),
+        ("state", .state), ("place", .place), ("canary", .canary), ("clear", .clear), ("announce", .announce),
+        ("echo", .echo),
     ]
 }

@@ -26,8 +26,8 @@ extension ProcessTests {
     /// The first member of a cluster is another process, which runs each update before the others.
     @Suite("An update that ends its process")
     struct CanaryProcessTests {
-        @Test func endsOneProcess() async throws {
-            try await runWithCanary("call") { _, nodes, groups in
+        @Test(arguments: CanarySetting.allCases) func endsOneProcess(setting: CanarySetting) async throws {
+            try await runWithCanary(setting) { _, nodes, groups in
                 let error = await #expect(throws: LockstepError.self) { try await groups[0].value(at: 100) }
                 #expect(error?.code == .replicaCrashed)
                 let count = try await groups[1].add()
@@ -36,8 +36,8 @@ extension ProcessTests {
             }
         }
 
-        @Test func isNotRunAgainByATimer() async throws {
-            try await runWithCanary("timer") { _, nodes, groups in
+        @Test(arguments: CanarySetting.allCases) func isNotRunAgainByATimer(setting: CanarySetting) async throws {
+            try await runWithCanary(setting) { _, nodes, groups in
                 try await groups[0].readLater(at: 100)
                 for try await view in nodes[0].membership.views where view.members.count == 2 { break }
                 #expect(try await groups[1].add() == 2)
@@ -45,8 +45,8 @@ extension ProcessTests {
             }
         }
 
-        @Test func isNotRunAgainForAClient() async throws {
-            try await runWithCanary("client") { cluster, _, _ in
+        @Test(arguments: CanarySetting.allCases) func isNotRunAgainForAClient(setting: CanarySetting) async throws {
+            try await runWithCanary(setting) { cluster, _, _ in
                 var configuration = ClientConfiguration(cluster: cluster)
                 configuration.failureTimeout = .seconds(1)
                 let client = try await Client.connect(configuration)
@@ -61,48 +61,50 @@ extension ProcessTests {
 
         /// Runs a test with two nodes of this process and one of another, which is the canary, and ends in the test.
         private func runWithCanary(
-            _ name: String, _ body: (String, [Node], [Fragile.Handle]) async throws -> Void
+            _ setting: CanarySetting, _ body: (String, [Node], [Fragile.Handle]) async throws -> Void
         ) async throws {
-            let cluster = "canary-\(name)-\(getpid())"
-            async let end: Void = expectToEnd(name)
-            async let b = Node.join(configuration(cluster, "b"))
-            async let c = Node.join(configuration(cluster, "c"))
+            let cluster = Cluster(setting)
+            let end = Task(executorPreference: OwnThreads()) {
+                await #expect(processExitsWith: .failure) { [cluster = cluster as Cluster] in try await live(in: cluster) }
+            }
+            async let b = cluster.join(1)
+            async let c = cluster.join(2)
             let nodes = try await [b, c]
-            let groups = try await hostEverywhere("fragile", on: nodes, options: withCanary) {
+            let groups = try await hostEverywhere("fragile", on: nodes, options: setting.options) {
                 Fragile(actorSystem: $0)
             }
             #expect(try await groups[0].add() == 1)
-            try await body(cluster, nodes, groups)
-            await end
+            try await body(cluster.name, nodes, groups)
+            _ = await end.value
             await leave(nodes)
-        }
-
-        private func expectToEnd(_ name: String) async {
-            switch name {
-            case "call": await #expect(processExitsWith: .failure) { try await live(in: "canary-call-\(getppid())") }
-            case "timer": await #expect(processExitsWith: .failure) { try await live(in: "canary-timer-\(getppid())") }
-            default: await #expect(processExitsWith: .failure) { try await live(in: "canary-client-\(getppid())") }
-            }
         }
     }
 }
 
 /// The other process, until an update ends it.
-private func live(in cluster: String) async throws {
-    let node = try await Node.join(configuration(cluster, "a"))
-    _ = try await node.host("fragile", options: withCanary) { Fragile(actorSystem: $0) }
+private func live(in cluster: Cluster) async throws {
+    let node = try await cluster.join(0)
+    _ = try await node.host("fragile", options: cluster.setting.options) { Fragile(actorSystem: $0) }
     try await Task.sleep(for: .seconds(100))
     exit(EXIT_SUCCESS)
 }
 
-private let withCanary = {
-    var options = GroupOptions()
-    options.usesCanary = true
-    return options
-}()
+/// A cluster of three nodes that another process can be told of.
+private struct Cluster: Codable {
+    let setting: CanarySetting
+    private(set) var name = "canary-\(UInt64.random(in: .min ... .max))"
+    private var addresses = NodeAddress.free(3).map(\.description)
 
-private func configuration(_ cluster: String, _ name: String) -> NodeConfiguration {
-    var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: 3)
-    configuration.failureTimeout = .seconds(2)
-    return configuration
+    init(_ setting: CanarySetting) { self.setting = setting }
+
+    func join(_ rank: Int) async throws -> Node {
+        var configuration = NodeConfiguration(cluster: name, name: ["a", "b", "c"][rank], expecting: 3)
+        configuration.failureTimeout = .seconds(2)
+        if setting == .betweenHosts {
+            configuration.fabric = .tcp(.plaintext)
+            configuration.seeds = addresses.compactMap { NodeAddress($0) }
+            configuration.listen = configuration.seeds[rank]
+        }
+        return try await Node.join(configuration)
+    }
 }

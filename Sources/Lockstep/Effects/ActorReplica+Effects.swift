@@ -76,7 +76,7 @@ extension ActorReplica {
     }
 
     func driveEffects() -> Int64? {
-        driver.isDoer ? system.withEffects { driver.drive(&$0) } : nil
+        driver.isDoer && !counts.value.isHeld ? system.withEffects { driver.drive(&$0) } : nil
     }
 
     func stopEffects() { driver.stop() }

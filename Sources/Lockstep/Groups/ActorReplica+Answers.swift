@@ -18,7 +18,10 @@ extension ActorReplica {
     ) {
         guard let answer, let question = header.question(in: message.payload) else { return }
         let place = actor.actorSystem.place
-        guard message.sender != place else { return queue.questions.note(answer, to: question, from: place) }
+        guard message.sender != place else {
+            if counts.value.isHeld { return heldAnswers.value.append((answer, question)) }
+            return queue.questions.note(answer, to: question, from: place)
+        }
         // Whoever asked knows that a member without a ring says nothing.
         guard queue.payloadMax > 0 else { return }
         let bytes = answer.message(

@@ -2,17 +2,37 @@ import LockstepFabric
 import LockstepProtocol
 import Logging
 
-// The message at which a canary ended.
+// The results that a canary holds back, and the message at which one ended.
 extension ActorReplica {
+    func holdResults() {
+        guard !counts.value.isHeld else { return }
+        counts.value.isHeld = true
+        // One by one: to share the array would make the next update copy it.
+        for place in counts.value.executed.indices { counts.value.shown[place] = counts.value.executed[place] }
+        queue.changes.hold()
+        queue.waiters.hold()
+    }
+
+    func showResults() {
+        counts.value.isHeld = false
+        queue.changes.show()
+        queue.waiters.show()
+        while let (answer, question) = heldAnswers.value.popLast() {
+            queue.questions.note(answer, to: question, from: system.place)
+        }
+    }
+
     /// Passes over a message, as every replica does at this place: the process of the canary ended while it ran there.
     func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
         let number = counts.value.executed[message.sender]
         counts.value.skipped = (message.sender, number)
         counts.value.executed[message.sender] = number + 1
         guard let header = CallHeader(message.payload) else {
-            return waiting?.fail(Self.skipped("a query"), queries: Self.skipped("a query")) ?? ()
+            // The message only marks the place of queries, which the canary has not run.
+            if case .queries(let queries) = waiting { for query in queries { queue.ask(query) } }
+            return
         }
-        let error = Self.skipped("\"\(Self.name(of: header.method))\"")
+        let error = header.kind == .session ? Self.skippedSession : Self.skipped("\"\(Self.name(of: header.method))\"")
         nonisolated(unsafe) let replica = self
         let outcome = actor.inIsolation { replica.settle(header, message.payload, error, on: $0) }
         logger.error(
@@ -44,8 +64,10 @@ extension ActorReplica {
                 system.withEffects { $0.forwarded.note(id, failure: error.message) }
             }
         case .session:
-            if case .due(let key, _)? = try? header.content(of: payload) as SessionRecord {
-                _ = system.withEffects { $0.sessions.close(key) }
+            switch try? header.content(of: payload) as SessionRecord {
+            case .due(let key, let heard): _ = system.withEffects { $0.sessions.expire(key, heard: heard) }
+            case .close(let key): _ = system.withEffects { $0.sessions.close(key) }
+            default: break
             }
         case .clientCall:
             guard let id = ClientCallID(header.baggage(in: payload)) else { break }
@@ -56,6 +78,11 @@ extension ActorReplica {
             return ClientAnswer(version: system.version, outcome: outcome)
         }
         return nil
+    }
+
+    /// The client sends such a message again.
+    private static var skippedSession: LockstepError {
+        LockstepError(.notExecuted, "A replica was lost while it ran a message of the client's session.")
     }
 
     private static func skipped(_ method: String) -> LockstepError {

@@ -12,6 +12,7 @@ extension ActorReplica {
         }
         epoch = (view, replicas, level)
         (counts.value.executed, counts.value.skipped) = (Array(repeating: 0, count: replicas.count), nil)
+        counts.value.shown = counts.value.executed
         system.enter(view, replicas, at: level)
     }
 
@@ -32,7 +33,8 @@ extension ActorReplica {
             guard let epoch, call.view == epoch.view.number,
                 let place = epoch.replicas.firstIndex(where: { $0.rank == call.rank })
             else { return .unknown }
-            if counts.value.executed[place] > call.number { return .executed }
+            let executed = counts.value.isHeld ? counts.value.shown : counts.value.executed
+            if executed[place] > call.number { return .executed }
             return isOver ? .unknown : .pending
         }
     }

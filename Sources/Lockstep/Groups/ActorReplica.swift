@@ -22,6 +22,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, LaneRunner {
     /// The view that the replica is in, the replicas there, and what they all support.
     var epoch: (view: View, replicas: [View.Member], level: Int)?
     let history = ThreadBound(CallHistory())
+    /// The answers of a canary to its own node's calls of all members, until they may be shown.
+    let heldAnswers = ThreadBound([(answer: EncodedAnswer, question: UInt64)]())
     private let execution: GroupOptions.Execution
     let progress: PollerProgress
     let logger: Logger
@@ -134,6 +136,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, LaneRunner {
 
     private func run(_ batch: UnsafeBufferPointer<OrderedMulticast.Message>, own: inout OwnMessages) {
         watch.value.begin()
+        if own.isCanary { holdResults() }
         var next = 0
         while next < batch.count {
             next = runInIsolation(self, batch, from: next, own: &own, on: actor)

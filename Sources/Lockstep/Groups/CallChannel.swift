@@ -19,8 +19,7 @@ final class CallChannel: Sendable {
     private let strand: Int
     let layout: GroupLayout
     private let ringSize: Int
-    private let positionMax: UInt64
-    private let usesCanary: Bool
+    let options: GroupOptions
     let registry: GroupRegistry
     private let isSuperseded = Atomic<Bool>(false)
     private let successor = Mutex<CallChannel?>(nil)
@@ -32,8 +31,7 @@ final class CallChannel: Sendable {
         self.group = group
         self.shard = shard
         self.strand = strand
-        (self.ringSize, positionMax) = (ringSize, options.positionMax)
-        usesCanary = options.usesCanary && options.execution == .inline
+        (self.ringSize, self.options) = (ringSize, options)
         self.schema = schema
         self.actorType = actorType
         self.layout = layout
@@ -227,10 +225,7 @@ final class CallChannel: Sendable {
     func outcome(of call: CallID) async throws -> CallOutcome {
         // In this order: what is executed in between is found.
         let isOver = try await onPoller { loop, shard in loop.hasFailed(shard: shard) }
-        let outcome = try await onReplica { $0.outcome(of: call, isOver: isOver) }
-        // A canary may have run it in vain.
-        guard outcome == .executed else { return outcome }
-        return try await onPoller { loop, shard in loop.isHeld(shard: shard) } ? .pending : .executed
+        return try await onReplica { $0.outcome(of: call, isOver: isOver) }
     }
 
     /// The poller is to look at the group again.
@@ -240,7 +235,7 @@ final class CallChannel: Sendable {
     func open(
         delivery: OrderedMulticast.DeliveryOrder = .total, _ replica: @escaping @Sendable () -> any Replica
     ) async throws {
-        let (group, shard, queue, layout, positionMax) = (group, shard, queue, layout, positionMax)
+        let (group, shard, queue, layout, positionMax) = (group, shard, queue, layout, options.positionMax)
         queue.poller.run { loop in
             let engine = ShardEngine(
                 group: group, queue: queue, layout: layout, delivery: delivery, positionMax: positionMax,
@@ -263,7 +258,7 @@ final class CallChannel: Sendable {
     private func register(_ place: ShardPlace) async throws -> ShardPlace {
         let registration = Registration(
             group: group, schema: schema, plan: layout.plan, hasState: actorType != nil, place: place,
-            strand: strand, usesCanary: usesCanary, time: Timestamp(nanoseconds: lockstep_realtime_ns())
+            strand: strand, usesCanary: options.usesCanary, runsInline: options.execution == .inline, time: Timestamp(nanoseconds: lockstep_realtime_ns())
         )
         // A separate task: a cancelled caller must not leave a registration without a replica.
         let outcome = try await Task(executorPreference: registry.pollers.executor(of: queue.poller)) { [registry] in

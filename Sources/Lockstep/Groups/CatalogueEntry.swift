@@ -23,7 +23,7 @@ struct CatalogueEntry: Codable, Sendable {
     /// What will suspend it in the next view, for people.
     private(set) var objection: String?
     /// The replica that runs each update before the others in this view; nil if all run it at once.
-    private(set) var canary: UInt64?
+    private var canary: UInt64?
     private var poll = LayoutPoll()
     /// Where the rings are, if members read messages in the memory of their senders.
     private(set) var rings: RingPlaces?
@@ -44,6 +44,7 @@ struct CatalogueEntry: Codable, Sendable {
         let place: ShardPlace
         let schema: ActorSchema
         let usesCanary: Bool
+        let runsInline: Bool
         var standing = Standing.spare
         /// It is about to leave the cluster: others take over what it has.
         var isLeaving = false
@@ -72,7 +73,7 @@ struct CatalogueEntry: Codable, Sendable {
         let place = known?.place ?? registration.place
         hosts[node] = Host(
             place: place, schema: registration.schema, usesCanary: registration.usesCanary,
-            standing: known?.standing ?? .spare,
+            runsInline: registration.runsInline, standing: known?.standing ?? .spare,
             isLeaving: known?.isLeaving ?? false
         )
         if stage == .active, plan.isCustom { poll.ask() }
@@ -169,15 +170,18 @@ struct CatalogueEntry: Codable, Sendable {
         chooseCanary(in: view)
     }
 
-    /// The first replica with the state, if all of them are on one host and want a canary.
+    /// The first replica with the state, if all of them want a canary.
     private mutating func chooseCanary(in view: View) {
         let members = view.members.filter { isReplica($0) }
-        let isPossible =
-            keepsState && members.count > 1
-            && members.allSatisfy {
-                hosts[$0.incarnation]?.usesCanary == true && $0.traits.host.isShared(with: members[0].traits.host)
-            }
+        let isPossible = keepsState && members.count > 1 && members.allSatisfy { hosts[$0.incarnation]?.usesCanary == true }
         canary = isPossible ? members.first { hosts[$0.incarnation]?.standing == .whole }?.incarnation : nil
+    }
+
+    /// Returns the canary of the present replicas, nil if they have none.
+    func canary(among replicas: [View.Member]) -> Canary? {
+        guard let place = replicas.firstIndex(where: { $0.incarnation == canary }) else { return nil }
+        let sharesMemory = replicas.allSatisfy { $0.traits.host.isShared(with: replicas[place].traits.host) }
+        return Canary(place: place, announces: !sharesMemory || hosts[replicas[place].incarnation]?.runsInline != true)
     }
 
     private mutating func raiseLevel() { level = max(level, hosts.values.map(\.schema.level).min() ?? level) }

@@ -169,7 +169,7 @@ struct CatalogueState: Codable, Sendable {
             sources: entry.sources(among: members, for: hosts[me].schema.level),
             change: hosts.allSatisfy(\.schema.isViewAware)
                 ? GroupView(view, members, former: entry.former, changes: changes) : nil,
-            canary: entry.canary.flatMap { canary in members.firstIndex { $0.incarnation == canary } }
+            canary: entry.canary(among: members)
         )
     }
 
@@ -208,8 +208,8 @@ struct GroupPart {
     /// What the replicas that have the state are told when the view begins; nil if the group begins with it, or if not
     /// all of them would know what to do.
     let change: GroupView?
-    /// The place of the replica that runs each update before the others, nil if there is none.
-    let canary: Int?
+    /// The replica that runs each update before the others, nil if there is none.
+    let canary: Canary?
 
     /// The place of a member among the replicas.
     func place(ofRank rank: Int) -> Int? { members.firstIndex { $0.rank == rank } }

@@ -36,14 +36,16 @@ struct Registration: Codable, Sendable {
     let strand: Int
     /// True if the member would run updates behind, or as, the group's canary.
     let usesCanary: Bool
+    /// True if the member's replica runs on the thread of its poller.
+    let runsInline: Bool
     /// When the member said so, by its clock.
     let time: Timestamp?
 
     init(
         group: GroupID, schema: ActorSchema, plan: LayoutPlan = GroupLayout.everyone.plan, hasState: Bool = true,
-        place: ShardPlace, strand: Int = 0, usesCanary: Bool = false, time: Timestamp? = nil
+        place: ShardPlace, strand: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, time: Timestamp? = nil
     ) {
-        (self.strand, self.usesCanary, self.time) = (strand, usesCanary, time)
+        (self.strand, self.usesCanary, self.runsInline, self.time) = (strand, usesCanary, runsInline, time)
         self.group = group.name
         self.schema = schema
         self.plan = plan

@@ -30,9 +30,8 @@ public struct GroupOptions: Sendable, Hashable {
     /// all its memory, then costs one process and not all of them: the others leave it out, and its caller gets
     /// ``LockstepError/Code/replicaCrashed``.
     ///
-    /// A group has a canary where all its members ask for it, run the group ``Execution/inline``, and share one host.
-    ///
-    /// > Warning: This is new, and has not yet passed a long run in which members are killed. Try it before you rely on it.
+    /// A group has a canary if all its replicas ask for one. Between hosts and with ``Execution/lane``, each update then takes a round
+    /// trip of its own. A canary that is lost for another reason costs the update that it was at, too: see <doc:Failures>.
     public var usesCanary = false
 
     /// How many of the changes that updates publish this node keeps, for readers of ``Group/changes`` that are slow or

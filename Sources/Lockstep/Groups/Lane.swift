@@ -24,11 +24,17 @@ final class Lane: SerialExecutor {
         var backlog = 0
         /// True if the poller is to be told when there is room again.
         var isFull = false
+        /// True while a message runs.
+        var isRunning = false
+        /// True if the poller is to be told when all messages have run.
+        var isAwaited = false
         var isAsleep = false
         /// True if the thread is to end.
         var hasEnded = false
         /// True as long as a thread runs what is added.
         var hasRunner = false
+
+        var isBusy: Bool { isRunning || backlog > 0 }
     }
 
     /// A message that was copied out of its sender's ring.
@@ -46,7 +52,7 @@ final class Lane: SerialExecutor {
         case job(UnownedJob)
     }
 
-    /// Calls `whenRoom` after ``room()`` has found none.
+    /// Calls `whenRoom` when there is room after ``room()`` has found none, and when ``isBusy()`` is no longer true.
     init(backlogMax: Int, whenRoom: @escaping @Sendable () -> Void) {
         self.backlogMax = backlogMax
         self.whenRoom = whenRoom
@@ -76,6 +82,22 @@ final class Lane: SerialExecutor {
             state.isFull = state.backlog >= backlogMax
             return state.isFull ? nil : backlogMax - state.backlog
         }
+    }
+
+    /// Returns true if a message runs or waits.
+    func isBusy() -> Bool {
+        state.withLock { state in
+            state.isAwaited = state.isBusy
+            return state.isBusy
+        }
+    }
+
+    /// Blocks until the work that was added so far is done.
+    func waitUntilIdle() {
+        let done = Sleeper()
+        let wakes = done.wakes
+        add(.command { done.wake() })
+        while done.wakes == wakes { done.sleep(since: wakes) }
     }
 
     /// Adds a message; returns what it takes of the room.
@@ -145,17 +167,23 @@ final class Lane: SerialExecutor {
 
     private func next() -> Step {
         let (step, hasRoom) = state.withLock { state -> (Step, Bool) in
+            state.isRunning = false
+            let hasCaughtUp = state.isAwaited && !state.isBusy
+            if hasCaughtUp { state.isAwaited = false }
             guard let work = state.work.popFirst() else {
                 state.isAsleep = !state.hasEnded
                 state.hasRunner = !state.hasEnded
                 if state.hasEnded { thread.store(0, ordering: .relaxed) }
-                return (state.hasEnded ? .end : .sleep, false)
+                return (state.hasEnded ? .end : .sleep, hasCaughtUp)
             }
-            if case .message(let message) = work { state.backlog -= message.size }
+            if case .message(let message) = work {
+                state.backlog -= message.size
+                state.isRunning = true
+            }
             // Not at every message: the poller has something better to do.
             let hasRoom = state.isFull && state.backlog <= backlogMax / 2
             if hasRoom { state.isFull = false }
-            return (.perform(work), hasRoom)
+            return (.perform(work), hasRoom || hasCaughtUp)
         }
         if hasRoom { whenRoom() }
         return step

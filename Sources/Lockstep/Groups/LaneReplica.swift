@@ -22,12 +22,28 @@ final class LaneReplica: Replica {
                 guard let message = try core.next() else { return hasDelivered }
                 hasDelivered = true
                 let inFlight = own.take(message)
-                if let inFlight { waiting.append(inFlight) }
+                if own.isCanary {
+                    // The caller waits in `own.held`.
+                    lane.command { $0?.holdResults() }
+                } else if let inFlight {
+                    waiting.append(inFlight)
+                }
                 room -= lane.put(Lane.Message(kept: KeptMessage(message), waiting: inFlight))
             }
         }
         return hasDelivered
     }
+
+    func skip(_ message: OrderedMulticast.Message, _ inFlight: InFlight?) {
+        if let inFlight { waiting.append(inFlight) }
+        lane.command { [kept = KeptMessage(message)] replica in kept.withMessage { replica?.skip($0, inFlight) } }
+    }
+
+    var isBusy: Bool { lane.isBusy() }
+
+    func waitUntilIdle() { lane.waitUntilIdle() }
+
+    func showResults() { lane.command { $0?.showResults() } }
 
     var inLane: LaneMessages? { waiting }
 

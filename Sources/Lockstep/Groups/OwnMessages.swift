@@ -63,12 +63,16 @@ struct OwnMessages {
     private var delivered: UInt64 = 0
     /// Queries that have no message to mark their place.
     var unmarked = UnmarkedQueries()
-    /// Where this member notes what it runs, if it is the group's canary; nil at all others.
+    /// True if this member runs each update before the others.
+    let isCanary: Bool
+    /// The word in which a canary notes the position that it runs; nil if this member notes none.
     let runningMark: RunningMark?
     /// At the canary, outcomes that may not be shown yet.
     var held = HeldAnswers()
 
-    init(member: Int, runningMark: RunningMark? = nil) { (self.member, self.runningMark) = (member, runningMark) }
+    init(member: Int, isCanary: Bool = false, runningMark: RunningMark? = nil) {
+        (self.member, self.isCanary, self.runningMark) = (member, isCanary, runningMark)
+    }
 
     var isEmpty: Bool { queue.isEmpty && unstable.isEmpty && unmarked.isEmpty && held.isEmpty }
 
@@ -84,7 +88,7 @@ struct OwnMessages {
     mutating func take(_ message: OrderedMulticast.Message) -> InFlight? {
         guard message.sender == member else { return nil }
         let waiting = takeNext()
-        guard runningMark != nil else { return waiting }
+        guard isCanary else { return waiting }
         switch waiting {
         case .reply(let reply): return .reply(held.hold(reply))
         case .queries(let queries):

@@ -52,6 +52,15 @@ protocol Replica: EffectRunner {
     /// Passes over a message that ended the process of another replica, as all replicas do.
     func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?)
 
+    /// True if another thread has still to run messages that were delivered. The shard is turned again when it has run them.
+    var isBusy: Bool { get }
+
+    /// Blocks until all messages that were delivered have run.
+    func waitUntilIdle()
+
+    /// Lets tasks and the outside see the updates that a canary has run ahead.
+    func showResults()
+
     /// Nothing is delivered or looked at any more.
     func close()
 }
@@ -119,6 +128,14 @@ protocol LaneRunner: ReplicaState, EffectRunner {
 
     /// Runs one message.
     func run(_ message: OrderedMulticast.Message, _ waiting: InFlight?)
+
+    /// Passes over a message that ended the process of another replica.
+    func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?)
+
+    /// Hides the next updates from tasks and the outside until ``showResults()``.
+    func holdResults()
+
+    func showResults()
 }
 
 extension LaneRunner {
@@ -143,6 +160,12 @@ extension Replica {
     func answer(_ queries: [OutgoingQuery]) {}
 
     func serve(_ call: MemberCall) { call.refuse("The group has no methods.") }
+
+    var isBusy: Bool { false }
+
+    func waitUntilIdle() {}
+
+    func showResults() {}
 
     func noteEnd() {}
 

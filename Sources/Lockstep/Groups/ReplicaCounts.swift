@@ -8,6 +8,10 @@ struct ReplicaCounts {
     var answered = 0
     /// The messages of each replica in this view, by its place.
     var executed: [UInt64] = []
+    /// True while a canary hides the updates that it has run ahead.
+    var isHeld = false
+    /// The value of ``executed`` before those updates.
+    var shown: [UInt64] = []
     /// The message that all replicas have passed over at the end of the view, by its sender's place and its number.
     var skipped: (place: Int, number: UInt64)?
 }

@@ -38,17 +38,6 @@ extension SendQueue {
         }
     }
 
-    /// From now on tasks of this node learn what updates have changed when ``showNews()`` is called.
-    func holdNews() {
-        changes.hold()
-        waiters.hold()
-    }
-
-    func showNews() {
-        changes.show()
-        waiters.show()
-    }
-
     /// True if the other replicas wait for this one to run an update.
     var isCanary: Bool { state.withLock { $0.isCanary } }
 

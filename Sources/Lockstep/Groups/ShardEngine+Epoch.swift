@@ -11,7 +11,7 @@ extension ShardEngine {
             layout: part.layout, region: fabric.region, mirrors: mirrors, delivery: delivery,
             copies: part.copiesMessages, canary: part.canary, rules: rules, positionMax: positionMax
         )
-        let own = OwnMessages(member: part.layout.me, runningMark: core.runningMark)
+        let own = OwnMessages(member: part.layout.me, isCanary: core.isCanary, runningMark: core.runningMark)
         let isWhole = part.isWhole || isRestored || !replica.hasState || !rules.contains(.transfer)
         if !isWhole, backlog == nil { backlog = Backlog() }
         active = ThreadBound(
@@ -21,7 +21,7 @@ extension ShardEngine {
                 needsLease: view.canGoOn(without: part.members)
             )
         )
-        queue.enter(view, with: part.members, isCanary: part.canary == part.layout.me)
+        queue.enter(view, with: part.members, isCanary: part.canary?.place == part.layout.me)
         lags = LagWatch()
         if backlog?.begin(view, part) == true { return }
         replica.enter(view, part.members, at: part.level)
@@ -73,6 +73,8 @@ extension ShardEngine {
     mutating func wedge(_ fabric: any Fabric) -> ShardFinal? {
         guard let active else { return nil }
         active.value.mayChange = false
+        // The final of a canary vouches for all messages that it has taken.
+        if active.value.core.isAhead { replica.waitUntilIdle() }
         let (position, canary) = active.value.core.wedge()
         active.value.push(to: fabric)
         return ShardFinal(
@@ -96,12 +98,13 @@ extension ShardEngine {
         }
         // Also of a shard that has failed: its peers' memory may go with the view.
         self.active = nil
+        serveStateRequests()
     }
 
     private mutating func end(_ active: ThreadBound<Active>, at trim: Decision.Trim) throws(ProtocolError) {
         replica.noteEnd()
         try active.value.end(at: trim, replica, &backlog)
-        active.value.showResults(queue)
+        if active.value.core.isCanary { active.value.showResults(of: replica) }
         queue.leaveView(dropped: try active.value.takeDropped())
         for query in active.value.own.unmarked.takeAll() { queue.ask(query) }
     }
@@ -125,10 +128,21 @@ extension ShardEngine {
     /// Who could give it.
     var sources: [View.Member] { active?.value.part.sources ?? [] }
 
-    /// The position that this replica has reached, whose state is to be taken now; nil if it has none to give.
-    var givenPosition: UInt64? {
-        guard let active, backlog == nil, !hasFailed, !isHeld else { return nil }
-        return active.value.core.delivered
+    /// Receives the state of a replica with its position, or nil if the replica has none to give.
+    typealias StateRequest = @Sendable (_ given: (position: UInt64, snapshot: ReplicaSnapshot)?) -> Void
+
+    /// Hands over the state of the replica; that of a canary when its results may be shown.
+    mutating func giveState(_ request: @escaping StateRequest) {
+        guard let active, backlog == nil, !hasFailed else { return request(nil) }
+        guard !isHeld else { return stateRequests.append(request) }
+        let position = active.value.core.delivered
+        replica.takeSnapshot { result in request((try? result.get()).map { (position, $0) }) }
+    }
+
+    /// Answers the requests that have waited for a canary.
+    mutating func serveStateRequests() {
+        guard !stateRequests.isEmpty else { return }
+        for request in exchange(&stateRequests, with: []) { giveState(request) }
     }
 
     /// Takes a state that another replica had at a position of this view. What ends that is told with the number of the

@@ -30,6 +30,8 @@ struct ShardEngine: ~Copyable {
     var attempt: UInt64 = 0
     /// Calls to this member alone that came before it was where their callers are.
     var early: [MemberCall] = []
+    /// Requests for the state that came while the results of a canary were held back.
+    var stateRequests: [StateRequest] = []
     /// The last question about its layout that was answered.
     private var answered: UInt64 = 0
 
@@ -55,7 +57,7 @@ struct ShardEngine: ~Copyable {
         /// True if messages were sent since those who claim were told what became of the ring.
         var hasSentAhead = false
         /// True if this member is the group's canary and has run updates that the next view may leave out. Their results are held
-        /// back until that view begins.
+        /// back until the other members confirm them, or that view begins.
         var isHeld = false
         /// True if a task that turned the loop has left something to the poller, because it may not be short.
         var isMoreLeft = false
@@ -150,8 +152,13 @@ struct ShardEngine: ~Copyable {
         }
         do throws(ProtocolError) {
             let outcome = try active.value.turn(fabric, queue, replica, &backlog, &hasWaiters, looksForAnswers, isLent)
-            if outcome.hasDelivered { effectsDue = replica.driveEffects() }
-            return outcome.hasWorked
+            guard outcome.hasDelivered else { return outcome.hasWorked }
+            effectsDue = replica.driveEffects()
+            if active.value.own.isCanary {
+                serveEarly()
+                serveStateRequests()
+            }
+            return true
         } catch {
             fail(error)
             return true
@@ -172,6 +179,7 @@ struct ShardEngine: ~Copyable {
         guard !hasFailed else { return }
         hasFailed = true
         endCalls(because: error)
+        serveStateRequests()
     }
 
     /// What is in flight has an unknown outcome, what is queued was not executed, and more is not taken.
@@ -234,7 +242,7 @@ extension ShardEngine.Active {
     ) throws(ProtocolError) -> (hasWorked: Bool, hasDelivered: Bool) {
         // Asked once: a task may commit something at any time, and what is taken must go with what is forgotten.
         let mustExchange = hasSentAhead || hasWaiters || queue.hasNews
-        guard mustExchange || isMoreLeft || core.hasNews else { return (hasWorked: false, hasDelivered: false) }
+        guard mustExchange || isMoreLeft || isHeld || core.hasNews else { return (hasWorked: false, hasDelivered: false) }
         isMoreLeft = false
         if mustExchange, mayChange {
             hasWaiters = queue.exchange(
@@ -253,9 +261,13 @@ extension ShardEngine.Active {
         if try backlog?.keep(from: &core) != nil {
             return (hasPushed || hasSent || core.owesRelease, false)
         }
-        let mustWait = isHeld || needsLease && core.hasStable && !mayDeliver(queue.poller.lease)
+        let mayRun = !(needsLease && core.hasStable && !mayDeliver(queue.poller.lease))
         var hasDelivered = false
-        if !mustWait { hasDelivered = try deliver(fabric, queue, replica, isLent) }
+        if own.isCanary {
+            hasDelivered = try runAhead(fabric, replica, mayRun: mayRun, isLent)
+        } else if mayRun {
+            hasDelivered = try deliver(to: replica, isLent)
+        }
         var hasAnswered = false
         if !own.unmarked.isEmpty, !isHeld {
             if isLent, !own.unmarked.allSatisfy(replica.isShort) {
@@ -266,34 +278,38 @@ extension ShardEngine.Active {
         }
         return (
             hasDelivered || hasPushed || hasSent || hasAnswered || isMoreLeft || core.owesRelease,
-            hasDelivered && !isHeld
+            hasDelivered
         )
     }
 
-    /// Delivers what may be delivered; false if there was nothing. A canary shows the results if no decision can leave them out.
-    private mutating func deliver(
-        _ fabric: any Fabric, _ queue: SendQueue, _ replica: any Replica, _ isLent: Bool
-    ) throws(ProtocolError) -> Bool {
-        if core.isCanary { queue.holdNews() }
+    /// Delivers the messages that may run; false if there were none.
+    @inline(__always)
+    private mutating func deliver(to replica: any Replica, _ isLent: Bool) throws(ProtocolError) -> Bool {
+        guard isLent else { return try replica.deliver(from: &core, own: &own) }
         let hasDelivered: Bool
-        if isLent {
-            (hasDelivered, isMoreLeft) = try replica.deliverShort(from: &core, own: &own)
-        } else {
-            hasDelivered = try replica.deliver(from: &core, own: &own)
-        }
-        guard core.isCanary else { return hasDelivered }
-        isHeld = hasDelivered && !core.clear()
-        if !isHeld { showResults(queue) }
-        // The thread that would do it in the next turn sleeps.
-        if isLent, hasDelivered { push(to: fabric) }
+        (hasDelivered, isMoreLeft) = try replica.deliverShort(from: &core, own: &own)
         return hasDelivered
     }
 
-    /// Shows what a canary has held back.
-    mutating func showResults(_ queue: SendQueue) {
-        guard core.isCanary else { return }
+    /// Takes the next step of a canary: it runs messages, tells the others that it has survived them, and shows their results when no
+    /// decision can leave them out. Returns true if it has shown results.
+    private mutating func runAhead(
+        _ fabric: any Fabric, _ replica: any Replica, mayRun: Bool, _ isLent: Bool
+    ) throws(ProtocolError) -> Bool {
+        if !isHeld, mayRun, !replica.isBusy { isHeld = try deliver(to: replica, isLent) }
+        if core.isAhead, !replica.isBusy { try core.noteSurvived() }
+        let mayShow = isHeld && core.isConfirmed
+        if mayShow { showResults(of: replica) }
+        // After results the poller turns again and pushes then, unless it sleeps.
+        if isLent || !mayShow { push(to: fabric) }
+        return mayShow
+    }
+
+    /// Shows the results that a canary has held back.
+    mutating func showResults(of replica: any Replica) {
+        isHeld = false
+        replica.showResults()
         own.held.show()
-        queue.showNews()
     }
 
     /// What goes to the others at once is little; the turn that follows does the rest while they work on it.

@@ -173,7 +173,7 @@ final class Tenure: Sendable {
         if let channel { registry.pollers.stalls.note(duration, in: channel.group) }
         for channel in channels { channel.queue.expireAll(at: now(), Self.isBusy) }
         guard duration >= limit else { return true }
-        let isUpdate = channel?.method(step.method)?.kind == .update
+        let isUpdate = channel?.method(step.method)?.kind == .update || channel?.options.execution == .lane
         let verdict = StallVerdict(
             after: duration, limit: limit,
             others: channel.map { channel in

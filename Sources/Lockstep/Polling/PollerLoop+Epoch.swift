@@ -6,7 +6,12 @@ extension PollerLoop {
     /// Freezes every shard, and says how far each has received. What is stable is delivered all the same.
     func wedge() -> [ShardFinal] {
         isWedged = true
-        return shards.value.engines.compactMap { $0?.value.wedge(fabric) }
+        defer { poller.progress.endShard() }
+        return shards.value.engines.enumerated().compactMap { shard, engine in
+            // The watchdog bounds the wait for a canary's update.
+            poller.progress.begin(shard: shard)
+            return engine?.value.wedge(fabric)
+        }
     }
 
     /// The groups whose state this node was given.
@@ -162,15 +167,10 @@ extension PollerLoop {
 
     /// Hands over the state of a group at this moment of a view, for another member: nil if this node is not in that
     /// view, or has not got the state itself.
-    func giveState(
-        of group: GroupID, in number: UInt64,
-        _ body: @escaping @Sendable (_ given: (position: UInt64, snapshot: ReplicaSnapshot)?) -> Void
-    ) {
+    func giveState(of group: GroupID, in number: UInt64, _ body: @escaping ShardEngine.StateRequest) {
         let engine = shards.value.engines.first { $0?.value.group == group } ?? nil
-        guard number == view.number, let engine, let position = engine.value.givenPosition else { return body(nil) }
-        engine.value.replica.takeSnapshot { result in
-            body((try? result.get()).map { (position, $0) })
-        }
+        guard number == view.number, let engine else { return body(nil) }
+        engine.value.giveState(body)
     }
 
     /// Another member's state has come.

@@ -473,9 +473,6 @@ final class PollerLoop {
     /// True if a shard delivers nothing more.
     func hasFailed(shard: Int) -> Bool { shards.value[shard]?.value.hasFailed ?? true }
 
-    /// True if a canary has run updates whose results may not be shown.
-    func isHeld(shard: Int) -> Bool { shards.value[shard]?.value.isHeld ?? false }
-
     /// Somebody waits for replicas.
     func add(_ waiter: ReplicaWaiter) {
         replicaWaiters.append(waiter)

@@ -337,10 +337,7 @@ extension SimulatedMember: GroupHost {
         _ group: GroupID, layout: GroupLayout = .everyone, options: GroupOptions = GroupOptions(),
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Handle where Replica.Effect == Never {
-        // Where nodes share memory, the simulation is to find what is wrong with canaries, too.
-        var options = options
-        options.usesCanary = true
-        return Replica.Handle(Group(try await registry.host(group, options, layout, { _, _ in }, make)))
+        Replica.Handle(Group(try await registry.host(group, options, layout, { _, _ in }, make)))
     }
 
     package var executor: any TaskExecutor { pollers.executor(of: poller) }

@@ -2,7 +2,7 @@
 package enum ControlLimit {
     /// The version of the messages; any change to their layout raises it, or to that of the memory that members read of each
     /// other.
-    package static let wireVersion: UInt16 = 17
+    package static let wireVersion: UInt16 = 18
     /// What a message of the mesh carries.
     package static let payloadBytesMax = 65_536
     package static let messageBytesMax = payloadBytesMax + 256

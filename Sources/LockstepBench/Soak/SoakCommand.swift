@@ -38,6 +38,9 @@ package struct SoakCommand: ParsableCommand {
     @Flag(help: "Let members reach each other over TCP, as if each was on a host of its own, and cut connections too.")
     var tcp = false
 
+    @Flag(help: "Let one replica run each update before the others.")
+    var canary = false
+
     @Flag(help: "Print the result as one line of JSON.")
     var json = false
 
@@ -64,7 +67,7 @@ package struct SoakCommand: ParsableCommand {
     private func soak(from first: UInt64) throws -> SoakReport {
         let options =
             (pollers == 1 ? "" : " --pollers \(pollers)") + (coordination ? " --coordination" : "")
-            + (tcp ? " --tcp" : "")
+            + (tcp ? " --tcp" : "") + (canary ? " --canary" : "")
         var report = SoakReport(members: members, seed: first, options: options)
         let progress = ProgressLine()
         defer { progress.clear() }
@@ -72,7 +75,7 @@ package struct SoakCommand: ParsableCommand {
         repeat {
             let run = try SoakRun(
                 seed: first &+ report.clusters, members: members, pollers: pollers, sharesMore: coordination,
-                isOverTCP: tcp)
+                isOverTCP: tcp, usesCanary: canary)
             do {
                 let verdict = try run.run(until: min(end, .now + .seconds(Self.seconds))) { counts in
                     let seconds = (.now - start) / .seconds(1)

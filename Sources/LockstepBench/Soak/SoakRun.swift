@@ -14,14 +14,14 @@ final class SoakRun {
     private static let storyMax = 24
     private static let clients = 2
 
-    init(seed: UInt64, members: Int, pollers: Int, sharesMore: Bool, isOverTCP: Bool) throws {
+    init(seed: UInt64, members: Int, pollers: Int, sharesMore: Bool, isOverTCP: Bool, usesCanary: Bool) throws {
         (self.members, self.isOverTCP) = (members, isOverTCP)
         random = SeededRandom(seed: seed)
         // A host that is busy enough may make members look dead that are not.
         fleet = try Fleet(
             Fleet.Setup(
                 members: members, pollers: pollers, tolerated: [FleetWorker.excluded], sharesMore: sharesMore,
-                mixesCalls: true, clients: Self.clients, isOverTCP: isOverTCP))
+                mixesCalls: true, clients: Self.clients, isOverTCP: isOverTCP, usesCanary: usesCanary))
     }
 
     /// Lets events happen for a time, and then compares the replicas with what the callers know.

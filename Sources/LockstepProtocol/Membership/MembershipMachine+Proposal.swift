@@ -206,12 +206,13 @@ extension MembershipMachine {
         }
     }
 
-    /// Returns the trim of a shard with a canary. If the canary has wedged, too, its own final is the greatest, and no message is left
-    /// out.
+    /// Returns the trim of a shard with a canary. If the canary has wedged, too, no message is left out: it has survived the message
+    /// that others saw it begin, or has not run it.
     private func trim(of shard: Int, _ finals: [ShardFinal]) -> Decision.Trim {
         let position = finals.map(\.position).max() ?? 0
+        let isLost = !finals.contains { $0.canary == .itself }
         return Decision.Trim(
             shard: shard, position: position,
-            skipsNext: finals.contains { $0.position == position && $0.canary == .running })
+            skipsNext: isLost && finals.contains { $0.position == position && $0.canary == .running })
     }
 }

@@ -16,6 +16,8 @@ package struct ShardFinal: Hashable, Sendable {
         case well
         /// In the middle of the next message.
         case running
+        /// The member is the canary, and runs no more messages in this view.
+        case itself
     }
 
     package init(shard: Int, members: PeerSet, position: UInt64, canary: Canary = .none) {

@@ -77,8 +77,10 @@ final class CallProgram: Program, @unchecked Sendable {
 
     private func host(_ place: Int) async {
         let caller = callers[place]
+        var options = GroupOptions()
+        options.usesCanary = process.world.scenario.usesCanary
         do {
-            let handle = try await engine.member.host(caller.group, layout: caller.layout) {
+            let handle = try await engine.member.host(caller.group, layout: caller.layout, options: options) {
                 Chronicle(actorSystem: $0) { [unowned self] call, isBad in
                     engine.noteUpdate()
                     if isBad { end(at: call, caller.book) }

@@ -55,6 +55,8 @@ package struct ClusterScenario: Sendable {
     package let healTime: Int64
     /// True if the clock of a node stops while it is paused.
     package var clocksStop = false
+    /// True if one replica runs each update before the others.
+    package var usesCanary = false
     /// The nodes that do not vote.
     package var readers: Set<Int> = []
 

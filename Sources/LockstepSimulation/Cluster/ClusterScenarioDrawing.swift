@@ -36,7 +36,7 @@ extension ClusterScenario {
         // Drawn apart, so that nothing else depends on it.
         var other = random
         if !other.oneIn(4) { scenario.shardSizes = [.max] }
-        if scenario.isCoherent, faults.isSuperset(of: [.crash, .pause]), other.oneIn(2) {
+        if faults.isSuperset(of: [.crash, .pause]), other.oneIn(scenario.isCoherent ? 2 : 4) {
             scenario.drawBadUpdates(&other)
         }
         return scenario
@@ -55,8 +55,9 @@ extension ClusterScenario {
         for node in nodes[2...] { add(random.pick(5_000...9_000), .updates(node: node, shard: 0, count: 20)) }
     }
 
-    /// Updates that end processes, or in which one is stopped, close to others. Only nodes that share their memory have a canary.
+    /// Updates that end processes, or in which one is stopped, close to others.
     private mutating func drawBadUpdates(_ random: inout SeededRandom) {
+        usesCanary = true
         for _ in 0..<random.pick(1...2) {
             let node = random.pick(0...founderCount - 1)
             let isPaused = random.oneIn(2)

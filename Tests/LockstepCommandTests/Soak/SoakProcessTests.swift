@@ -7,7 +7,7 @@ struct SoakProcessTests {
     /// With the count that must not be 0. Over TCP, the first event of the seed cuts connections.
     @Test(arguments: [
         (["--seed", "1"], "acknowledged"), (["--seed", "2", "--tcp"], "cuts"),
-        (["--seed", "2", "--coordination"], "checked"),
+        (["--seed", "2", "--coordination"], "checked"), (["--seed", "104", "--canary", "--tcp"], "acknowledged"),
     ])
     func findsNothingWrong(arguments: [String], count: String) async throws {
         let run = try await CommandRun(["soak", "--minutes", "0.05", "--members", "4", "--json"] + arguments)

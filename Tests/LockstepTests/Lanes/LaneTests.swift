@@ -20,6 +20,9 @@ private final class Recorder: LaneRunner {
         positions.all.withLock { $0.append(message.position) }
     }
 
+    func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {}
+    func holdResults() {}
+    func showResults() {}
     func answer(_ queries: [OutgoingQuery]) {}
 }
 

@@ -1,0 +1,72 @@
+import LockstepTesting
+import Testing
+
+@testable import Lockstep
+
+/// The settings in which a canary works differently.
+enum CanarySetting: CaseIterable, Codable {
+    case oneHost, betweenHosts, dedicatedThread
+
+    var options: GroupOptions {
+        var options = GroupOptions()
+        options.usesCanary = true
+        if self == .dedicatedThread { options.execution = .lane }
+        return options
+    }
+
+    var cluster: TestCluster { TestCluster(size: 3, seeds: self == .betweenHosts ? NodeAddress.free(3) : []) }
+}
+
+@Suite("A group with a canary", .timeLimit(.minutes(2)))
+struct CanaryTests {
+    @Test("runs every update once while members join and leave", arguments: CanarySetting.allCases)
+    func runsEveryUpdate(setting: CanarySetting) async throws {
+        let cluster = setting.cluster
+        var nodes = try await cluster.found()
+        let ledgers = try await hostEverywhere("ledger", on: nodes, options: setting.options) { Ledger(actorSystem: $0) }
+        let callers = (0..<4).map { caller in
+            Task {
+                var count = 0
+                while try await ledgers[1].reading(.local).balance(of: "end") == 0 {
+                    _ = try await ledgers[1 + caller % 2].deposit(1, to: "x")
+                    count += 1
+                }
+                return count
+            }
+        }
+        for name in ["d", "e"] {
+            nodes.append(try await cluster.join(name))
+            let late = try await nodes[nodes.count - 1].host("ledger", options: setting.options) { Ledger(actorSystem: $0) }
+            let balance = try await late.deposit(1, to: "late")
+            // The canary answers though it always has another update to run.
+            #expect(try await late.on(late.group.members[0]).balance(of: "late") == balance)
+            #expect(try await ledgers[0].all.balance(of: "late").allSatisfy { try $0.value == balance })
+        }
+        await nodes[0].leave()
+        _ = try await ledgers[1].deposit(1, to: "end")
+        var count = 0
+        for caller in callers { count += try await caller.value }
+        #expect(try await ledgers[2].balance(of: "x") == count)
+        try await expectEqualCopies(Array(ledgers[1...]))
+        await leave(nodes)
+    }
+
+    @Test("runs an update that a change of views meets on the canary first", arguments: CanarySetting.allCases)
+    func viewChangeInAnUpdate(setting: CanarySetting) async throws {
+        let name = "\(#function) \(setting)"
+        let latch = Latch.named(name)
+        defer { latch.open() }
+        let nodes = try await setting.cluster.found()
+        let slow = try await hostEverywhere("slow", on: nodes, options: setting.options) { Slow(actorSystem: $0) }
+        let call = try await slow[1].pipeline.pass(name)
+        await latch.waitForArrivals(1)
+        async let left: Void = nodes[2].leave()
+        while try await slow[1].group.channel.onPoller({ loop, _ in !loop.isWedged }) { await Task.yield() }
+        #expect(latch.arrivals == 1)
+        latch.open()
+        #expect(try await call.value == 1)
+        await left
+        for handle in slow[...1] { #expect(try await handle.numbers() == [0]) }
+        await leave(nodes)
+    }
+}
