@@ -111,3 +111,12 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let unsupported = Code("unsupported")
     }
 }
+
+extension Error {
+    /// Returns the error with the identity of its call, if it says that the outcome is unknown.
+    func naming(_ call: CallID?) -> any Error {
+        guard var unknown = self as? LockstepError, unknown.code == .outcomeUnknown else { return self }
+        unknown.callID = call
+        return unknown
+    }
+}

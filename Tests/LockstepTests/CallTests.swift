@@ -23,7 +23,7 @@ struct CallTests {
                 let error = await #expect(throws: LockstepError.self) { try await task.value }
                 #expect(error?.code == .outcomeUnknown && error?.cause is CancellationError)
                 let id = try #require(error?.callID)
-                #expect(id.rank == 0 && id.view == 1)
+                #expect(id.description.hasPrefix("1/0/"))
                 #expect(try await ledgers[0].group.outcome(of: id) == .pending)
                 return id
             }
@@ -31,7 +31,7 @@ struct CallTests {
             #expect(try await ledgers[0].group.outcome(of: id) == .executed)
             #expect(try await ledgers[1].balance(of: "x") == 6)
             #expect(try await ledgers[1].group.outcome(of: id) == .executed)
-            let later = CallID(view: 1, rank: 0, number: id.number + 100)
+            let later = CallID(view: 1, rank: 0, number: 100)
             #expect(try await ledgers[1].group.outcome(of: later) == .pending)
             #expect(try await ledgers[1].group.outcome(of: CallID(view: 2, rank: 0, number: 0)) == .unknown)
             #expect(try await ledgers[1].group.outcome(of: CallID(view: 1, rank: 9, number: 0)) == .unknown)
@@ -213,4 +213,9 @@ struct ReplySlotTests {
         slot.put(value)
         #expect(slot.holds(Value.self) && slot.get() == value)
     }
+}
+
+extension CallID {
+    /// The identity of a member's call.
+    init(view: UInt64, rank: Int, number: UInt64) { self.init(.member(MessageID(view: view, rank: rank, number: number))) }
 }

@@ -46,6 +46,7 @@ extension ActorReplica {
         let system = actor.actorSystem
         let (now, version) = (lockstep_monotonic_coarse_ns(), system.version)
         var ended: SessionKey?
+        var outcome: CallOutcome?
         let failure: LockstepError? = system.withEffects { effects in
             switch record {
             case .open(let nonce, let timeout):
@@ -55,12 +56,17 @@ extension ActorReplica {
                 return effects.sessions.note(alive: key, at: now) ? nil : Self.noSession(actor.id)
             case .close(let key): ended = effects.sessions.close(key) ? key : nil
             case .due(let key, let heard): ended = effects.sessions.expire(key, heard: heard) ? key : nil
+            case .withdraw(let key, let sequence):
+                outcome = effects.sessions.withdraw(sequence, of: key)
+                return nil
             }
             return ended == nil ? Self.noSession(actor.id) : nil
         }
         if let ended { (actor as? any ClientAware)?.note(ended: ended) }
         if let failure {
             pending?.fail(failure)
+        } else if let outcome {
+            pending?.succeed(outcome)
         } else {
             pending?.succeed(ClientAnswer(version: version, outcome: .result([])))
         }

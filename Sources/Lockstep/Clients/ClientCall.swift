@@ -8,7 +8,9 @@ final class ClientCall: @unchecked Sendable {
         /// There is a member.
         case connect
         case open(nonce: UInt64)
-        case update(method: UInt32, arguments: [UInt8])
+        /// An update with its number in the session.
+        case update(sequence: UInt64, method: UInt32, arguments: [UInt8])
+        case outcome(of: CallID)
         case ask(ClientQuestion)
         case watch
         case keep
@@ -24,8 +26,6 @@ final class ClientCall: @unchecked Sendable {
     let session: ClientSession?
     /// Its place among all calls of the client.
     var number: UInt64 = 0
-    /// That of an update in its session.
-    var sequence: UInt64?
     /// When it was sent last.
     var sentAt: Int64 = 0
     /// True if it may have run, though nobody has said so.
@@ -45,9 +45,12 @@ final class ClientCall: @unchecked Sendable {
         self.deadline = deadline
     }
 
-    var isUpdate: Bool {
-        if case .update = content { true } else { false }
+    /// The number of an update in its session; nil for other calls.
+    var sequence: UInt64? {
+        if case .update(let sequence, _, _) = content { sequence } else { nil }
     }
+
+    var isUpdate: Bool { sequence != nil }
 }
 
 /// A query or a direct method, and where it runs.
@@ -77,14 +80,12 @@ final class ClientSession: @unchecked Sendable {
     /// Takes what the group publishes.
     let changes: ClientChanges
 
-    /// Nil until it is open.
+    /// Nil until the session is open. Any task may read it from then on.
     var key: SessionKey?
     /// Why no calls can be made any more.
     var failure: LockstepError?
     var turn = 0
-    /// The number of the next update.
-    var next: UInt64 = 0
-    /// Those whose outcomes are awaited.
+    /// The updates that were sent and whose outcomes are awaited, in ascending order.
     private(set) var awaited: [UInt64] = []
     /// When the group was last told that the client is there.
     var toldAt: Int64 = 0
@@ -109,19 +110,18 @@ final class ClientSession: @unchecked Sendable {
     /// The group has heard what was sent at a time.
     func note(heard time: Int64) { heardAt.store(max(time, heardAt.load(ordering: .relaxed)), ordering: .releasing) }
 
-    /// Below this, no outcome is awaited.
-    var settled: UInt64 { awaited.first ?? next }
+    /// Returns the number below which no outcome is awaited, when an update is sent.
+    func settled(with sequence: UInt64) -> UInt64 { min(awaited.first ?? sequence, sequence) }
 
     /// The last one before an update whose outcome is awaited.
     func lastAwaited(before sequence: UInt64) -> UInt64? { awaited.last { $0 < sequence } }
 
-    /// True if another update may be sent.
-    var hasRoom: Bool { next - settled < ClientSessions.windowMax }
+    /// True if an update is near enough to the first that is awaited to be sent.
+    func hasRoom(for sequence: UInt64) -> Bool { sequence - settled(with: sequence) < ClientSessions.windowMax }
 
-    func takeNext() -> UInt64 {
-        defer { next += 1 }
-        awaited.append(next)
-        return next
+    /// Notes that an update is sent. Updates are first sent in the order of their numbers.
+    func noteSent(_ sequence: UInt64) {
+        if awaited.last.map({ $0 < sequence }) ?? true { awaited.append(sequence) }
     }
 
     func settle(_ sequence: UInt64) {

@@ -12,6 +12,8 @@ final class ClientChannel: Sendable {
     private let schema: ActorSchema
     /// Those that were begun and not waited for.
     private let begun = Mutex<Deque<PendingReply>>([])
+    /// The number of the next update.
+    private let nextSequence = Mutex<UInt64>(0)
     private let isWatching = Mutex(false)
 
     init(
@@ -50,40 +52,45 @@ final class ClientChannel: Sendable {
 
     // MARK: - Calls
 
-    /// Sends an update; its outcome is a ``ClientAnswer``.
-    private func send(
+    /// Encodes an update and hands it to the client's thread.
+    func send(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
-    ) throws -> PendingReply {
+    ) throws -> ClientUpdate {
         try Task.checkCancellation()
-        let reply = PendingReply()
-        submit(.update(method: method, arguments: try encode(arguments)), reply, deadline: Self.deadline(timeout))
-        return reply
+        let (reply, arguments) = (PendingReply(), try encode(arguments))
+        // Under the lock, so that the thread gets updates in the order of their numbers.
+        let sequence = nextSequence.withLock { next in
+            defer { next += 1 }
+            submit(.update(sequence: next, method: method, arguments: arguments), reply, deadline: Self.deadline(timeout))
+            return next
+        }
+        return ClientUpdate(reply: reply, id: session.key.map { CallID(.client($0, sequence: sequence)) })
     }
 
     private static func deadline(_ timeout: Int64) -> Int64? {
         timeout == .max ? nil : now().deadline(after: timeout)
     }
 
-    nonisolated(nonsending) func update<Value: Sendable>(
-        _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void,
-        decode: ([UInt8]) throws -> Value
-    ) async throws -> Value {
-        try await Self.value(of: try send(method, within: timeout, arguments), decode)
+    /// Asks a member for the outcome of an update.
+    func outcome(of call: CallID, within timeout: Int64) async throws -> CallOutcome {
+        let reply = PendingReply(onCancel: .ends)
+        submit(.outcome(of: call), reply, deadline: Self.deadline(timeout))
+        return try WireReader.value(in: try await reply.value(as: ClientAnswer.self).outcome.value)
     }
 
     /// Sends an update that others may follow before it is answered.
     nonisolated(nonsending) func begin(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
-    ) async throws -> PendingReply {
+    ) async throws -> ClientUpdate {
         let first = begun.withLock { begun in
             while begun.first?.isAnswered == true { begun.removeFirst() }
             return begun.count >= Self.begunMax ? begun.first : nil
         }
         // In a task of its own, so that cancelling this one does not end that call.
         if let first { await Task { _ = try? await first.value(as: ClientAnswer.self) }.value }
-        let reply = try send(method, within: timeout, arguments)
-        begun.withLock { $0.append(reply) }
-        return reply
+        let update = try send(method, within: timeout, arguments)
+        begun.withLock { $0.append(update.reply) }
+        return update
     }
 
     /// Runs a query at a member, or a direct method at a certain one.
@@ -136,13 +143,6 @@ final class ClientChannel: Sendable {
             "\(what) takes \(count) bytes, and what a client sends at most \(ClientLimit.valueBytesMax). Split it.")
     }
 
-    /// The outcome of an update.
-    static nonisolated(nonsending) func value<Value: Sendable>(
-        of reply: PendingReply, _ decode: ([UInt8]) throws -> Value
-    ) async throws -> Value {
-        try decode(try await reply.value(as: ClientAnswer.self).outcome.value)
-    }
-
     // MARK: - Changes
 
     /// What the group publishes from now on, or behind a version.
@@ -156,5 +156,21 @@ final class ClientChannel: Sendable {
             submit(.watch, PendingReply(), deadline: .max)
         }
         return session.changes.feed
+    }
+}
+
+/// An update that a client has begun.
+struct ClientUpdate: Sendable {
+    /// Ends with a ``ClientAnswer``.
+    let reply: PendingReply
+    let id: CallID?
+
+    /// Waits for the encoded result.
+    nonisolated(nonsending) func result() async throws -> [UInt8] {
+        do {
+            return try await reply.value(as: ClientAnswer.self).outcome.value
+        } catch {
+            throw error.naming(id)
+        }
     }
 }

@@ -27,6 +27,7 @@ struct ClientDesk: Sendable {
             case .keep(let group, let key): try await order(.alive(key), try registry.channel(to: group), number, reply)
             case .close(let group, let key):
                 try await order(.close(key), try registry.channel(to: group), number, reply)
+            case .outcome(let group, let call): try findOutcome(of: call, in: group, number, reply)
             case .watch: preconditionFailure("a watch has no place in the order")
             }
         } catch {
@@ -50,6 +51,19 @@ struct ClientDesk: Sendable {
         Task {
             do {
                 reply(.answer(number, try await channel.queue.outcome(of: pending, as: ClientAnswer.self)))
+            } catch {
+                reply(.refusal(number, because: error))
+            }
+        }
+    }
+
+    private func findOutcome(of call: CallID, in group: GroupID, _ number: UInt64, _ reply: @escaping Reply) throws {
+        let channel = try registry.channel(to: group)
+        if let refusal = channel.queue.refusal { throw refusal }
+        Task {
+            do {
+                let outcome = try WireWriter.bytes(of: try await channel.outcome(of: call))
+                reply(.answer(number, ClientAnswer(version: 0, outcome: .result(outcome))))
             } catch {
                 reply(.refusal(number, because: error))
             }

@@ -173,7 +173,8 @@ final class ClientLoop {
 
     private func sendWaiting() {
         guard !waiting.isEmpty else { return }
-        let calls = waiting
+        // A refused update must not wait behind a later one that has no room before it is answered.
+        let calls = waiting.sorted { $0.number < $1.number }
         waiting = []
         var held: Set<ObjectIdentifier> = []
         var left: [ClientCall] = []
@@ -208,14 +209,14 @@ final class ClientLoop {
         }
         let id = ObjectIdentifier(session)
         if call.isUpdate && held.contains(id) { return false }
-        guard call.retryAt <= now(), call.sequence != nil || !call.isUpdate || session.hasRoom,
+        guard call.retryAt <= now(), call.sequence.map(session.hasRoom) ?? true,
             let link = chooseLink(for: call, session), link.hasRoom
         else {
             if call.isUpdate { held.insert(id) }
             return false
         }
-        if call.isUpdate {
-            call.sequence = call.sequence ?? session.takeNext()
+        if let sequence = call.sequence {
+            session.noteSent(sequence)
             session.updateLink = link
         }
         if !link.send(call.request(session, configuration), of: call) { close(link, "it does not read") }
@@ -487,7 +488,7 @@ final class ClientLoop {
             case .watch: session.watchLink = link
             case .close: end(session, ClientOrders.closed)
             case .ask(let question) where question.target == .all: return call.reply.succeed(call.answers)
-            case .connect, .ask, .keep: break
+            case .connect, .ask, .outcome, .keep: break
             }
         }
         call.reply.succeed(answer)
@@ -576,7 +577,7 @@ extension ClientCall {
     fileprivate var renews: Bool {
         switch content {
         case .open, .update, .keep: true
-        case .connect, .ask, .watch, .close: false
+        case .connect, .ask, .outcome, .watch, .close: false
         }
     }
 
@@ -605,10 +606,11 @@ extension ClientCall {
         case .open(let nonce):
             return .open(
                 session.group, nonce: nonce, timeout: configuration.sessionTimeout.nanoseconds, schema: session.schema)
-        case .update(let method, let arguments):
-            guard let key = session.key, let sequence else { preconditionFailure("an update must be one of a session") }
+        case .outcome(let call): return .outcome(session.group, of: call)
+        case .update(let sequence, let method, let arguments):
+            guard let key = session.key else { preconditionFailure("an update must be one of a session") }
             let previous = session.policy.keepsOrder ? session.lastAwaited(before: sequence) : nil
-            let id = ClientCallID(session: key, sequence: sequence, settled: session.settled, after: previous)
+            let id = ClientCallID(session: key, sequence: sequence, settled: session.settled(with: sequence), after: previous)
             return .update(
                 session.group, id, patience: patience, method: method, baggage: baggage ?? [], arguments: arguments)
         case .ask(let question):

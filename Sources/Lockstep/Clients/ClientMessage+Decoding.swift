@@ -79,6 +79,7 @@ extension ClientRequest {
         case .watch:
             self = .watch(try reader.group(), try reader.sessionKey(), after: try reader.integer(UInt64.self))
         case .keep: self = .keep(try reader.group(), try reader.sessionKey())
+        case .outcome: self = .outcome(try reader.group(), of: CallID(try reader.origin()))
         case .close: self = .close(try reader.group(), try reader.sessionKey())
         }
     }
@@ -105,6 +106,16 @@ extension ControlReader {
     fileprivate mutating func call() throws(ControlFlaw) -> MemberCallBytes {
         guard let call = MemberCallBytes(remainder()) else { throw .malformed("it has a query that is none") }
         return call
+    }
+
+    fileprivate mutating func origin() throws(ControlFlaw) -> CallID.Origin {
+        switch try integer(UInt8.self) {
+        case 0:
+            let (view, rank) = (try integer(UInt64.self), try integer(UInt16.self))
+            return .member(MessageID(view: view, rank: Int(rank), number: try integer(UInt64.self)))
+        case 1: return .client(try sessionKey(), sequence: try integer(UInt64.self))
+        default: throw .malformed("its call is neither a member's nor a client's")
+        }
     }
 
     fileprivate mutating func sessionKey() throws(ControlFlaw) -> SessionKey {

@@ -110,10 +110,30 @@ extension ClientRequest {
             writer.write(Kind.keep.rawValue)
             writer.write(name: group.name)
             key.write(to: &writer)
+        case .outcome(let group, let call):
+            writer.write(Kind.outcome.rawValue)
+            writer.write(name: group.name)
+            call.write(to: &writer)
         case .close(let group, let key):
             writer.write(Kind.close.rawValue)
             writer.write(name: group.name)
             key.write(to: &writer)
+        }
+    }
+}
+
+extension CallID {
+    fileprivate func write(to writer: inout ControlWriter) {
+        switch origin {
+        case .member(let message):
+            writer.write(0 as UInt8)
+            writer.write(message.view)
+            writer.write(UInt16(clamping: message.rank))
+            writer.write(message.number)
+        case .client(let session, let sequence):
+            writer.write(1 as UInt8)
+            session.write(to: &writer)
+            writer.write(sequence)
         }
     }
 }

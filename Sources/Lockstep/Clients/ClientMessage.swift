@@ -50,16 +50,18 @@ enum ClientRequest: Hashable, Sendable {
     case keep(GroupID, SessionKey)
     /// It needs the session no more.
     case close(GroupID, SessionKey)
+    /// Asks for the outcome of an update.
+    case outcome(GroupID, of: CallID)
 
     enum Kind: UInt8 {
         case open = 1
-        case update, query, watch, keep, close, all
+        case update, query, watch, keep, close, all, outcome
     }
 
     var group: GroupID {
         switch self {
         case .open(let group, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _), .keep(let group, _),
-            .close(let group, _):
+            .close(let group, _), .outcome(let group, _):
             group
         case .query(let call), .all(let call): call.group
         }

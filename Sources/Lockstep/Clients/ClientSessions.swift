@@ -27,8 +27,9 @@ struct ClientSessions {
         var settled: UInt64 = 0
         var outcomes: [UInt64: ClientOutcome] = [:]
         var keptBytes = 0
+        var omitted = OmittedUpdates()
 
-        private enum CodingKeys: CodingKey { case timeout, heard, settled, outcomes, keptBytes }
+        private enum CodingKeys: CodingKey { case timeout, heard, settled, outcomes, keptBytes, omitted }
 
         /// Between two looks, in which what has come meanwhile is read.
         var grace: Int64 { timeout / 8 }
@@ -106,12 +107,32 @@ struct ClientSessions {
         sessions[call.session]?.settle(below: call.settled)
         guard let session = sessions[call.session], call.sequence >= session.settled else { return .settled }
         if let outcome = session.outcomes[call.sequence] { return .known(outcome) }
+        if session.omitted.contains(call.sequence) { return .settled }
         return call.sequence - session.settled < Self.windowMax && session.mayRun(call) ? .runs : .tooEarly
     }
 
     /// An update that was admitted has run.
     mutating func note(_ outcome: ClientOutcome, of call: ClientCallID) {
         sessions[call.session]?.keep(outcome, of: call.sequence)
+    }
+
+    /// Passes over an attempt at an update, because a canary was lost at it.
+    ///
+    /// - Returns: The outcome of the update: that of an earlier attempt if it has run. Nil if this attempt would not have run it.
+    mutating func skip(_ call: ClientCallID, with failure: ClientOutcome, at now: Int64) -> ClientOutcome? {
+        switch admit(call, at: now) {
+        case .known(let outcome): return outcome
+        case .settled, .tooEarly, .noSession: return nil
+        case .runs:
+            sessions[call.session]?.omit(call.sequence)
+            note(failure, of: call)
+            return failure
+        }
+    }
+
+    /// Returns the outcome of an update that its client has given up. If it has not run yet, it never does.
+    mutating func withdraw(_ sequence: UInt64, of key: SessionKey) -> CallOutcome {
+        sessions[key]?.withdraw(sequence) ?? .unknown
     }
 
     // MARK: - Proposing
@@ -187,11 +208,28 @@ extension ClientSessions.Session {
     /// Forgets the outcomes below a number.
     fileprivate mutating func settle(below number: UInt64) {
         guard number > settled else { return }
+        let ran = outcomes.keys.lazy.filter { $0 < number }
+        if ran.count < number - settled {
+            omitted.insert(RangeSet(settled..<number).subtracting(RangeSet(ran.map { $0..<$0 + 1 })), settled: number)
+        }
         settled = number
         for (sequence, outcome) in outcomes where sequence < number {
             outcomes[sequence] = nil
             keptBytes -= outcome.byteCount
         }
+    }
+
+    fileprivate mutating func omit(_ sequence: UInt64) {
+        if sequence < .max { omitted.insert(RangeSet(sequence..<sequence + 1), settled: settled) }
+    }
+
+    fileprivate mutating func withdraw(_ sequence: UInt64) -> CallOutcome {
+        if sequence < omitted.forgottenBelow { return .unknown }
+        if omitted.contains(sequence) { return .notExecuted }
+        if sequence < settled || outcomes[sequence] != nil { return .executed }
+        guard !omitted.isFull else { return .pending }
+        omit(sequence)
+        return .notExecuted
     }
 
     fileprivate mutating func keep(_ outcome: ClientOutcome, of sequence: UInt64) {

@@ -67,6 +67,8 @@ enum SessionRecord: Codable, Sendable {
     case close(SessionKey)
     /// Its client was heard so often, and not for as long as it lasts.
     case due(SessionKey, heard: UInt64)
+    /// A caller asks for the outcome of an update that its client has given up. The update does not run from here on.
+    case withdraw(SessionKey, sequence: UInt64)
 }
 
 extension CallArguments {

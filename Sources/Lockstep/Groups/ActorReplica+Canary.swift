@@ -32,14 +32,15 @@ extension ActorReplica {
             if case .queries(let queries) = waiting { for query in queries { queue.ask(query) } }
             return
         }
-        let error = header.kind == .session ? Self.skippedSession : Self.skipped("\"\(Self.name(of: header.method))\"")
+        let error = Self.skipped("\"\(Self.name(of: header.method))\"")
         nonisolated(unsafe) let replica = self
         let outcome = actor.inIsolation { replica.settle(header, message.payload, error, on: $0) }
         logger.error(
             "an update was not run, because the process of another replica ended while it ran it",
             metadata: ["method": "\(Self.name(of: header.method))", "bytes": "\(message.payload.count)"])
         guard case .reply(let reply) = waiting else { return }
-        if let outcome { reply.succeed(outcome) } else { reply.fail(error) }
+        if let outcome { return reply.succeed(outcome) }
+        reply.fail(header.kind == .session || header.kind == .clientCall ? Self.skippedSession : error)
     }
 
     /// Takes out of the state what would bring the message back.
@@ -71,11 +72,8 @@ extension ActorReplica {
             }
         case .clientCall:
             guard let id = ClientCallID(header.baggage(in: payload)) else { break }
-            let outcome = ClientOutcome(.failure(error))
-            system.withEffects { effects in
-                if effects.sessions.admit(id, at: now()) == .runs { effects.sessions.note(outcome, of: id) }
-            }
-            return ClientAnswer(version: system.version, outcome: outcome)
+            let outcome = system.withEffects { $0.sessions.skip(id, with: ClientOutcome(.failure(error)), at: now()) }
+            return outcome.map { ClientAnswer(version: system.version, outcome: $0) }
         }
         return nil
     }

@@ -25,7 +25,7 @@ extension ActorReplica {
         actor.inIsolation { replica.noteChange(on: $0) }
     }
 
-    func outcome(of call: CallID, isOver: Bool) -> CallOutcome {
+    func outcome(of call: MessageID, isOver: Bool) -> CallOutcome {
         switch history.value.trace(call) {
         case .ended(let outcome):
             return outcome

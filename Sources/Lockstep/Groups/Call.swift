@@ -20,10 +20,12 @@ public struct Call<Value>: Sendable {
     @usableFromInline
     init(_ sent: SentCall) { (reply, way) = (sent.reply, .member(sent.queue)) }
 
-    init(_ reply: PendingReply, _ results: ClientResults<Value>) { (self.reply, way) = (reply, .client(results)) }
+    init(_ update: ClientUpdate, decode: @escaping @Sendable ([UInt8]) throws -> Value) {
+        (reply, way) = (update.reply, .client(ClientResults(update, decode)))
+    }
 
-    /// What the call is known by, at every member; nil in a client.
-    public var id: CallID? { reply.id }
+    /// The identity of the call. Nil in a client, where the error of a call with an unknown outcome has it.
+    public var id: CallID? { reply.id.map { CallID(.member($0)) } }
 
     /// True if ``value`` is there.
     public var isDone: Bool { reply.isAnswered }
@@ -53,7 +55,7 @@ extension Call where Value: Sendable {
         get async throws {
             switch way {
             case .member(let queue): try await queue.outcome(of: reply)
-            case .client(let results): try await ClientChannel.value(of: reply, results.decode)
+            case .client(let results): try results.decode(try await results.update.result())
             }
         }
     }
@@ -96,7 +98,10 @@ final class UnsentCall: Sendable {
 
 /// How a client's results are read.
 final class ClientResults<Value>: Sendable {
+    let update: ClientUpdate
     let decode: @Sendable ([UInt8]) throws -> Value
 
-    init(decode: @escaping @Sendable ([UInt8]) throws -> Value) { self.decode = decode }
+    init(_ update: ClientUpdate, _ decode: @escaping @Sendable ([UInt8]) throws -> Value) {
+        (self.update, self.decode) = (update, decode)
+    }
 }

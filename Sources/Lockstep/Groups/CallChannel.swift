@@ -221,11 +221,18 @@ final class CallChannel: Sendable {
         return try await onPoller { loop, shard in loop.status(shard: shard, replica, stateHash: hash) }
     }
 
-    /// What became of a call of any member.
-    func outcome(of call: CallID) async throws -> CallOutcome {
-        // In this order: what is executed in between is found.
-        let isOver = try await onPoller { loop, shard in loop.hasFailed(shard: shard) }
-        return try await onReplica { $0.outcome(of: call, isOver: isOver) }
+    /// Returns the outcome of an update of any member or client.
+    func outcome(of call: CallID, within timeout: Int64 = .max) async throws -> CallOutcome {
+        switch call.origin {
+        case .member(let message):
+            // In this order: an update that runs in between is found.
+            let isOver = try await onPoller { loop, shard in loop.hasFailed(shard: shard) }
+            return try await onReplica { $0.outcome(of: message, isOver: isOver) }
+        case .client(let session, let sequence):
+            let (record, reply) = (SessionRecord.withdraw(session, sequence: sequence), PendingReply(onCancel: .ends))
+            try await queue.send(.ofSession(record), reply, deadline: deadline(within: timeout)) { _ in }
+            return try await queue.outcome(of: reply)
+        }
     }
 
     /// The poller is to look at the group again.

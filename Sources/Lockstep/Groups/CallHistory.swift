@@ -23,7 +23,7 @@ struct CallHistory {
     enum Trace {
         case ended(CallOutcome)
         /// In the view that goes on, as the call that it has become there.
-        case goesOn(CallID)
+        case goesOn(MessageID)
     }
 
     /// A view ends here.
@@ -48,7 +48,7 @@ struct CallHistory {
         }
     }
 
-    func trace(_ call: CallID) -> Trace {
+    func trace(_ call: MessageID) -> Trace {
         var call = call
         if let first = views.first, call.view < first.view { return .ended(.unknown) }
         for ended in views where ended.view == call.view {
@@ -57,7 +57,7 @@ struct CallHistory {
                 return .ended(call.number == member.skipped ? .notExecuted : .executed)
             }
             guard let rank = member.rankAfter else { return .ended(.notExecuted) }
-            call = CallID(view: ended.view + 1, rank: rank, number: call.number - member.delivered)
+            call = MessageID(view: ended.view + 1, rank: rank, number: call.number - member.delivered)
         }
         return .goesOn(call)
     }

@@ -1,24 +1,42 @@
-/// A call, wherever one asks what became of it.
+/// The identity of an update, by which any member or client can ask for its outcome: ``Group/outcome(of:)``.
 public struct CallID: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// The view in which it was sent.
-    public let view: UInt64
-    /// The rank of the member that sent it.
-    public let rank: Int
-    /// Its number among what this member has sent in the group, from 0.
-    public let number: UInt64
+    enum Origin: Hashable, Codable {
+        case member(MessageID)
+        /// The update with a number in a client's session.
+        case client(SessionKey, sequence: UInt64)
+    }
 
-    /// Such as `1/2/40`: the view, the rank and the number.
-    public var description: String { "\(view)/\(rank)/\(number)" }
+    let origin: Origin
+
+    init(_ origin: Origin) { self.origin = origin }
+
+    /// For a member's call the view, the rank and the number, such as `1/2/40`; for a client's the session and the number.
+    public var description: String {
+        switch origin {
+        case .member(let message): "\(message.view)/\(message.rank)/\(message.number)"
+        case .client(let session, let sequence): "\(session)/\(sequence)"
+        }
+    }
 }
 
-/// What became of a call.
-public enum CallOutcome: Sendable, Hashable {
+/// The identity of a member's message.
+struct MessageID: Sendable, Hashable, Codable {
+    /// The view in which the message was sent.
+    let view: UInt64
+    /// The rank of the sender.
+    let rank: Int
+    /// The number among the sender's messages in the group and view, from 0.
+    let number: UInt64
+}
+
+/// The fate of an update.
+public enum CallOutcome: Sendable, Hashable, Codable {
     /// It has been executed here, and is or will be on every member that stays.
     case executed
     /// It is on its way.
     case pending
-    /// It was not executed and will not be: the member that sent it is gone, and nobody else had it.
+    /// It was not executed and will not be, so it is safe to make the call again.
     case notExecuted
-    /// Nobody here can tell: it was sent too long ago, or the group has stopped before it came.
+    /// The group cannot tell: it was sent too long ago, its client's session has ended, or the group has stopped before it came.
     case unknown
 }

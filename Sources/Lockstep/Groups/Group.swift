@@ -54,11 +54,24 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         try await channel.onPoller { loop, shard in loop.become(doer: doer, shard: shard) }
     }
 
-    /// What became of a call to this group: of any member's, in this view.
+    /// Returns the outcome of an update of this group, whichever member or client has made it.
     ///
-    /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
+    /// ```swift
+    /// } catch let error as LockstepError {
+    ///     guard let call = error.callID else { throw error }
+    ///     if try await bank.group.outcome(of: call) == .notExecuted { try await bank.pay(5, into: "ann") }
+    /// }
+    /// ```
+    ///
+    /// The question about a client's update takes a position in the order: an update that has not run before it never runs. A group
+    /// knows its members' updates for 64 views, and a client's while the session lasts, back to the last 1,024 that did not run.
+    ///
+    /// - Throws: A ``LockstepError`` if the group cannot be asked. It is safe to ask again.
     public func outcome(of call: CallID) async throws -> CallOutcome {
-        try await channel.outcome(of: call)
+        switch way {
+        case .member(let channel): try await channel.current.outcome(of: call, within: timeout)
+        case .client(let client): try await client.outcome(of: call, within: timeout)
+        }
     }
 
     /// Runs an update on every replica, in the total order, and returns the result of this node's own.
@@ -139,30 +152,28 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     nonisolated(nonsending) func updateAsClient<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        try await way.client.update(method, within: timeout, arguments) { try WireReader.value(in: $0) }
+        try WireReader.value(in: try await way.client.send(method, within: timeout, arguments).result())
     }
 
     @usableFromInline
     nonisolated(nonsending) func updateAsClient(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
-        try await way.client.update(method, within: timeout, arguments) { _ in }
+        _ = try await way.client.send(method, within: timeout, arguments).result()
     }
 
     @usableFromInline
     nonisolated(nonsending) func beginAsClient<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Call<Result> {
-        Call(
-            try await way.client.begin(method, within: timeout, arguments),
-            ClientResults { try WireReader.value(in: $0) })
+        Call(try await way.client.begin(method, within: timeout, arguments)) { try WireReader.value(in: $0) }
     }
 
     @usableFromInline
     nonisolated(nonsending) func beginAsClient(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Call<Void> {
-        Call(try await way.client.begin(method, within: timeout, arguments), ClientResults { _ in })
+        Call(try await way.client.begin(method, within: timeout, arguments)) { _ in }
     }
 
     /// Asks this node's replica, or a client's member. What it sees is as ``consistency`` says.

@@ -14,7 +14,7 @@ final class PendingReply: @unchecked Sendable {
     private let waiters = Mutex(Waiters())
     private let cancellation: Cancellation
     /// What it is known by once it has been sent. Written before anybody can answer.
-    @exclusivity(unchecked) var id: CallID?
+    @exclusivity(unchecked) var id: MessageID?
     /// When whoever waits for a message of it gives up. Written before it is sent.
     @exclusivity(unchecked) var deadline = Int64.max
     @exclusivity(unchecked) @usableFromInline private(set) var error: (any Error)?
@@ -142,11 +142,7 @@ final class PendingReply: @unchecked Sendable {
     }
 
     @usableFromInline
-    func identified(_ error: any Error) -> any Error {
-        guard var unknown = error as? LockstepError, unknown.code == .outcomeUnknown else { return error }
-        unknown.callID = id
-        return unknown
-    }
+    func identified(_ error: any Error) -> any Error { error.naming(id.map { CallID(.member($0)) }) }
 
     private func cancel() {
         switch cancellation {

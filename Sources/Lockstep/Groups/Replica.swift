@@ -95,7 +95,7 @@ protocol ReplicaState: AnyObject {
     var restoringFailure: (any Error)? { get }
 
     /// What became of a call of any member, given whether the shard delivers nothing more.
-    func outcome(of call: CallID, isOver: Bool) -> CallOutcome
+    func outcome(of call: MessageID, isOver: Bool) -> CallOutcome
 
     /// A view begins, with these replicas, which all support a level.
     func enter(_ view: View, _ replicas: [View.Member], at level: Int)
@@ -193,7 +193,7 @@ extension ReplicaState {
 
     var restoringFailure: (any Error)? { nil }
 
-    func outcome(of call: CallID, isOver: Bool) -> CallOutcome { .unknown }
+    func outcome(of call: MessageID, isOver: Bool) -> CallOutcome { .unknown }
 
     func enter(_ view: View, _ replicas: [View.Member], at level: Int) {}
 

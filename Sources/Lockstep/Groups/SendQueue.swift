@@ -113,16 +113,16 @@ final class SendQueue: Sendable {
         }
 
         /// Takes everything that was committed, with a message that comes next: what that is known by.
-        mutating func take(with claim: Claim, into commits: inout [Commit], own: inout OwnMessages) -> CallID {
+        mutating func take(with claim: Claim, into commits: inout [Commit], own: inout OwnMessages) -> MessageID {
             let number = claims.commit(claim)
             claims.take(into: &commits)
             takeAwaited(into: &own.queue)
-            return CallID(view: view, rank: rank, number: number)
+            return MessageID(view: view, rank: rank, number: number)
         }
 
         /// Somebody waits for the message with a number, which comes next.
         mutating func noteAwaited(_ number: UInt64, _ waiting: InFlight) {
-            if case .reply(let reply) = waiting { reply.id = CallID(view: view, rank: rank, number: number) }
+            if case .reply(let reply) = waiting { reply.id = MessageID(view: view, rank: rank, number: number) }
             forgetAnswered()
             awaited.append((number, waiting))
             untaken += 1
@@ -503,7 +503,7 @@ final class SendQueue: Sendable {
 
     /// Commits a message of a task on this thread, and takes it with all before it: what it is known by, nil if its view
     /// is over.
-    func take(with message: RingSpace, into commits: inout [Commit], own: inout OwnMessages) -> CallID? {
+    func take(with message: RingSpace, into commits: inout [Commit], own: inout OwnMessages) -> MessageID? {
         state.withLock { state in
             guard state.ring?.view == message.view else { return nil }
             return state.ring?.take(with: message.claim, into: &commits, own: &own)

@@ -126,13 +126,13 @@ struct ShardEngine: ~Copyable {
 
     /// Sends a message of a task on this thread ahead of a turn: what it is known by, nil if it cannot be sent here now.
     /// Next comes ``await(_:)``.
-    mutating func send(_ message: RingSpace, _ fabric: any Fabric) -> CallID? {
+    mutating func send(_ message: RingSpace, _ fabric: any Fabric) -> MessageID? {
         guard !hasFailed, let active = active?.place else { return nil }
         return active.value.send(message, fabric, queue)
     }
 
     /// Somebody waits for the message that was sent last.
-    mutating func await(_ reply: PendingReply, _ id: CallID) {
+    mutating func await(_ reply: PendingReply, _ id: MessageID) {
         reply.id = id
         earliestDeadline = min(earliestDeadline, reply.deadline)
         active?.value.own.queue.append((id.number, .reply(reply)))
@@ -313,7 +313,7 @@ extension ShardEngine.Active {
     }
 
     /// What goes to the others at once is little; the turn that follows does the rest while they work on it.
-    mutating func send(_ message: RingSpace, _ fabric: any Fabric, _ queue: SendQueue) -> CallID? {
+    mutating func send(_ message: RingSpace, _ fabric: any Fabric, _ queue: SendQueue) -> MessageID? {
         guard mayChange, let id = queue.take(with: message, into: &commits, own: &own) else { return nil }
         _ = sendCommitted(queue)
         core.observeOwn()

@@ -25,6 +25,8 @@ let clientMessages: [ClientMessage] = [
     .request(3, .all(query)),
     .request(4, .watch("bank", clientKey, after: 8)),
     .request(5, .keep("bank", clientKey)),
+    .request(5, .outcome("bank", of: CallID(.client(clientKey, sequence: 9)))),
+    .request(5, .outcome("bank", of: CallID(view: 3, rank: 1, number: 9))),
     .request(6, .close("bank", clientKey)),
     .answer(7, ClientAnswer(version: 3, outcome: .result([1, 2, 3]))),
     .answer(8, ClientAnswer(version: 3, outcome: .failed(code: "methodThrew", message: "Overdrawn()"))),

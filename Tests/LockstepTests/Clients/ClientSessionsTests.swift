@@ -40,6 +40,42 @@ struct ClientSessionsTests {
         #expect(sessions.admit(call(0), at: start) == .settled)
     }
 
+    @Test func anOutcomeNeverChangesHoweverAttemptsAndQuestionsArrive() throws {
+        for seed in 0..<1000 as Range<UInt64> {
+            var (random, sessions) = (SeededRandom(seed: seed), opened(key))
+            var (ran, told) = (Set<UInt64>(), [(sequence: UInt64, outcome: CallOutcome)]())
+            for step in 0..<30 {
+                if step == 15 { sessions = try restored(sessions) }
+                let sequence = UInt64(random.pick(0...step / 2 + 3))
+                let attempt = call(sequence, settled: UInt64(random.pick(0...Int(sequence))))
+                if random.oneIn(3) {
+                    told.append((sequence, sessions.withdraw(sequence, of: key)))
+                } else if random.oneIn(8) {
+                    _ = sessions.skip(attempt, with: .notKept, at: start)
+                } else if sessions.admit(attempt, at: start) == .runs {
+                    sessions.note(.result([]), of: attempt)
+                    ran.insert(sequence)
+                }
+            }
+            #expect(told.allSatisfy { $0.outcome == (ran.contains($0.sequence) ? .executed : .notExecuted) }, "seed \(seed)")
+        }
+    }
+
+    @Test func theOldestOutcomesAreUnknownBeyondTheLimit() {
+        var sessions = opened(key)
+        for sequence in stride(from: 1, through: 2 * UInt64(OmittedUpdates.rangesMax) + 1, by: 2) {
+            _ = sessions.admit(call(sequence, settled: sequence), at: start)
+            sessions.note(.result([]), of: call(sequence))
+        }
+        #expect((0...2).map { sessions.withdraw($0, of: key) } == [.unknown, .executed, .notExecuted])
+    }
+
+    @Test func anUpdateThatHasRunKeepsItsResultIfACanaryIsLostAtItsRepetition() {
+        var sessions = opened(key)
+        sessions.note(.result([1]), of: call(0))
+        #expect(sessions.skip(call(0), with: .notKept, at: start) == .result([1]))
+    }
+
     @Test func anUpdateRunsAfterTheOneThatItNames() {
         var sessions = opened(key)
         #expect(sessions.admit(call(1, after: 0), at: start) == .tooEarly)
