@@ -170,7 +170,7 @@ final class Tenure: Sendable {
     ) -> Bool {
         let channels = registry.hosted.filter { $0.queue.poller === poller }
         let channel = channels.first { $0.shard == step.shard }
-        if let channel { registry.pollers.stalls.note(duration, in: channel.group) }
+        if channel != nil { registry.pollers.stalls.note(duration) }
         for channel in channels { channel.queue.expireAll(at: now(), Self.isBusy) }
         guard duration >= limit else { return true }
         let isUpdate = channel?.method(step.method)?.kind == .update || channel?.options.execution == .lane
@@ -178,7 +178,7 @@ final class Tenure: Sendable {
             after: duration, limit: limit,
             others: channel.map { channel in
                 channel.queue.replicas.filter { $0.incarnation != registry.view.me.incarnation }
-                    .map { registry.pollers.stalls.stall(of: $0.incarnation, in: channel.group) }
+                    .map { registry.pollers.stalls.stall(of: $0.incarnation) }
             },
             isAhead: isUpdate && channel?.queue.isCanary == true)
         guard verdict == .stays else {

@@ -2,29 +2,29 @@ import Synchronization
 
 /// How long replicas have been at one update, as the members of a cluster tell each other: a member that is slow where all are
 /// slow is not stuck.
+///
+/// The group does not matter: two members may run the slow updates of two groups in opposite orders.
 final class StallBoard: Sendable {
-    private let own = Atomic<UInt64>(0)
+    /// The longest recent update of this node, and the time until which another member may still be at it.
+    private let own = Mutex((duration: Duration.zero, until: Int64(0)))
     private let others = Mutex<[UInt64: UInt64]>([:])
 
-    private static func mark(of group: GroupID) -> UInt64 { group.stableHash & 0xFFFF }
+    /// The duration of this node's longest recent update in milliseconds, as members tell it; 0 if none took long.
+    var word: UInt64 { UInt64(clamping: own.withLock { $0.duration.nanoseconds } / 1_000_000) }
 
-    /// The last update of this node that took long, as members tell it: 16 bits of the group's name over 48 of milliseconds. 0 if there
-    /// was none.
-    var word: UInt64 { own.load(ordering: .relaxed) }
-
-    func note(_ duration: Duration, in group: GroupID) {
-        let milliseconds = min(UInt64(clamping: duration.nanoseconds / 1_000_000), 1 << 48 - 1)
-        own.store(Self.mark(of: group) << 48 | milliseconds, ordering: .relaxed)
+    /// Notes that a poller of this node has been at one update for so long.
+    func note(_ duration: Duration) {
+        own.withLock { own in
+            guard duration >= own.duration || now() > own.until else { return }
+            own = (duration, (duration * StallVerdict.slowness).deadline)
+        }
     }
 
-    /// The words of the other members, by incarnation.
+    /// Notes the words of the other members, by incarnation.
     func note(others words: [UInt64: UInt64]) { others.withLock { $0 = words } }
 
-    /// How long a replica of a group is at an update, or was at its last long one.
-    func stall(of member: UInt64, in group: GroupID) -> Duration {
-        let word = others.withLock { $0[member] ?? 0 }
-        return word >> 48 == Self.mark(of: group) ? .milliseconds(Int64(word & (1 << 48 - 1))) : .zero
-    }
+    /// Returns the duration of a member's longest recent update.
+    func stall(of member: UInt64) -> Duration { .milliseconds(UInt32(clamping: others.withLock { $0[member] ?? 0 })) }
 }
 
 /// The decision whether a member leaves its cluster, because its thread has been at one step for long.
@@ -38,7 +38,7 @@ enum StallVerdict {
     /// others go on without the update.
     private static let canaryPatience = 6
     /// How much longer than another replica a member may take.
-    private static let slowness = 3
+    static let slowness = 3
 
     /// - Parameters:
     ///   - duration: How long the thread has been at the step.

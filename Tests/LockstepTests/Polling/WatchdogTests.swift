@@ -54,16 +54,25 @@ struct WatchdogTests {
         }
     }
 
-    @Test func isNotStuckWhereAllAreSlow() async throws {
+    @Test(arguments: [1, 2]) func isNotStuckWhereAllAreSlow(groups: Int) async throws {
         let configure: @Sendable (inout NodeConfiguration) -> Void = {
             $0.stuckLimit = .milliseconds(800)
             // Members tell each other with their heartbeats.
             $0.failureTimeout = .seconds(1)
+            $0.pollers = .count(groups)
         }
         try await withCluster(of: 3, configure: configure) { nodes in
-            let slow = try await hostEverywhere("slow", on: nodes) { Slow(actorSystem: $0) }
-            try await slow[0].rest(milliseconds: 1600)
-            for handle in slow { _ = try await handle.append(1) }
+            var slow: [[Slow.Handle]] = []
+            for poller in 0..<groups {
+                var options = GroupOptions()
+                options.poller = poller
+                slow.append(try await hostEverywhere(GroupID("slow-\(poller)"), on: nodes, options: options) { Slow(actorSystem: $0) })
+            }
+            for handle in slow.joined() { _ = try await handle.append(1) }
+            var calls: [Call<Void>] = []
+            for group in slow { calls.append(try await group[0].pipeline.rest(milliseconds: 1600)) }
+            for call in calls { try await call.value }
+            for handle in slow.joined() { _ = try await handle.append(1) }
             #expect(nodes[0].membership.view.number == 1)
         }
     }
