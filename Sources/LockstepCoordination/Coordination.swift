@@ -23,12 +23,18 @@ public final class Coordination: Sendable {
         /// member cannot tell a change of views from being cut off before it is over.
         public var grace: Duration?
         /// How this node takes part in the two groups behind all that is shared: a value, an item or a message takes up to a quarter
-        /// of `ringBytes`, and with `.lane` much of it does not hold up the node's other groups.
+        /// of `ringBytes`, and with `.lane` much of it does not hold up the node's other groups. `usesCanary` has no effect: these
+        /// groups run no code of yours, and must not lose an update with a canary.
         public var group = {
             var options = GroupOptions()
             options.changesKept = 1 << 16
             return options
         }()
+        /// The number of members that keep the shared state, spread over zones, racks and hosts; nil for all members.
+        ///
+        /// The others take over from those that go. Until then their calls throw `notReplica`: a program on such a member uses
+        /// ``Lockstep/Client/coordination(through:)``.
+        public var replicas: Int?
 
         /// What suits most clusters.
         public init() {}
@@ -59,19 +65,23 @@ public final class Coordination: Sendable {
         guard grace >= .milliseconds(10) else {
             throw CoordinationError(.invalid, "`grace` must be 10 milliseconds or more, and is \(grace).")
         }
-        try await self.init(on: node, grace: grace, patience: grace * 4 / 5, options.group)
+        var group = options.group
+        group.usesCanary = false
+        // These placements never take a replica from a member, which could not give back its locks then.
+        let layout = options.replicas.map { GroupLayout.replicas($0, atLeast: 1) } ?? .everyone
+        try await self.init(on: node, grace: grace, patience: grace * 4 / 5, layout: layout, group)
     }
 
     /// - Parameters:
     ///   - grace: See ``Options/grace``.
     ///   - patience: What is held is given up after so long out of touch.
     package convenience init(
-        on host: some GroupHost, grace: Duration, patience: Duration, _ options: GroupOptions
+        on host: some GroupHost, grace: Duration, patience: Duration, layout: GroupLayout = .everyone, _ options: GroupOptions
     ) async throws {
-        let coordinator = try await host.host(Self.turns, layout: .everyone, options: options) {
+        let coordinator = try await host.host(Self.turns, layout: layout, options: options) {
             Coordinator(grace: grace, actorSystem: $0)
         }
-        let store = try await host.host(Self.values, layout: .everyone, options: options) { Store(actorSystem: $0) }
+        let store = try await host.host(Self.values, layout: layout, options: options) { Store(actorSystem: $0) }
         // Its replica has executed what is published; and on its thread no other has to wake up for that.
         self.init(coordinator, store, patience: patience, on: host.executor, .local)
     }
@@ -154,6 +164,9 @@ public final class Coordination: Sendable {
                 try await body()
                 return true
             } catch let error as LockstepError where Self.ends.contains(error.code) {
+                return false
+            } catch let error as LockstepError where error.code == .notReplica && forgottenAfter == nil {
+                // A member without a replica holds nothing.
                 return false
             } catch {
                 if let forgottenAfter, coordinator.group.timeOutOfTouch >= forgottenAfter {

@@ -1,4 +1,5 @@
 import Lockstep
+import Synchronization
 
 /// Items of which each is for one consumer, on any member.
 ///
@@ -134,7 +135,16 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
             let (value, result) = try await coordination.scopes.run(ticket, of: key) {
                 try await body(try decoded(found.bytes), found.caller != nil)
             }
-            let isDone = await coordination.giveBack { try await coordinator.finish(key, ticket: ticket, with: result) }
+            let refusal = Mutex<LockstepError?>(nil)
+            let isDone = await coordination.giveBack {
+                do {
+                    try await coordinator.finish(key, ticket: ticket, with: result)
+                } catch let error as LockstepError where error.code == .messageTooLarge {
+                    refusal.withLock { $0 = error }
+                }
+            }
+            // A result that does not fit into the ring counts as a failed attempt.
+            if let error = refusal.withLock({ $0 }) { throw error }
             guard isDone else { throw CoordinationError.lost(key) }
             return value
         } catch {

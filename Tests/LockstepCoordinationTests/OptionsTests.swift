@@ -1,0 +1,35 @@
+import Lockstep
+import LockstepCoordination
+import Testing
+
+@Suite("The options of coordination", .timeLimit(.minutes(1)))
+struct OptionsTests {
+    @Test func aMemberWithoutAReplicaTakesOverFromOneThatLeaves() async throws {
+        var options = Coordination.Options()
+        options.replicas = 2
+        try await withCoordinations(of: 3, options) { shared, nodes in
+            let first = try await shared[0].lock("door").withLock { $0 }
+            _ = try await shared[0].map("rooms", of: Int.self).set(7, for: "hall")
+            let error = await #expect(throws: LockstepError.self) { try await shared[2].lock("door").withLock { $0 } }
+            #expect(error?.code == .notReplica)
+            await nodes[0].leave()
+            #expect(try await shared[2].lock("door").withLock { $0 } > first)
+            #expect(try await shared[2].map("rooms", of: Int.self).get("hall")?.value == 7)
+            try await expectTurns(of: Array(shared[1...]), each: 10)
+        }
+    }
+
+    @Test func aResultThatIsTooLargeForTheRingCountsAsAnAttempt() async throws {
+        var options = Coordination.Options()
+        options.group.ringBytes = 1 << 14
+        try await withCoordinations(of: 1, options) { shared, _ in
+            let jobs = shared[0].queue("jobs", of: Int.self, retries: RetryPolicy(attemptsMax: 1))
+            async let outcome = code { _ = try await jobs.perform(10_000, returning: [UInt8].self) }
+            let error = await #expect(throws: LockstepError.self) {
+                try await jobs.withNext { [UInt8](repeating: 1, count: $0) }
+            }
+            try #require(error?.code == .messageTooLarge)
+            #expect(await outcome == .failed)
+        }
+    }
+}
