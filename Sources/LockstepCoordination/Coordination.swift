@@ -76,7 +76,8 @@ public final class Coordination: Sendable {
     ///   - grace: See ``Options/grace``.
     ///   - patience: What is held is given up after so long out of touch.
     package convenience init(
-        on host: some GroupHost, grace: Duration, patience: Duration, layout: GroupLayout = .everyone, _ options: GroupOptions
+        on host: some GroupHost, grace: Duration, patience: Duration, layout: GroupLayout = .everyone,
+        _ options: GroupOptions
     ) async throws {
         let coordinator = try await host.host(Self.turns, layout: layout, options: options) {
             Coordinator(grace: grace, actorSystem: $0)

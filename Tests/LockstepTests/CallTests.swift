@@ -217,5 +217,7 @@ struct ReplySlotTests {
 
 extension CallID {
     /// The identity of a member's call.
-    init(view: UInt64, rank: Int, number: UInt64) { self.init(.member(MessageID(view: view, rank: rank, number: number))) }
+    init(view: UInt64, rank: Int, number: UInt64) {
+        self.init(.member(MessageID(view: view, rank: rank, number: number)))
+    }
 }

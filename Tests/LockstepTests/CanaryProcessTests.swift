@@ -65,7 +65,9 @@ extension ProcessTests {
         ) async throws {
             let cluster = Cluster(setting)
             let end = Task(executorPreference: OwnThreads()) {
-                await #expect(processExitsWith: .failure) { [cluster = cluster as Cluster] in try await live(in: cluster) }
+                await #expect(processExitsWith: .failure) { [cluster = cluster as Cluster] in
+                    try await live(in: cluster)
+                }
             }
             async let b = cluster.join(1)
             async let c = cluster.join(2)

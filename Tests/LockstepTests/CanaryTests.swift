@@ -23,7 +23,9 @@ struct CanaryTests {
     func runsEveryUpdate(setting: CanarySetting) async throws {
         let cluster = setting.cluster
         var nodes = try await cluster.found()
-        let ledgers = try await hostEverywhere("ledger", on: nodes, options: setting.options) { Ledger(actorSystem: $0) }
+        let ledgers = try await hostEverywhere("ledger", on: nodes, options: setting.options) {
+            Ledger(actorSystem: $0)
+        }
         let callers = (0..<4).map { caller in
             Task {
                 var count = 0
@@ -36,7 +38,9 @@ struct CanaryTests {
         }
         for name in ["d", "e"] {
             nodes.append(try await cluster.join(name))
-            let late = try await nodes[nodes.count - 1].host("ledger", options: setting.options) { Ledger(actorSystem: $0) }
+            let late = try await nodes[nodes.count - 1].host("ledger", options: setting.options) {
+                Ledger(actorSystem: $0)
+            }
             let balance = try await late.deposit(1, to: "late")
             // The canary answers though it always has another update to run.
             #expect(try await late.on(late.group.members[0]).balance(of: "late") == balance)

@@ -61,7 +61,8 @@ final class ClientChannel: Sendable {
         // Under the lock, so that the thread gets updates in the order of their numbers.
         let sequence = nextSequence.withLock { next in
             defer { next += 1 }
-            submit(.update(sequence: next, method: method, arguments: arguments), reply, deadline: Self.deadline(timeout))
+            submit(
+                .update(sequence: next, method: method, arguments: arguments), reply, deadline: Self.deadline(timeout))
             return next
         }
         return ClientUpdate(reply: reply, id: session.key.map { CallID(.client($0, sequence: sequence)) })

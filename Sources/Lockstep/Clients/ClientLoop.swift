@@ -610,7 +610,8 @@ extension ClientCall {
         case .update(let sequence, let method, let arguments):
             guard let key = session.key else { preconditionFailure("an update must be one of a session") }
             let previous = session.policy.keepsOrder ? session.lastAwaited(before: sequence) : nil
-            let id = ClientCallID(session: key, sequence: sequence, settled: session.settled(with: sequence), after: previous)
+            let id = ClientCallID(
+                session: key, sequence: sequence, settled: session.settled(with: sequence), after: previous)
             return .update(
                 session.group, id, patience: patience, method: method, baggage: baggage ?? [], arguments: arguments)
         case .ask(let question):

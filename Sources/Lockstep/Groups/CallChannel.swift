@@ -265,7 +265,8 @@ final class CallChannel: Sendable {
     private func register(_ place: ShardPlace) async throws -> ShardPlace {
         let registration = Registration(
             group: group, schema: schema, plan: layout.plan, hasState: actorType != nil, place: place,
-            strand: strand, usesCanary: options.usesCanary, runsInline: options.execution == .inline, time: Timestamp(nanoseconds: lockstep_realtime_ns())
+            strand: strand, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
+            time: Timestamp(nanoseconds: lockstep_realtime_ns())
         )
         // A separate task: a cancelled caller must not leave a registration without a replica.
         let outcome = try await Task(executorPreference: registry.pollers.executor(of: queue.poller)) { [registry] in

@@ -173,7 +173,8 @@ struct CatalogueEntry: Codable, Sendable {
     /// The first replica with the state, if all of them want a canary.
     private mutating func chooseCanary(in view: View) {
         let members = view.members.filter { isReplica($0) }
-        let isPossible = keepsState && members.count > 1 && members.allSatisfy { hosts[$0.incarnation]?.usesCanary == true }
+        let isPossible =
+            keepsState && members.count > 1 && members.allSatisfy { hosts[$0.incarnation]?.usesCanary == true }
         canary = isPossible ? members.first { hosts[$0.incarnation]?.standing == .whole }?.incarnation : nil
     }
 

@@ -242,7 +242,9 @@ extension ShardEngine.Active {
     ) throws(ProtocolError) -> (hasWorked: Bool, hasDelivered: Bool) {
         // Asked once: a task may commit something at any time, and what is taken must go with what is forgotten.
         let mustExchange = hasSentAhead || hasWaiters || queue.hasNews
-        guard mustExchange || isMoreLeft || isHeld || core.hasNews else { return (hasWorked: false, hasDelivered: false) }
+        guard mustExchange || isMoreLeft || isHeld || core.hasNews else {
+            return (hasWorked: false, hasDelivered: false)
+        }
         isMoreLeft = false
         if mustExchange, mayChange {
             hasWaiters = queue.exchange(

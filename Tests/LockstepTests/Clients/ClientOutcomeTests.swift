@@ -20,7 +20,8 @@ struct ClientOutcomeTests {
         var id: CallID?
         // A call that was not sent before its deadline has no unknown outcome.
         while id == nil {
-            id = await #expect(throws: LockstepError.self) { try await slow.within(.milliseconds(50)).append(7) }?.callID
+            id = await #expect(throws: LockstepError.self) { try await slow.within(.milliseconds(50)).append(7) }?
+                .callID
         }
         latch.open()
         let outcome = try await slow.group.outcome(of: try #require(id))
@@ -59,11 +60,15 @@ struct ClientOutcomeTests {
     }
 
     /// Makes an update that may be cancelled or run out of time; returns true if the client learns that it has run.
-    private func note(_ line: String, in ledger: Ledger.Handle, disturbedBy random: inout SeededRandom) async throws -> Bool {
+    private func note(_ line: String, in ledger: Ledger.Handle, disturbedBy random: inout SeededRandom) async throws
+        -> Bool
+    {
         let delay = Duration.microseconds(random.pick([0, 10, 100, 1_000, 5_000]))
         let handle = random.oneIn(3) ? ledger.within(delay) : ledger
         let isPipelined = random.oneIn(2)
-        let call = Task { if isPipelined { try await handle.pipeline.note(line).value } else { try await handle.note(line) } }
+        let call = Task {
+            if isPipelined { try await handle.pipeline.note(line).value } else { try await handle.note(line) }
+        }
         if random.oneIn(2) {
             try await Task.sleep(for: delay)
             call.cancel()

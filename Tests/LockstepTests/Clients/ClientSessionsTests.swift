@@ -57,7 +57,9 @@ struct ClientSessionsTests {
                     ran.insert(sequence)
                 }
             }
-            #expect(told.allSatisfy { $0.outcome == (ran.contains($0.sequence) ? .executed : .notExecuted) }, "seed \(seed)")
+            #expect(
+                told.allSatisfy { $0.outcome == (ran.contains($0.sequence) ? .executed : .notExecuted) }, "seed \(seed)"
+            )
         }
     }
 

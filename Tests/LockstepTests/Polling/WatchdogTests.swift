@@ -66,7 +66,10 @@ struct WatchdogTests {
             for poller in 0..<groups {
                 var options = GroupOptions()
                 options.poller = poller
-                slow.append(try await hostEverywhere(GroupID("slow-\(poller)"), on: nodes, options: options) { Slow(actorSystem: $0) })
+                slow.append(
+                    try await hostEverywhere(GroupID("slow-\(poller)"), on: nodes, options: options) {
+                        Slow(actorSystem: $0)
+                    })
             }
             for handle in slow.joined() { _ = try await handle.append(1) }
             var calls: [Call<Void>] = []
