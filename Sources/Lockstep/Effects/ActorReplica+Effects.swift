@@ -1,3 +1,4 @@
+import LockstepFabric
 import Logging
 
 // What updates have left to be done, as the replica's group orders it.

@@ -128,12 +128,15 @@ extension ShardEngine {
     /// Who could give it.
     var sources: [View.Member] { active?.value.part.sources ?? [] }
 
+    /// True if the replica takes part in a view with its state.
+    var hasState: Bool { active != nil && backlog == nil && !hasFailed }
+
     /// Receives the state of a replica with its position, or nil if the replica has none to give.
     typealias StateRequest = @Sendable (_ given: (position: UInt64, snapshot: ReplicaSnapshot)?) -> Void
 
     /// Hands over the state of the replica; that of a canary when its results may be shown.
     mutating func giveState(_ request: @escaping StateRequest) {
-        guard let active, backlog == nil, !hasFailed else { return request(nil) }
+        guard let active, hasState else { return request(nil) }
         guard !isHeld else { return stateRequests.append(request) }
         let position = active.value.core.delivered
         replica.takeSnapshot { result in request((try? result.get()).map { (position, $0) }) }

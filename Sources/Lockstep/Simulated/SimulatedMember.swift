@@ -116,7 +116,7 @@ package final class SimulatedMember: @unchecked Sendable {
     /// True if this node has the state of a group.
     package func has(_ group: GroupID) -> Bool {
         guard let loop else { return false }
-        return loop.shards.value.engines.contains { $0?.value.group == group && $0?.value.givenPosition != nil }
+        return loop.shards.value.engines.contains { $0?.value.group == group && $0?.value.hasState == true }
     }
 
     /// True if other threads have left something for the poller's thread, which wakes it.
