@@ -47,9 +47,7 @@ extension ProcessTests {
 
         @Test(arguments: CanarySetting.allCases) func isNotRunAgainForAClient(setting: CanarySetting) async throws {
             try await runWithCanary(setting) { cluster, _, _ in
-                var configuration = ClientConfiguration(cluster: cluster)
-                configuration.failureTimeout = .seconds(1)
-                let client = try await Client.connect(configuration)
+                let client = try await cluster.connect()
                 let fragile = try await client.group(Fragile.self, "fragile", through: .roundRobin)
                 for _ in 0..<3 { _ = try await fragile.add() }
                 let error = await #expect(throws: LockstepError.self) { try await fragile.value(at: 100) }
@@ -61,7 +59,7 @@ extension ProcessTests {
 
         /// Runs a test with two nodes of this process and one of another, which is the canary, and ends in the test.
         private func runWithCanary(
-            _ setting: CanarySetting, _ body: (String, [Node], [Fragile.Handle]) async throws -> Void
+            _ setting: CanarySetting, _ body: (Cluster, [Node], [Fragile.Handle]) async throws -> Void
         ) async throws {
             let cluster = Cluster(setting)
             let end = Task(executorPreference: OwnThreads()) {
@@ -76,7 +74,7 @@ extension ProcessTests {
                 Fragile(actorSystem: $0)
             }
             #expect(try await groups[0].add() == 1)
-            try await body(cluster.name, nodes, groups)
+            try await body(cluster, nodes, groups)
             _ = await end.value
             await leave(nodes)
         }
@@ -96,16 +94,23 @@ private struct Cluster: Codable {
     let setting: CanarySetting
     private(set) var name = "canary-\(UInt64.random(in: .min ... .max))"
     private var addresses = NodeAddress.free(3).map(\.description)
+    private var seeds: [NodeAddress] { addresses.compactMap { NodeAddress($0) } }
 
     init(_ setting: CanarySetting) { self.setting = setting }
+
+    func connect() async throws -> Client {
+        var configuration = ClientConfiguration(cluster: name)
+        configuration.failureTimeout = .seconds(1)
+        if setting == .betweenHosts { (configuration.seeds, configuration.security) = (seeds, .plaintext) }
+        return try await Client.connect(configuration)
+    }
 
     func join(_ rank: Int) async throws -> Node {
         var configuration = NodeConfiguration(cluster: name, name: ["a", "b", "c"][rank], expecting: 3)
         configuration.failureTimeout = .seconds(2)
         if setting == .betweenHosts {
             configuration.fabric = .tcp(.plaintext)
-            configuration.seeds = addresses.compactMap { NodeAddress($0) }
-            configuration.listen = configuration.seeds[rank]
+            (configuration.seeds, configuration.listen) = (seeds, seeds[rank])
         }
         return try await Node.join(configuration)
     }

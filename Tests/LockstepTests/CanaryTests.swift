@@ -60,16 +60,17 @@ struct CanaryTests {
         let name = "\(#function) \(setting)"
         let latch = Latch.named(name)
         defer { latch.open() }
-        let nodes = try await setting.cluster.found()
+        var cluster = setting.cluster
+        cluster.failureTimeout = .seconds(2)
+        let nodes = try await cluster.found()
         let slow = try await hostEverywhere("slow", on: nodes, options: setting.options) { Slow(actorSystem: $0) }
         let call = try await slow[1].pipeline.pass(name)
         await latch.waitForArrivals(1)
-        async let left: Void = nodes[2].leave()
+        await nodes[2].membership.leave(isAbrupt: true)
         while try await slow[1].group.channel.onPoller({ loop, _ in !loop.isWedged }) { await Task.yield() }
         #expect(latch.arrivals == 1)
         latch.open()
         #expect(try await call.value == 1)
-        await left
         for handle in slow[...1] { #expect(try await handle.numbers() == [0]) }
         await leave(nodes)
     }

@@ -25,10 +25,10 @@ struct ClusterSimulationTests {
 
     /// The seeds that `docs/membership.md` names.
     static let brokenRules: [(name: String, seed: UInt64)] = [
-        ("hearing", 1959), ("stop", 11), ("majority", 11), ("wedge", 1), ("promise", 1613), ("quorum", 45), ("trim", 1),
-        ("same-ballot", 76), ("drop", 1), ("slots", 1), ("transfer", 1), ("channel", 588), ("grant", 1383),
+        ("hearing", 1959), ("stop", 11), ("majority", 11), ("wedge", 1), ("promise", 1613), ("quorum", 76), ("trim", 1),
+        ("same-ballot", 76), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 588), ("grant", 1383),
         ("query", 7),
-        ("votes", 85), ("state", 130), ("place", 818), ("canary", 25), ("clear", 22),
+        ("votes", 85), ("state", 130), ("place", 707), ("canary", 25), ("clear", 22), ("announce", 27),
     ]
 
     @Test("fail without any of their rules", arguments: brokenRules)
@@ -64,7 +64,7 @@ struct ClusterSimulationTests {
 
     @Test("have a seed for every rule, or a test of its own")
     func everyRuleHasItsSeed() {
-        #expect(Set(Self.brokenRules.map(\.name) + DeadMembersTests.rules) == Set(Rules.membership.names))
+        #expect(Set(Self.brokenRules.map(\.name) + DeadMembersTests.rules + AnnouncementTests.rules) == Set(Rules.membership.names))
     }
 
     @Test("change nothing where nothing happens")
