@@ -34,8 +34,8 @@ package struct ClusterSimulation: Sendable {
     }
 
     /// A scenario that somebody wrote; the seed decides about everything else.
-    package init(_ scenario: ClusterScenario, seed: UInt64 = 1, isTraced: Bool = false) {
-        self.init(seed: seed, rules: .all, isTraced: isTraced) { _ in
+    package init(_ scenario: ClusterScenario, seed: UInt64 = 1, rules: Rules = .all, isTraced: Bool = false) {
+        self.init(seed: seed, rules: rules, isTraced: isTraced) { _ in
             scenario
         } workload: {
             CallWorkload($0)
@@ -113,6 +113,11 @@ package struct ClusterSimulation: Sendable {
         }
         let end = settled + Self.patience * scenario.settings.timeout
         if !runTo(end, world, until: { world.isAtRest }), world.violation == nil {
+            // A bad update that has waited for its group may since have ended a member that the cluster needs.
+            if world.lastBadUpdate >= settled, !world.hasMajority {
+                world.finish(isAtRest: false)
+                return false
+            }
             world.report(
                 Violation(.progress, "The faults have ended, and the cluster does not go on: \(world.summary)."))
         }

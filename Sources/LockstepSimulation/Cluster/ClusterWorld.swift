@@ -19,6 +19,8 @@ final class ClusterWorld {
     var history = ClusterHistory()
     private(set) var violation: Violation?
     private(set) var isHealed = false
+    /// The time at which an update last ended a process.
+    private(set) var lastBadUpdate: Int64 = 0
     /// Those that stand still in the middle of a turn, the last one innermost.
     var stoppedInTurn: [ClusterProcess] = []
     private var nodes: [ClusterProcess?]
@@ -133,6 +135,7 @@ final class ClusterWorld {
 
     /// A process has ended at an update. Somebody starts it again.
     func noteEnd(of process: ClusterProcess) {
+        lastBadUpdate = clock.now
         let index = process.index
         clock.schedule(after: random.pick(100...5_000)) { [unowned self] in
             if nodes[index]?.isAlive == false { start(index) }
