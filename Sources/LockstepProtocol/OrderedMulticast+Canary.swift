@@ -62,7 +62,8 @@ extension OrderedMulticast {
     /// Notes at the canary that the messages that were taken have run. The others hear of it with the next ``publish(_:)``.
     package mutating func noteSurvived() throws(ProtocolError) {
         guard isAhead, stage == .running else { return }
-        isAhead = false
+        // Stable rounds without a message may lie behind the last one.
+        (isAhead, restedAt) = (false, cursor)
         line.canaryStep = CanaryStep(survived: cursor).count
         if hasAnnouncements {
             if let next = try nextStableMessage() { announce(next) }

@@ -77,6 +77,9 @@ extension OrderedMulticast {
     /// Everything below has been delivered here.
     package var delivered: UInt64 { cursor }
 
+    /// False if the trim may lie before a position of another member: the final of a shard with a canary does not cover it.
+    package func maySkip(to position: UInt64) -> Bool { canary == nil || position <= final?.position ?? .max }
+
     /// Passes over what another member has delivered already, whose state this one has been given. By then every member
     /// has received it.
     package mutating func skip(to position: UInt64) throws(ProtocolError) {

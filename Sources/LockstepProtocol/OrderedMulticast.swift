@@ -42,7 +42,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// True if the canary has taken messages, and has not noted yet that it has survived them.
     package internal(set) var isAhead = false
     /// The value of ``stable`` for which everything that may run has been taken.
-    private var restedAt: UInt64 = 0
+    var restedAt: UInt64 = 0
     private var hasSpokenThisTurn = false
     private var releasedBytes = 0
     private let releasedBytesMax: Int

@@ -38,6 +38,28 @@ struct CallTests {
         }
     }
 
+    @Test func isUnknownToAReplicaThatHadNoStateWhenItRan() async throws {
+        let latch = Latch.named(#function)
+        defer { latch.open() }
+        let cluster = TestCluster(size: 2)
+        var nodes = try await cluster.found()
+        let slow = try await hostEverywhere("slow", on: nodes, options: inLane()) { Slow(actorSystem: $0) }
+        // No replica gives its state while this runs.
+        _ = try await slow[0].pipeline.pass(#function)
+        await latch.waitForArrivals(2)
+        nodes.append(try await cluster.join("c"))
+        let late = try await nodes[2].host("slow") { Slow(actorSystem: $0) }
+        while try slow[1].group.channel.queue.replicas.count < 3 { await Task.yield() }
+        let id = try #require(try await slow[1].pipeline.append(7).id)
+        await nodes[1].membership.leave(isAbrupt: true)
+        _ = try await nodes[2].view { $0.members.count == 2 }
+        #expect(try await late.group.outcome(of: id) == .unknown)
+        latch.open()
+        _ = try await late.numbers()
+        #expect(try await late.group.outcome(of: id) == .unknown)
+        await leave(nodes)
+    }
+
     @Test func thatIsCancelledWhileItWaitsForRoomDoesNotRun() async throws {
         try await withLedgers { nodes, ledgers in
             try await whileBlocked(nodes[1]) {

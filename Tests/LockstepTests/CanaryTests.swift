@@ -55,6 +55,30 @@ struct CanaryTests {
         await leave(nodes)
     }
 
+    @Test("answers a query that came to a dedicated thread in the middle of an update")
+    func queryInAnUpdate() async throws {
+        let latch = Latch.named(#function)
+        defer { latch.open() }
+        try await withCluster(of: 3) { nodes in
+            let options = CanarySetting.dedicatedThread.options
+            let slow = try await hostEverywhere("slow", on: nodes, options: options) { Slow(actorSystem: $0) }
+            _ = try await slow[1].pipeline.pass(#function)
+            await latch.waitForArrivals(1)
+            let query = Task.immediate { try await slow[0].reading(.leased).numbers() }
+            await reachPoller(of: nodes[0])
+            latch.open()
+            #expect(try await query.value == [0])
+        }
+    }
+
+    @Test("keeps the outcome of another group's call if the canary is lost at its repetition")
+    func repeatedCall() {
+        let ids = [1, 2, 3].map { EffectID(group: "source", place: EffectID.Place(version: $0, index: 0)) }
+        var calls = ForwardedCalls()
+        calls.note(ids[1], failure: nil)
+        #expect(ids.map { calls.skip($0, because: "lost") } == [nil, nil, "lost"])
+    }
+
     @Test("runs an update that a change of views meets on the canary first", arguments: CanarySetting.allCases)
     func viewChangeInAnUpdate(setting: CanarySetting) async throws {
         let name = "\(#function) \(setting)"

@@ -27,6 +27,13 @@ struct ForwardedCalls {
         last[call.group.name] = Outcome(place: call.place, failure: failure)
     }
 
+    /// Passes over an attempt at a call, because a canary was lost at it. Returns the call's failure; nil if it has run before.
+    mutating func skip(_ call: EffectID, because reason: String) -> String? {
+        if let known = outcome(of: call) { return known.failure }
+        note(call, failure: reason)
+        return reason
+    }
+
     // MARK: - As state of the replica
 
     func hash(into hasher: inout StateHasher) {

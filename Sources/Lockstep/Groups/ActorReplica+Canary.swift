@@ -34,21 +34,20 @@ extension ActorReplica {
         }
         let error = Self.skipped("\"\(Self.name(of: header.method))\"")
         nonisolated(unsafe) let replica = self
-        let outcome = actor.inIsolation { replica.settle(header, message.payload, error, on: $0) }
+        let reply: PendingReply? = if case .reply(let reply) = waiting { reply } else { nil }
+        actor.inIsolation { replica.settle(header, message.payload, error, reply, on: $0) }
         logger.error(
             "an update was not run, because the process of another replica ended while it ran it",
             metadata: ["method": "\(Self.name(of: header.method))", "bytes": "\(message.payload.count)"])
-        guard case .reply(let reply) = waiting else { return }
-        if let outcome { return reply.succeed(outcome) }
-        reply.fail(header.kind == .session || header.kind == .clientCall ? Self.skippedSession : error)
+        reply?.fail(header.kind == .session || header.kind == .clientCall ? Self.skippedSession : error)
     }
 
-    /// Takes out of the state what would bring the message back.
-    ///
-    /// - Returns: The answer to the client that sent it.
+    /// Takes out of the state what would bring the message back. Answers a call whose outcome the state keeps: an earlier attempt
+    /// at it may have run.
     private func settle(
-        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ error: LockstepError, on actor: isolated Actor
-    ) -> ClientAnswer? {
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ error: LockstepError, _ reply: PendingReply?,
+        on actor: isolated Actor
+    ) {
         let system = actor.actorSystem
         switch header.kind {
         case .call, .askedUpdate, .askedQuery, .answer, .report: break
@@ -61,9 +60,9 @@ extension ActorReplica {
             driver.noteDone(done.place)
             _ = system.withEffects { $0.outbox.remove(done.place) }
         case .forwarded:
-            if let id = try? header.origin(of: payload) {
-                system.withEffects { $0.forwarded.note(id, failure: error.message) }
-            }
+            guard let id = try? header.origin(of: payload) else { break }
+            let failure = system.withEffects { $0.forwarded.skip(id, because: error.message) }
+            if let failure { reply?.fail(ForwardedFailure(description: failure)) } else { reply?.succeed(()) }
         case .session:
             switch try? header.content(of: payload) as SessionRecord {
             case .due(let key, let heard): _ = system.withEffects { $0.sessions.expire(key, heard: heard) }
@@ -73,9 +72,8 @@ extension ActorReplica {
         case .clientCall:
             guard let id = ClientCallID(header.baggage(in: payload)) else { break }
             let outcome = system.withEffects { $0.sessions.skip(id, with: ClientOutcome(.failure(error)), at: now()) }
-            return outcome.map { ClientAnswer(version: system.version, outcome: $0) }
+            if let outcome { reply?.succeed(ClientAnswer(version: system.version, outcome: outcome)) }
         }
-        return nil
     }
 
     /// The client sends such a message again.

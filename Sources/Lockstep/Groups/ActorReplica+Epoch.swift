@@ -71,6 +71,8 @@ extension ActorReplica {
 
     private func take(_ other: Actor, with snapshot: ReplicaSnapshot) {
         use(other)
+        // This replica has not run the messages of the views in which it waited.
+        history.value = CallHistory()
         queue.changes.begin(at: system.version)
         counts.value.updates = snapshot.updates
         for place in counts.value.executed.indices where place < snapshot.executed.count {

@@ -226,7 +226,10 @@ final class CallChannel: Sendable {
         switch call.origin {
         case .member(let message):
             // In this order: an update that runs in between is found.
-            let isOver = try await onPoller { loop, shard in loop.hasFailed(shard: shard) }
+            let (isOver, lacksState) = try await onPoller { loop, shard in
+                (loop.hasFailed(shard: shard), loop.lacksState(shard: shard))
+            }
+            guard !lacksState else { return .unknown }
             return try await onReplica { $0.outcome(of: message, isOver: isOver) }
         case .client(let session, let sequence):
             let (record, reply) = (SessionRecord.withdraw(session, sequence: sequence), PendingReply(onCancel: .ends))

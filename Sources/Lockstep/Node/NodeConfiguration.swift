@@ -31,7 +31,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// How long the node's own thread may be at one update, or at one piece of a task that prefers
     /// ``Node/executor``. If that takes longer, the log names the method, and the node leaves its cluster, so that the others do
     /// not wait for it for ever. It stays where the other replicas need as long for the update: up to three times the longest time
-    /// of any of them. Updates in a ``GroupOptions/Execution/lane`` do not count.
+    /// of any of them. Updates in a ``GroupOptions/Execution/lane`` count only while a change of views waits for a canary.
     public var stuckLimit: Duration = .seconds(10)
     /// A member that is not heard for so long is left out of the next view: at least 20 milliseconds. On one host the
     /// death of a process is noticed at once, so this is for those that hang or are stopped; one that only gets no

@@ -173,14 +173,15 @@ final class Tenure: Sendable {
         if channel != nil { registry.pollers.stalls.note(duration) }
         for channel in channels { channel.queue.expireAll(at: now(), Self.isBusy) }
         guard duration >= limit else { return true }
-        let isUpdate = channel?.method(step.method)?.kind == .update || channel?.options.execution == .lane
+        let kind = channel?.method(step.method)?.kind
+        let isUpdate = kind == .update || channel?.options.execution == .lane
         let verdict = StallVerdict(
             after: duration, limit: limit,
             others: channel.map { channel in
                 channel.queue.replicas.filter { $0.incarnation != registry.view.me.incarnation }
                     .map { registry.pollers.stalls.stall(of: $0.incarnation) }
             },
-            isAhead: isUpdate && channel?.queue.isCanary == true)
+            isAhead: isUpdate && channel?.queue.isCanary == true, isOwn: kind == .query || kind == .direct)
         guard verdict == .stays else {
             abandon(step, after: duration)
             return false

@@ -175,7 +175,9 @@ extension PollerLoop {
 
     /// Another member's state has come.
     func putState(_ shard: Int, position: UInt64, in number: UInt64, _ snapshot: ReplicaSnapshot) {
-        guard number == view.number, let engine = shards.value[shard], engine.value.needsState else {
+        guard number == view.number, let engine = shards.value[shard], engine.value.needsState,
+            engine.value.active?.value.core.maySkip(to: position) == true
+        else {
             return snapshot.finish()
         }
         do throws(ProtocolError) {

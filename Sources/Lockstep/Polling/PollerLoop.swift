@@ -473,6 +473,9 @@ final class PollerLoop {
     /// True if a shard delivers nothing more.
     func hasFailed(shard: Int) -> Bool { shards.value[shard]?.value.hasFailed ?? true }
 
+    /// True if the replica of a shard has still to be given its state.
+    func lacksState(shard: Int) -> Bool { shards.value[shard]?.value.backlog != nil }
+
     /// Somebody waits for replicas.
     func add(_ waiter: ReplicaWaiter) {
         replicaWaiters.append(waiter)

@@ -10,7 +10,9 @@ final class StallBoard: Sendable {
     private let others = Mutex<[UInt64: UInt64]>([:])
 
     /// The duration of this node's longest recent update in milliseconds, as members tell it; 0 if none took long.
-    var word: UInt64 { UInt64(clamping: own.withLock { $0.duration.nanoseconds } / 1_000_000) }
+    var word: UInt64 {
+        UInt64(clamping: own.withLock { $0.until > 0 && now() <= $0.until ? $0.duration.nanoseconds : 0 } / 1_000_000)
+    }
 
     /// Notes that a poller of this node has been at one update for so long.
     func note(_ duration: Duration) {
@@ -45,12 +47,14 @@ enum StallVerdict {
     ///   - limit: ``NodeConfiguration/stuckLimit``.
     ///   - others: How long each other replica of the group is or was at an update; nil if the step is no part of a group.
     ///   - isAhead: True if the other replicas wait for this one to run an update.
-    init(after duration: Duration, limit: Duration, others: [Duration]?, isAhead: Bool) {
+    ///   - isOwn: True if the step is a query or a direct method, which only this replica runs. Then one other replica that is well
+    ///     is enough: members that hang at the same time must not excuse each other.
+    init(after duration: Duration, limit: Duration, others: [Duration]?, isAhead: Bool, isOwn: Bool) {
         guard let others else {
             self = .leaves
             return
         }
-        guard let slowest = others.max() else {
+        guard let slowest = isOwn ? others.min() : others.max() else {
             self = .stays
             return
         }

@@ -64,7 +64,9 @@ struct ClusterSimulationTests {
 
     @Test("have a seed for every rule, or a test of its own")
     func everyRuleHasItsSeed() {
-        #expect(Set(Self.brokenRules.map(\.name) + DeadMembersTests.rules + AnnouncementTests.rules) == Set(Rules.membership.names))
+        #expect(
+            Set(Self.brokenRules.map(\.name) + DeadMembersTests.rules + AnnouncementTests.rules)
+                == Set(Rules.membership.names))
     }
 
     @Test("change nothing where nothing happens")

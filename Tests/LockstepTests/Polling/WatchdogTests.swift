@@ -80,6 +80,14 @@ struct WatchdogTests {
         }
     }
 
+    @Test func twoMembersThatHangInQueriesLeaveIfAThirdIsWell() {
+        func verdict(_ others: Duration...) -> StallVerdict {
+            StallVerdict(after: .seconds(11), limit: .seconds(10), others: others, isAhead: false, isOwn: true)
+        }
+        #expect(verdict(.seconds(11), .zero) == .leaves)
+        #expect(verdict(.seconds(11), .seconds(11)) == .stays)
+    }
+
     @Test func isStuckWhereOthersGoOn() async throws {
         let log = LogLines()
         let configure: @Sendable (inout NodeConfiguration) -> Void = { $0.stuckLimit = .milliseconds(300) }
