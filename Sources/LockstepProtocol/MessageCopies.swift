@@ -1,7 +1,5 @@
 /// Copies of the messages that a member has taken, valid until it takes more.
-///
-/// `@unchecked Sendable`: it belongs to one ``OrderedMulticast``.
-final class MessageCopies: @unchecked Sendable {
+struct MessageCopies: ~Copyable {
     private static let capacity = 32 << 10
     private let memory = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 64)
     private var used = 0
@@ -13,24 +11,24 @@ final class MessageCopies: @unchecked Sendable {
     init(but me: Int) { self.me = me }
 
     deinit {
-        clear()
+        for memory in large { memory.deallocate() }
         memory.deallocate()
     }
 
     /// Forgets the copies.
     @inline(__always)
-    func clear() {
+    mutating func clear() {
         used = 0
         if !large.isEmpty { freeLarge() }
     }
 
-    private func freeLarge() {
+    private mutating func freeLarge() {
         for memory in large { memory.deallocate() }
         large = []
     }
 
     @inline(__always)
-    func copy(_ message: OrderedMulticast.Message) -> OrderedMulticast.Message {
+    mutating func copy(_ message: OrderedMulticast.Message) -> OrderedMulticast.Message {
         guard message.sender != me, let source = message.payload.baseAddress else { return message }
         let count = message.payload.count
         let place = makeRoom(count)
@@ -41,7 +39,7 @@ final class MessageCopies: @unchecked Sendable {
     }
 
     @inline(__always)
-    private func makeRoom(_ count: Int) -> UnsafeMutableRawPointer {
+    private mutating func makeRoom(_ count: Int) -> UnsafeMutableRawPointer {
         // The alignment that any value may need.
         let size = (count &+ 15) & ~15
         guard size <= Self.capacity &- used else { return makeLargeRoom(size) }
@@ -49,7 +47,7 @@ final class MessageCopies: @unchecked Sendable {
         return memory + used
     }
 
-    private func makeLargeRoom(_ size: Int) -> UnsafeMutableRawPointer {
+    private mutating func makeLargeRoom(_ size: Int) -> UnsafeMutableRawPointer {
         let room = UnsafeMutableRawPointer.allocate(byteCount: size, alignment: 64)
         large.append(room)
         return room

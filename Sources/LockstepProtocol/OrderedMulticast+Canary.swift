@@ -12,8 +12,13 @@ extension OrderedMulticast {
     // MARK: - At the canary
 
     /// True if messages may be taken. From when it has wedged to the trim, a member of a shard with a canary takes none.
+    @inline(__always)
     mutating func canTake() throws(ProtocolError) -> Bool {
         guard canary != nil, stage != .trimmed else { return true }
+        return try canaryLetsTake()
+    }
+
+    private mutating func canaryLetsTake() throws(ProtocolError) -> Bool {
         guard stage == .running, !isAhead else { return false }
         guard isCanary, let next = try nextStableMessage() else { return true }
         guard hasAnnouncements else { return beginAhead(at: next) }
@@ -54,6 +59,7 @@ extension OrderedMulticast {
     }
 
     /// The canary runs the messages that it has taken, and takes no more until ``noteSurvived()``.
+    @inline(__always)
     mutating func endTaking(hasMessages: Bool) {
         guard isCanary, stage == .running else { return }
         if hasMessages { isAhead = true } else { runningMark?.clear() }
@@ -91,6 +97,7 @@ extension OrderedMulticast {
     // MARK: - At every member
 
     /// Repeats the step of an announcing canary in this member's counters.
+    @inline(__always)
     mutating func echoCanary() {
         if hasAnnouncements, let other = otherCanary { line.canaryStep = max(line.canaryStep, count(other.canaryStep)) }
     }

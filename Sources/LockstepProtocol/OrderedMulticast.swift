@@ -59,7 +59,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// The stability that others have been woken for.
     private var announced: UInt64 = 0
     /// Nil if messages are read in the memory of their senders.
-    private let copies: MessageCopies?
+    private nonisolated(unsafe) let copies: ThreadBound<MessageCopies>.Place?
+    /// Keeps ``copies``, so that taking a message counts no references.
+    private nonisolated(unsafe) let copiesOwner: ThreadBound<MessageCopies>?
 
     /// A sender, and how far it has been read.
     struct Source {
@@ -114,6 +116,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var spoken: UInt64 = 0
         var canaryStep: UInt64 = 0
 
+        @inline(__always)
         func write(to region: Region, at start: Int, _ tag: ViewTag) {
             region.storeReleasing(Counter.pack(canaryStep, tag), at: start + Line.canaryStep)
             region.storeReleasing(Counter.pack(spoken, tag), at: start + Line.spoken)
@@ -197,7 +200,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         }
         let ringSizeMin = layout.senders.map { layout.members[$0].ring.count }.min() ?? 0
         releasedBytesMax = ringSizeMin / 8
-        self.copies = copies ? MessageCopies(but: layout.me) : nil
+        copiesOwner = copies ? ThreadBound(MessageCopies(but: layout.me)) : nil
+        self.copies = copiesOwner?.place
     }
 
     /// Far enough from the end of the counters for whatever is on its way.
@@ -325,7 +329,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         if mayTake: (Message) -> Bool
     ) throws(ProtocolError) -> (message: Message?, isMoreLeft: Bool) {
         let before = cursor
-        copies?.clear()
+        copies?.value.clear()
         guard try canTake() else { return (nil, false) }
         var hasMessage = false
         defer { endTaking(hasMessages: hasMessage) }
@@ -356,7 +360,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
                 let message = Message(sender: sources[run.place].member, position: run.position, payload: payload)
                 guard mayTake(message) else { return true }
             }
-            _ = run.take(1, of: &sources[run.place], every: 1, from: 0) { taken = copies?.copy($1) ?? $1 }
+            _ = run.take(1, of: &sources[run.place], every: 1, from: 0) { taken = copies?.value.copy($1) ?? $1 }
             return run.isDamaged || run.findNext(in: sources, stable: stable)
         }
         (cursor, paddedBelow) = (run.cursor, run.paddedBelow)
@@ -378,8 +382,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         defer { endTaking(hasMessages: count > 0) }
         do throws(ProtocolError) {
             if let copies {
-                copies.clear()
-                count = try take(upTo: countMax) { body($0, copies.copy($1)) }
+                copies.value.clear()
+                count = try take(upTo: countMax) { body($0, copies.value.copy($1)) }
             } else {
                 count = try take(upTo: countMax, body)
             }
@@ -392,6 +396,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     }
 
     /// Throws if another member uses the memory of this view for a later one. This member is out of the cluster then.
+    @inline(__always)
     func checkPlace() throws(ProtocolError) {
         guard rules.contains(.place) else { return }
         atomicMemoryFence(ordering: .acquiring)
@@ -574,6 +579,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     // MARK: - What a turn is made of
 
     /// Reads the line of each other member; returns the last round in use, and what all of them have received.
+    @inline(__always)
     private mutating func readLines() -> (spoken: UInt64, received: UInt64) {
         var (spoken, received) = (UInt64(0), UInt64.max)
         for index in others.indices {
@@ -587,6 +593,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         return (spoken, received)
     }
 
+    @inline(__always)
     private mutating func noteFilled(_ rounds: UInt64, at place: Int) {
         guard rounds > sources[place].filled else { return }
         sources[place].filled = rounds
@@ -594,6 +601,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     }
 
     /// A sender that has nothing to say fills its rounds up to those in use by others, and some ahead.
+    @inline(__always)
     private mutating func fillNulls(upTo inUse: UInt64) {
         guard let sendingPlace, rules.contains(.null) else { return }
         let ahead = hasSpokenThisTurn ? 0 : nullWindow
@@ -604,6 +612,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// Says with which rounds the ring becomes free. Much padding behind the last message takes a null, so that it is
     /// released although nothing follows.
+    @inline(__always)
     private mutating func markRing() {
         guard isSender else { return }
         if hasSpokenThisTurn { writer.mark(line.spoken - 1) }
@@ -616,6 +625,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     }
 
     /// The first position that is missing when each sender has filled its rounds so far.
+    @inline(__always)
     private var filledPrefix: UInt64 {
         var least = sources.isEmpty ? 0 : UInt64.max
         for place in sources.indices { least = min(least, position(sources[place].filled, place)) }
@@ -642,12 +652,14 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         paddedBelow = max(paddedBelow, position(sources[place].reader.paddedBelow, place))
     }
 
+    @inline(__always)
     mutating func lookAgain() throws(ProtocolError) {
         for place in sources.indices where sources[place].next == .max { try look(place) }
         hasMoreFilled = false
     }
 
     /// Everything that may be delivered has been.
+    @inline(__always)
     private mutating func rest() throws(ProtocolError) {
         guard stable <= positionMax else { throw .countersExhausted }
         switch delivery {
@@ -663,6 +675,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         noteReleased()
     }
 
+    @inline(__always)
     private mutating func noteReleased() {
         if delivery == .total { line.released = cursor }
         for place in sources.indices { releasedBytes += sources[place].reader.takePassedBytes() }

@@ -9,6 +9,7 @@ package struct Claim: Hashable, Sendable {
     /// How many messages.
     package let count: Int
 
+    @inline(__always)
     init(start: UInt64, payloadSize: Int, count: Int) {
         self.start = start
         self.payloadSize = payloadSize
@@ -27,6 +28,7 @@ package struct Claim: Hashable, Sendable {
     package var stride: Int { Record.stride(payload: payloadSize) }
 
     /// Where one of the payloads lies in a ring.
+    @inline(__always)
     package func payload(_ index: Int, in ring: Range<Int>) -> Range<Int> {
         precondition((0..<count).contains(index), "a payload must belong to the claim")
         let record = ring.lowerBound + Int(start & UInt64(ring.count - 1))

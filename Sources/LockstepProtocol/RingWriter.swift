@@ -55,6 +55,7 @@ struct RingWriter {
 
     /// Gives the messages of a claim their rounds, with one header for all; false if the claim was passed, so that
     /// each needs a header at another place.
+    @inline(__always)
     mutating func write(_ claim: Claim, round first: UInt64) -> Bool {
         guard claim.start >= written else { return false }
         pass(to: claim.start, round: first)
@@ -63,7 +64,7 @@ struct RingWriter {
         markMuch(first)
         let description = Record.describe(.messages, claim.payloadSize, number: claim.count)
         writeHeader(description, first, at: ring.lowerBound + place(written))
-        markParts(of: claim, round: first)
+        if claim.count > 1 { markParts(of: claim, round: first) }
         written = claim.end
         spokenBelow = written
         markMuch(first + UInt64(claim.count - 1))
@@ -72,6 +73,7 @@ struct RingWriter {
     }
 
     /// The same as ``mark(_:)``, unless there is so little that it can wait for the next one.
+    @inline(__always)
     private mutating func markMuch(_ round: UInt64) {
         if spokenBelow - markedBelow >= UInt64(ring.count / 64) { mark(round) }
     }

@@ -77,7 +77,8 @@ extension ActorReplica {
     }
 
     func driveEffects() -> Int64? {
-        driver.isDoer && !counts.value.isHeld ? system.withEffects { driver.drive(&$0) } : nil
+        guard driver.isDoer, !counts.value.isHeld else { return nil }
+        return system.withEffects { $0.isIdle ? nil : driver.drive(&$0) }
     }
 
     func stopEffects() { driver.stop() }

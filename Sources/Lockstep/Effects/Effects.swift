@@ -8,6 +8,9 @@ struct Effects {
 
     init() {}
 
+    /// True if no timer stands, no session can end, and no effect waits to begin.
+    var isIdle: Bool { timers.count == 0 && sessions.count == 0 && !outbox.hasNews }
+
     func hash(into hasher: inout StateHasher) {
         timers.hash(into: &hasher)
         outbox.hash(into: &hasher)

@@ -259,7 +259,7 @@ extension ShardEngine.Active {
         let hasSent = sendCommitted(queue)
         core.observe()
         let hasPushed = push(to: fabric)
-        core.followCanary()
+        if part.canary != nil { core.followCanary() }
         if try backlog?.keep(from: &core) != nil {
             return (hasPushed || hasSent || core.owesRelease, false)
         }
@@ -341,6 +341,7 @@ extension ShardEngine.Active {
         return true
     }
 
+    @inline(__always)
     private mutating func sendCommitted(_ queue: SendQueue) -> Bool {
         guard !commits.isEmpty else { return false }
         for commit in commits where !core.send(commit) {

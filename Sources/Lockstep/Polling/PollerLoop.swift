@@ -335,8 +335,8 @@ final class PollerLoop {
     }
 
     private func help(_ shard: Int, _ engine: ThreadBound<ShardEngine>.Place, with reply: PendingReply) {
-        var turns = TurnsOfTask(loop: .passUnretained(self), shard: shard, engine: engine, awaited: reply)
-        turns.run()
+        var turns = TurnsOfTask(loop: .passUnretained(self), shard: shard, engine: engine, awaited: .passUnretained(reply))
+        withExtendedLifetime(reply) { turns.run() }
     }
 
     /// Turns that a task makes. What runs there is not the task's own, and must not see the values that are bound to the task.
@@ -345,7 +345,7 @@ final class PollerLoop {
         let shard: Int
         let engine: ThreadBound<ShardEngine>.Place
         /// The reply that the task waits for; nil for one turn.
-        let awaited: PendingReply?
+        let awaited: Unmanaged<PendingReply>?
         /// True if that turn has found something to do.
         var hasWorked = false
 
@@ -358,7 +358,7 @@ final class PollerLoop {
         private mutating func runHere() {
             loop._withUnsafeGuaranteedRef { loop in
                 if let awaited {
-                    loop.turnUntilAnswered(shard, engine, awaited)
+                    awaited._withUnsafeGuaranteedRef { loop.turnUntilAnswered(shard, engine, $0) }
                 } else {
                     hasWorked = loop.turn(engine, shard)
                 }
