@@ -118,7 +118,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
         @inline(__always)
         func write(to region: Region, at start: Int, _ tag: ViewTag) {
-            region.storeReleasing(Counter.pack(canaryStep, tag), at: start + Line.canaryStep)
+            // Each store may take the cache line from a member that polls it.
+            if canaryStep > 0 { region.storeReleasing(Counter.pack(canaryStep, tag), at: start + Line.canaryStep) }
             region.storeReleasing(Counter.pack(spoken, tag), at: start + Line.spoken)
             region.storeReleasing(Counter.pack(released, tag), at: start + Line.released)
             region.storeReleasing(Counter.pack(sent, tag), at: start + Line.sent)
@@ -127,7 +128,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
         /// Writes the counters of a view that begins.
         static func begin(in region: Region, at start: Int, _ tag: ViewTag) {
-            for word in [Line.running, Line.survived, Line.wedged] {
+            for word in [Line.canaryStep, Line.running, Line.survived, Line.wedged] {
                 region.storeReleasing(Counter.pack(0, tag), at: start + word)
             }
             Counters().write(to: region, at: start, tag)
