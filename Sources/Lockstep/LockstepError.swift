@@ -52,13 +52,13 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let groupHostedTwice = Code("groupHostedTwice")
         /// Not every member hosts the group yet. The call was not executed.
         public static let groupNotActive = Code("groupNotActive")
-        /// The view has too few nodes for the group's layout, or its layout is not known. The call was not executed.
+        /// The view has too few nodes for the group's placement, or its placement is not known. The call was not executed.
         public static let groupSuspended = Code("groupSuspended")
         /// This node hosts the group as a spare, or the member that was called has no replica of it in this view. The call
         /// was not executed.
         public static let notReplica = Code("notReplica")
-        /// Members give a group different layouts.
-        public static let layoutMismatch = Code("layoutMismatch")
+        /// Members give a group different placements.
+        public static let placementMismatch = Code("placementMismatch")
         /// This member hosts the group without a ring of its own, so it cannot send. The call was not executed.
         public static let notSender = Code("notSender")
         /// Members host the group with actors whose methods differ.
@@ -82,7 +82,7 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         /// What a method threw on another member, or on this one when all were asked or it alone; the message has its description.
         public static let methodThrew = Code("methodThrew")
         /// Some member runs a release that does not have the method. The call was not executed.
-        public static let notYet = Code("notYet")
+        public static let methodUnavailable = Code("methodUnavailable")
         /// The call may have been executed, or may be later: it was sent and its result did not come back.
         public static let outcomeUnknown = Code("outcomeUnknown")
         /// The call was not executed, on any replica: the process of one ended while it ran the call ahead of the others

@@ -115,7 +115,7 @@ extension GroupStatus {
             "isActive": .flag(isActive),
             "poller": .integer(UInt64(poller)),
             "missing": .list(missing.map(JSONText.text)),
-            "layout": layout.json,
+            "placement": placement.json,
             "transfer": transfer?.json ?? .null,
             "level": level.map { .integer(UInt64($0)) } ?? .null,
             "updates": .integer(updates),
@@ -126,7 +126,7 @@ extension GroupStatus {
     }
 }
 
-extension GroupStatus.Layout {
+extension GroupStatus.Placement {
     fileprivate var json: JSONText {
         .object([
             "name": .text(name),

@@ -89,7 +89,7 @@ extension NodeStatus.Group {
         let state =
             if !status.missing.isEmpty {
                 "waits for \(status.missing.joined(separator: ", "))"
-            } else if status.layout.suspension != nil {
+            } else if status.placement.suspension != nil {
                 "suspended"
             } else {
                 status.isActive ? "active" : "no replica here"
@@ -102,8 +102,10 @@ extension NodeStatus.Group {
     /// Where it is, and what is not as it should be.
     private var notes: [String] {
         guard let status else { return [] }
-        let layout = status.layout
-        let parts = [("with replicas on", layout.replicas), ("restoring", layout.restoring), ("spares", layout.spares)]
+        let placement = status.placement
+        let parts = [
+            ("with replicas on", placement.replicas), ("restoring", placement.restoring), ("spares", placement.spares),
+        ]
         let places = parts.filter { !$1.isEmpty }.map { "\($0) \($1.joined(separator: ", "))" }.joined(separator: "; ")
         let transfers = [status.transfer].compactMap {
             $0.map {
@@ -111,8 +113,9 @@ extension NodeStatus.Group {
             }
         }
         let slow = status.slow.map { "\($0.name) is behind by \($0.positions) places, for \($0.duration)" }
-        return ["layout \(layout.name), \(places)"] + [layout.suspension].compactMap { $0.map { "calls wait: \($0)" } }
-            + transfers + layout.warnings + slow + (status.divergence.map { ["\($0)"] } ?? [])
+        return ["placement \(placement.name), \(places)"]
+            + [placement.suspension].compactMap { $0.map { "calls wait: \($0)" } }
+            + transfers + placement.warnings + slow + (status.divergence.map { ["\($0)"] } ?? [])
     }
 
     private var methods: [String] {

@@ -23,7 +23,7 @@ public final class Coordination: Sendable {
         /// member cannot tell a change of views from being cut off before it is over.
         public var grace: Duration?
         /// How this node takes part in the two groups behind all that is shared: a value, an item or a message takes up to a quarter
-        /// of `ringBytes`, and with `.lane` much of it does not hold up the node's other groups. `usesCanary` has no effect: these
+        /// of `ringBytes`, and with `.dedicatedThread` much of it does not hold up the node's other groups. `usesCanary` has no effect: these
         /// groups run no code of yours, and must not lose an update with a canary.
         public var group = {
             var options = GroupOptions()
@@ -42,7 +42,7 @@ public final class Coordination: Sendable {
 
     let coordinator: Coordinator.Handle
     let store: Store.Handle
-    let desk: Desk
+    let requests: PendingRequests
     let scopes: Scopes
     /// Sees what was published to this process.
     let consistency: Consistency
@@ -55,9 +55,9 @@ public final class Coordination: Sendable {
     ) {
         (self.coordinator, self.store, self.consistency) = (coordinator, store, consistency)
         self.forgottenAfter = forgottenAfter
-        let scopes = Scopes(patience: patience) { coordinator.group.timeOutOfTouch }
+        let scopes = Scopes(patience: patience) { coordinator.group.timeSinceLeaseExpired }
         self.scopes = scopes
-        desk = Desk(coordinator.group, on: executor) { scopes.cancelAll() }
+        requests = PendingRequests(coordinator.group, on: executor) { scopes.cancelAll() }
     }
 
     convenience init(_ node: Node, _ options: Options) async throws {
@@ -68,21 +68,21 @@ public final class Coordination: Sendable {
         var group = options.group
         group.usesCanary = false
         // These placements never take a replica from a member, which could not give back its locks then.
-        let layout = options.replicas.map { GroupLayout.replicas($0, atLeast: 1) } ?? .everyone
-        try await self.init(on: node, grace: grace, patience: grace * 4 / 5, layout: layout, group)
+        let placement = options.replicas.map { ReplicaPlacement.replicas($0, atLeast: 1) } ?? .everyone
+        try await self.init(on: node, grace: grace, patience: grace * 4 / 5, placement: placement, group)
     }
 
     /// - Parameters:
     ///   - grace: See ``Options/grace``.
     ///   - patience: What is held is given up after so long out of touch.
     package convenience init(
-        on host: some GroupHost, grace: Duration, patience: Duration, layout: GroupLayout = .everyone,
+        on host: some GroupHost, grace: Duration, patience: Duration, placement: ReplicaPlacement = .everyone,
         _ options: GroupOptions
     ) async throws {
-        let coordinator = try await host.host(Self.turns, layout: layout, options: options) {
+        let coordinator = try await host.host(Self.turns, placement: placement, options: options) {
             Coordinator(grace: grace, actorSystem: $0)
         }
-        let store = try await host.host(Self.values, layout: layout, options: options) { Store(actorSystem: $0) }
+        let store = try await host.host(Self.values, placement: placement, options: options) { Store(actorSystem: $0) }
         // Its replica has executed what is published; and on its thread no other has to wake up for that.
         self.init(coordinator, store, patience: patience, on: host.executor, .local)
     }
@@ -94,7 +94,7 @@ public final class Coordination: Sendable {
         self.init(
             coordinator, store, patience: timeout * 4 / 5, on: nil, .linearizable, forgottenAfter: timeout * 2)
         // So that it is not late when its turn comes.
-        desk.beginReading()
+        requests.beginReading()
     }
 
     private static let turns: GroupID = "coordination.turns"
@@ -121,13 +121,13 @@ public final class Coordination: Sendable {
         at key: String, within timeout: Duration?, _ request: @escaping @Sendable (Ticket) async throws -> UInt64?,
         withdraw: @escaping @Sendable (Ticket) async throws -> Void
     ) async throws -> (ticket: Ticket, token: UInt64) {
-        let (ticket, turn) = desk.open(key)
+        let (ticket, turn) = requests.open(key)
         let asking = timeout.map { _ in Task.immediate { [self] in await ask(ticket, turn, request) } }
         do {
-            if asking == nil, let token = try await request(ticket), desk.close(ticket) { return (ticket, token) }
+            if asking == nil, let token = try await request(ticket), requests.close(ticket) { return (ticket, token) }
             return (ticket, try await token(of: turn, within: timeout))
         } catch {
-            desk.close(ticket)
+            requests.close(ticket)
             asking?.cancel()
             await asking?.value
             // The withdrawal takes its place in the order before the caller asks for anything else.
@@ -140,7 +140,7 @@ public final class Coordination: Sendable {
     /// Sends a request that has a timeout. The turn ends with the request's token or error.
     private func ask(_ ticket: Ticket, _ turn: Turn, _ request: (Ticket) async throws -> UInt64?) async {
         do {
-            if let token = try await request(ticket), desk.close(ticket) { turn.end(.success(token)) }
+            if let token = try await request(ticket), requests.close(ticket) { turn.end(.success(token)) }
         } catch {
             turn.end(.failure(error))
         }
@@ -170,7 +170,7 @@ public final class Coordination: Sendable {
                 // A member without a replica holds nothing.
                 return false
             } catch {
-                if let forgottenAfter, coordinator.group.timeOutOfTouch >= forgottenAfter {
+                if let forgottenAfter, coordinator.group.timeSinceLeaseExpired >= forgottenAfter {
                     // Without a majority the group keeps sessions for as long. What is not given back ends with this one.
                     coordinator.group.abandonSession()
                     return false
@@ -214,7 +214,7 @@ extension Node {
     public func coordination(
         _ options: Coordination.Options = Coordination.Options()
     ) async throws -> Coordination {
-        try await companion { try await Coordination($0, options) }
+        try await nodeLocal { try await Coordination($0, options) }
     }
 
     /// The lock of a name: see ``Coordination/lock(_:)``.

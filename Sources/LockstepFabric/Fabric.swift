@@ -13,17 +13,17 @@ package protocol Fabric: AnyObject {
     /// What has arrived of a peer's region.
     func mirror(of peer: Peer) -> Mirror
 
-    /// Makes a range of my region visible to peers, with the values that it has now. What is pushed on one strand stays in
+    /// Makes a range of my region visible to peers, with the values that it has now. What is pushed on one partition stays in
     /// order.
-    func push(_ range: Range<Int>, to peers: PeerSet, on strand: Int)
+    func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int)
 
-    /// Rings a bell at peers, after what was pushed before on the strand: `bell` says what has changed, so that a turn there looks
+    /// Rings a bell at peers, after what was pushed before on the partition: `bell` says what has changed, so that a turn there looks
     /// at that alone. Peers that sleep are woken; where pushes are visible at once, only if `isNeeded` says so, which
     /// is asked behind a full fence and may be left out if nobody sleeps.
     ///
     /// Where it costs a push, a bell does not ring for what was pushed if it was the last that rang there: the peer goes on
     /// looking (``standingBells``).
-    func notify(_ peers: PeerSet, of bell: Int, on strand: Int, wakingWhen isNeeded: () -> Bool)
+    func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool)
 
     /// What was pushed leaves, and wakes nobody: for peers that are known to look.
     func flush(_ peers: PeerSet)
@@ -57,7 +57,7 @@ extension Fabric {
 
     package func coresWantedByPeers(beside core: Int) -> [Int] { [] }
 
-    /// For who has one strand.
+    /// For who has one partition.
     package func push(_ range: Range<Int>, to peers: PeerSet) { push(range, to: peers, on: 0) }
 
     package func notify(_ peers: PeerSet, of bell: Int, wakingWhen isNeeded: () -> Bool) {

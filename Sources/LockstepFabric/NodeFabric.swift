@@ -29,11 +29,11 @@ package final class NodeFabric: Fabric {
     /// The bells that this thread rings for peers on its host, in my region.
     private struct BellRing {
         let channel: FabricChannel
-        /// For whom it rings: those of different numbers of pollers share strands in different ways.
-        var shares: [StrandShare] = []
+        /// For whom it rings: those of different numbers of pollers share partitions in different ways.
+        var shares: [PartitionShare] = []
         var count: UInt64 = 0
 
-        func carries(_ strand: Int) -> Bool { shares.contains { $0.contains(strand) } }
+        func carries(_ partition: Int) -> Bool { shares.contains { $0.contains(partition) } }
     }
 
     /// Connects one of a node's threads, which calls everything else, to its peers. Each of the node's pollers has a fabric of
@@ -106,7 +106,7 @@ package final class NodeFabric: Fabric {
         for link in links.value {
             let place = rings.firstIndex { $0.channel == link.channel } ?? rings.endIndex
             if place == rings.endIndex { rings.append(BellRing(channel: link.channel)) }
-            if !rings[place].shares.contains(link.strands) { rings[place].shares.append(link.strands) }
+            if !rings[place].shares.contains(link.partitions) { rings[place].shares.append(link.partitions) }
         }
         followStanding()
         waitSet = WaitSet(words + [own.region.mirror.watchedWord(channel.ownWakeOffset)])
@@ -145,8 +145,8 @@ package final class NodeFabric: Fabric {
         return link.memory.isStarved(seenBy: me)
     }
 
-    package func push(_ range: Range<Int>, to peers: PeerSet, on strand: Int) {
-        for place in remotes.value.indices where remotes.value[place].isReached(among: peers, on: strand) {
+    package func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {
+        for place in remotes.value.indices where remotes.value[place].isReached(among: peers, on: partition) {
             remotes.value[place].push(range)
         }
     }
@@ -158,19 +158,19 @@ package final class NodeFabric: Fabric {
         }
     }
 
-    package func notify(_ peers: PeerSet, of bell: Int, on strand: Int, wakingWhen isNeeded: () -> Bool) {
+    package func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
         // First those to whom the way is longer.
-        for place in remotes.value.indices where remotes.value[place].isReached(among: peers, on: strand) {
+        for place in remotes.value.indices where remotes.value[place].isReached(among: peers, on: partition) {
             remotes.value[place].ring(bell)
         }
-        for place in rings.indices where rings[place].carries(strand) {
+        for place in rings.indices where rings[place].carries(partition) {
             rings[place].count += 1
             let count = rings[place].count
             region.storeReleasing(Bell.pack(count, bell), at: rings[place].channel.bellOffset(count))
         }
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         var mustWake: Bool?
-        for place in links.value.indices where links.value[place].mustBeWoken(among: peers, for: strand) {
+        for place in links.value.indices where links.value[place].mustBeWoken(among: peers, for: partition) {
             let isNeeded = mustWake ?? isNeeded()
             mustWake = isNeeded
             guard isNeeded else { return }

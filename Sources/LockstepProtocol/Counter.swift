@@ -35,7 +35,7 @@ package enum Counter {
 
 /// The counters of one member in one shard, which only the member writes: a cache line that others poll, and two that they read
 /// now and then.
-package enum Line {
+package enum CounterRow {
     package static let size = 192
     /// The size of a cache line. The first is polled, and pushed to other hosts.
     package static let alignment = 64

@@ -74,7 +74,7 @@ extension OrderedMulticast {
         if hasAnnouncements {
             if let next = try nextStableMessage() { announce(next) }
         } else {
-            region.storeReleasing(Counter.pack(cursor, tag), at: layout.members[layout.me].line + Line.survived)
+            region.storeReleasing(Counter.pack(cursor, tag), at: layout.members[layout.me].line + CounterRow.survived)
             runningMark?.clear()
             atomicMemoryFence(ordering: .sequentiallyConsistent)
             if isViewEnding { cleared = cursor }
@@ -91,7 +91,7 @@ extension OrderedMulticast {
     /// The word in which this member notes the position that it runs; nil unless it is a canary that does not announce.
     package var runningMark: RunningMark? {
         guard isCanary, !hasAnnouncements else { return nil }
-        return RunningMark(region: region, offset: layout.members[layout.me].line + Line.running, tag: tag)
+        return RunningMark(region: region, offset: layout.members[layout.me].line + CounterRow.running, tag: tag)
     }
 
     // MARK: - At every member
@@ -126,19 +126,19 @@ extension OrderedMulticast {
     /// True if a member has wedged the view, or uses the same memory for a later one.
     private var isViewEnding: Bool {
         let running = Counter.pack(0, tag)
-        return others.contains { $0.hasBegun && $0.load(Line.wedged) != running }
+        return others.contains { $0.hasBegun && $0.load(CounterRow.wedged) != running }
     }
 
     /// Marks this member as wedged. Returns how far the canary had got behind that mark, and whether it may be in the middle of the
     /// next message.
     mutating func findCanary() -> (position: UInt64, canary: ShardFinal.Canary) {
-        region.storeReleasing(Counter.pack(1, tag), at: layout.members[layout.me].line + Line.wedged)
+        region.storeReleasing(Counter.pack(1, tag), at: layout.members[layout.me].line + CounterRow.wedged)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         cleared = cursor
         guard let other = otherCanary else { return (cursor, .itself) }
         let step = CanaryStep(count: line.canaryStep)
-        let begun = hasAnnouncements ? step.announced : count(other.load(Line.running))
-        let survived = max(cursor, hasAnnouncements ? step.survived : count(other.load(Line.survived)))
+        let begun = hasAnnouncements ? step.announced : count(other.load(CounterRow.running))
+        let survived = max(cursor, hasAnnouncements ? step.survived : count(other.load(CounterRow.survived)))
         return begun > survived ? (begun - 1, .running) : (survived, .well)
     }
 }

@@ -90,20 +90,20 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         private(set) var hasBegun = false
 
         /// True if the member has begun another view in the same memory.
-        func isGone(_ tag: ViewTag) -> Bool { hasBegun && Counter.unpack(load(Line.received), tag) == nil }
+        func isGone(_ tag: ViewTag) -> Bool { hasBegun && Counter.unpack(load(CounterRow.received), tag) == nil }
 
         /// True if it has said more since.
         var hasNews: Bool {
-            (load(Line.received) ^ received) | (load(Line.sent) ^ sent) | (load(Line.spoken) ^ spoken)
-                | (load(Line.canaryStep) ^ canaryStep) != 0
+            (load(CounterRow.received) ^ received) | (load(CounterRow.sent) ^ sent) | (load(CounterRow.spoken) ^ spoken)
+                | (load(CounterRow.canaryStep) ^ canaryStep) != 0
         }
 
         mutating func look(_ tag: ViewTag) {
-            received = load(Line.received)
+            received = load(CounterRow.received)
             hasBegun = hasBegun || Counter.unpack(received, tag) != nil
-            sent = load(Line.sent)
-            spoken = load(Line.spoken)
-            canaryStep = load(Line.canaryStep)
+            sent = load(CounterRow.sent)
+            spoken = load(CounterRow.spoken)
+            canaryStep = load(CounterRow.canaryStep)
         }
 
         func load(_ counter: Int) -> UInt64 { mirror.loadAcquiring(line &+ counter) }
@@ -119,16 +119,18 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         @inline(__always)
         func write(to region: Region, at start: Int, _ tag: ViewTag) {
             // Each store may take the cache line from a member that polls it.
-            if canaryStep > 0 { region.storeReleasing(Counter.pack(canaryStep, tag), at: start + Line.canaryStep) }
-            region.storeReleasing(Counter.pack(spoken, tag), at: start + Line.spoken)
-            region.storeReleasing(Counter.pack(released, tag), at: start + Line.released)
-            region.storeReleasing(Counter.pack(sent, tag), at: start + Line.sent)
-            region.storeReleasing(Counter.pack(received, tag), at: start + Line.received)
+            if canaryStep > 0 {
+                region.storeReleasing(Counter.pack(canaryStep, tag), at: start + CounterRow.canaryStep)
+            }
+            region.storeReleasing(Counter.pack(spoken, tag), at: start + CounterRow.spoken)
+            region.storeReleasing(Counter.pack(released, tag), at: start + CounterRow.released)
+            region.storeReleasing(Counter.pack(sent, tag), at: start + CounterRow.sent)
+            region.storeReleasing(Counter.pack(received, tag), at: start + CounterRow.received)
         }
 
         /// Writes the counters of a view that begins.
         static func begin(in region: Region, at start: Int, _ tag: ViewTag) {
-            for word in [Line.canaryStep, Line.running, Line.survived, Line.wedged] {
+            for word in [CounterRow.canaryStep, CounterRow.running, CounterRow.survived, CounterRow.wedged] {
                 region.storeReleasing(Counter.pack(0, tag), at: start + word)
             }
             Counters().write(to: region, at: start, tag)
@@ -245,7 +247,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     package mutating func takeProgress() -> RingProgress {
         guard let sendingPlace else { return RingProgress() }
         let released =
-            rules.contains(.ringReuse) ? least(Line.released, own: line.released) : UInt64.max
+            rules.contains(.ringReuse) ? least(CounterRow.released, own: line.released) : UInt64.max
         writer.free(released: released, of: sendingPlace, among: layout.senders.count)
         return writer.takeProgress()
     }
@@ -553,7 +555,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         line.write(to: region, at: start, layout.tag)
         published = line
         if line.released >= max(cursor, paddedBelow) { releasedBytes = 0 }
-        push(start..<start + Line.alignment)
+        push(start..<start + CounterRow.alignment)
         return isNews ? .news : .progress
     }
 
@@ -571,7 +573,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// Where a push is visible at once, the last member to receive a message sees in all lines that it is stable. So
     /// the others need not wake anybody.
     package mutating func completesStability() -> Bool {
-        let now = least(Line.received, own: line.received)
+        let now = least(CounterRow.received, own: line.received)
         guard now > announced else { return false }
         announced = now
         return true
@@ -694,7 +696,7 @@ extension OrderedMulticast {
     /// How far each member has received, in the order of the members: who is least holds the shard back.
     package var receivedByMember: [UInt64] {
         var all: [UInt64] = []
-        for other in others { all.append(count(other.load(Line.received))) }
+        for other in others { all.append(count(other.load(CounterRow.received))) }
         all.insert(line.received, at: layout.me)
         return all
     }

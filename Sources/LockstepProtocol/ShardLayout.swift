@@ -4,7 +4,7 @@ import LockstepFabric
 package struct ShardLayout: Sendable {
     package struct Member: Sendable {
         package let peer: Peer
-        /// The offset of its ``Line``.
+        /// The offset of its ``CounterRow``.
         package let line: Int
         /// The range of its ring; empty if it does not send.
         package let ring: Range<Int>

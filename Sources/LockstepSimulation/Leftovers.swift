@@ -16,7 +16,7 @@ package struct LeftoverWriter {
     /// Fills a member's line and ring with what a view before this one would have left there.
     package func writeLastView(of member: ShardLayout.Member, into memory: SimulatedMemory) {
         let tag = WireWord.tag(of: group.view + 65_534)
-        for offset in stride(from: 0, to: Line.size, by: 8) {
+        for offset in stride(from: 0, to: CounterRow.size, by: 8) {
             let count = UInt64(random.pick(0...1_000))
             memory.region.store(WireWord.counter(count, tag), at: member.line + offset)
         }
@@ -33,7 +33,7 @@ package struct LeftoverWriter {
     /// A view begins with lines that do not bear its tag; in a ring any word may, by chance.
     package func writeGarbage(of member: ShardLayout.Member, into memory: SimulatedMemory) {
         let tag = WireWord.tag(of: group.view)
-        for offset in stride(from: 0, to: Line.size, by: 8) {
+        for offset in stride(from: 0, to: CounterRow.size, by: 8) {
             let word = random.next()
             memory.region.store(WireWord.tag(in: word) == tag ? 0 : word, at: member.line + offset)
         }

@@ -12,7 +12,7 @@ extension Scenario {
         return Scenario(
             nodeCount: nodeCount,
             groups: groups,
-            regionSize: (ends.max() ?? 0) + Line.size,
+            regionSize: (ends.max() ?? 0) + CounterRow.size,
             bursts: drawBursts(groups, before: healTime, &random),
             pauses: drawPauses(nodeCount, before: healTime, &random),
             paces: (0..<nodeCount).map { _ in drawPace(&random) },
@@ -56,8 +56,8 @@ extension Scenario {
     private static func drawMember(
         _ peer: Peer, ringSize: Int, _ end: inout Int, _ random: inout SeededRandom
     ) -> ShardLayout.Member {
-        let line = end + Line.size * random.pick(0...3)
-        let ring = line + Line.size * random.pick(1...3)
+        let line = end + CounterRow.size * random.pick(0...3)
+        let ring = line + CounterRow.size * random.pick(1...3)
         end = ring + ringSize
         return ShardLayout.Member(peer: peer, line: line, ring: ring..<end)
     }

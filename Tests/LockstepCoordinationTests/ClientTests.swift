@@ -199,7 +199,7 @@ struct ClientTests {
             for await _ in entrances.prefix(1) {}
             await nodes[0].leave()
             #expect(await inside.value == .lost)
-            #expect(coordination.coordinator.group.timeOutOfTouch >= .milliseconds(1600))
+            #expect(coordination.coordinator.group.timeSinceLeaseExpired >= .milliseconds(1600))
             await client.close()
         }
     }

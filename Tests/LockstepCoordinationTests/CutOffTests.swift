@@ -9,7 +9,7 @@ struct CutOffTests {
     /// Nobody else may have what a silent member holds before that has given it up.
     @Test func isGivenUpBeforeOthersHaveIt() async throws {
         try await withCoordinations(of: 1) { _, nodes in
-            let scopes = Scopes(patience: .milliseconds(50)) { [node = nodes[0]] in node.timeOutOfTouch }
+            let scopes = Scopes(patience: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
             let ticket = Ticket(client: 1, number: 1)
             let running = Task {
                 await code {
@@ -19,7 +19,7 @@ struct CutOffTests {
             // A node that has left is out of touch from then on.
             await nodes[0].leave()
             #expect(await running.value == .lost)
-            #expect(nodes[0].timeOutOfTouch >= .milliseconds(50))
+            #expect(nodes[0].timeSinceLeaseExpired >= .milliseconds(50))
         }
     }
 

@@ -15,7 +15,7 @@ struct Compiler {
 
     /// What the compiler says when it compares its diagnostics with the `expected-` comments in some files.
     func verify(_ files: [URL]) throws -> Report {
-        // The compiler's own error for a variadic parameter has a companion in no file.
+        // The compiler's own error for a variadic parameter has a nodeLocal in no file.
         try check(files, ["-verify", "-verify-ignore-unknown"])
     }
 

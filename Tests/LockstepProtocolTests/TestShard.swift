@@ -129,7 +129,7 @@ struct TestShard {
         positionMax: UInt64 = OrderedMulticast.positionMax, batches: [Int?] = [nil]
     ) {
         self.init(
-            in: rings.map { SimulatedMemory(size: Line.size + $0) }, rings: rings, view: 1, delivery: delivery,
+            in: rings.map { SimulatedMemory(size: CounterRow.size + $0) }, rings: rings, view: 1, delivery: delivery,
             nullWindow: nullWindow, positionMax: positionMax, batches: batches)
     }
 
@@ -144,7 +144,7 @@ struct TestShard {
         nullWindow: UInt64 = 32, positionMax: UInt64 = OrderedMulticast.positionMax, batches: [Int?] = [nil]
     ) {
         let places = rings.enumerated().map { place, size in
-            ShardLayout.Member(peer: Peer(place), line: 0, ring: Line.size..<Line.size + size)
+            ShardLayout.Member(peer: Peer(place), line: 0, ring: CounterRow.size..<CounterRow.size + size)
         }
         members = rings.indices.map { place in
             let core = OrderedMulticast(

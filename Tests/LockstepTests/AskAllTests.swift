@@ -152,8 +152,8 @@ struct AskAllTests {
     }
 
     @Test func doesWithoutThoseWhoAreLate() async throws {
-        let lanes: @Sendable (Int) -> GroupOptions = { _ in inLane() }
-        try await withOracles(callTimeout: .seconds(1), options: lanes) { _, oracles in
+        let options: @Sendable (Int) -> GroupOptions = { _ in onDedicatedThread() }
+        try await withOracles(callTimeout: .seconds(1), options: options) { _, oracles in
             var answers: [Answer<Int>]
             // On a busy machine the others may be late, too.
             repeat {
@@ -166,8 +166,8 @@ struct AskAllTests {
     }
 
     @Test func doesWithoutThoseWhoAreGone() async throws {
-        let lanes: @Sendable (Int) -> GroupOptions = { _ in inLane() }
-        try await withOracles(options: lanes) { nodes, oracles in
+        let options: @Sendable (Int) -> GroupOptions = { _ in onDedicatedThread() }
+        try await withOracles(options: options) { nodes, oracles in
             let asked = Task { try await oracles[0].all.wait(at: #function) }
             await Latch.named(#function).waitForArrivals(1)
             // The other two have delivered it too, when they have delivered what comes after it.

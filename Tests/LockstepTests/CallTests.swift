@@ -43,7 +43,7 @@ struct CallTests {
         defer { latch.open() }
         let cluster = TestCluster(size: 2)
         var nodes = try await cluster.found()
-        let slow = try await hostEverywhere("slow", on: nodes, options: inLane()) { Slow(actorSystem: $0) }
+        let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) { Slow(actorSystem: $0) }
         // No replica gives its state while this runs.
         _ = try await slow[0].pipeline.pass(#function)
         await latch.waitForArrivals(2)

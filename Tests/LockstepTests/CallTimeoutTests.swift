@@ -9,7 +9,7 @@ struct CallTimeoutTests {
         try await withCluster(of: 1) { nodes in
             let latch = Latch.named(#function)
             defer { latch.open() }
-            let slow = try await nodes[0].host("slow", options: inLane()) { Slow(actorSystem: $0) }
+            let slow = try await nodes[0].host("slow", options: onDedicatedThread()) { Slow(actorSystem: $0) }
             try await expectToGiveUp(slow, latch: #function)
             latch.open()
             #expect(try await slow.numbers() == [1, 0, 2])
@@ -20,7 +20,7 @@ struct CallTimeoutTests {
         try await withCluster(of: 1) { nodes in
             let latch = Latch.named(#function)
             defer { latch.open() }
-            _ = try await nodes[0].host("slow", options: inLane()) { Slow(actorSystem: $0) }
+            _ = try await nodes[0].host("slow", options: onDedicatedThread()) { Slow(actorSystem: $0) }
             var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
             configuration.key = nodes[0].configuration.key
             let client = try await Client.connect(configuration)

@@ -10,7 +10,7 @@ enum CanarySetting: CaseIterable, Codable {
     var options: GroupOptions {
         var options = GroupOptions()
         options.usesCanary = true
-        if self == .dedicatedThread { options.execution = .lane }
+        if self == .dedicatedThread { options.execution = .dedicatedThread }
         return options
     }
 

@@ -71,7 +71,7 @@ struct EvolutionTests {
             // This node's own replica answers.
             #expect(try await second.count() == 5)
             let error = await #expect(throws: LockstepError.self) { try await second.ship(1) }
-            #expect(error?.code == .notYet)
+            #expect(error?.code == .methodUnavailable)
             #expect(error?.message.contains("\"ship(_:)\" cannot be called yet, and was not: a runs") == true)
             #expect(try await first.receive(1) == 6)
         }
@@ -93,7 +93,7 @@ struct EvolutionTests {
             let early = Task { try await second.ship(1) }
             _ = try await nodes[1].host("shop") { First.Shop(actorSystem: $0) }
             let error = await #expect(throws: LockstepError.self) { try await early.value }
-            #expect(error?.code == .notYet && error?.message.contains(": b runs") == true)
+            #expect(error?.code == .methodUnavailable && error?.message.contains(": b runs") == true)
         }
     }
 

@@ -61,7 +61,7 @@ struct LevelTests {
 
     private func expectNotYet(_ call: () async throws -> Void) async {
         let error = await #expect(throws: LockstepError.self) { try await call() }
-        #expect(error?.code == .notYet)
+        #expect(error?.code == .methodUnavailable)
         #expect(error?.message.contains("cannot be called yet, and was not: ") == true)
     }
 

@@ -113,8 +113,8 @@ struct OneMemberTests {
 
     @Test(arguments: [Consistency.linearizable, .leased, .local])
     func queriesSeeWhatTheyHaveTo(_ consistency: Consistency) async throws {
-        let lanes: @Sendable (Int) -> GroupOptions = { $0 == 1 ? inLane() : GroupOptions() }
-        try await withClerks(options: lanes) { _, clerks in
+        let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
+        try await withClerks(options: options) { _, clerks in
             let members = clerks[0].group.members
             for round in 1...20 {
                 #expect(try await clerks[0].add(1) == round)
@@ -180,8 +180,8 @@ struct OneMemberTests {
 
     /// Long before the deadline, which these calls would otherwise reach after the test's time.
     @Test func endWithTheViewOfTheMember() async throws {
-        let lanes: @Sendable (Int) -> GroupOptions = { $0 == 2 ? inLane() : GroupOptions() }
-        try await withClerks(callTimeout: .seconds(600), options: lanes) { nodes, clerks in
+        let options: @Sendable (Int) -> GroupOptions = { $0 == 2 ? onDedicatedThread() : GroupOptions() }
+        try await withClerks(callTimeout: .seconds(600), options: options) { nodes, clerks in
             let late = try member(2, of: clerks[0])
             let stays = Task { try await clerks[0].on(late).stay(at: #function) }
             await Latch.named(#function).waitForArrivals(1)
@@ -196,8 +196,8 @@ struct OneMemberTests {
     }
 
     @Test func tellWhatIsUnknownAtTheDeadline() async throws {
-        let lanes: @Sendable (Int) -> GroupOptions = { $0 == 1 ? inLane() : GroupOptions() }
-        try await withClerks(callTimeout: .seconds(1), options: lanes) { _, clerks in
+        let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
+        try await withClerks(callTimeout: .seconds(1), options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
             #expect(await code { try await clerks[0].on(late).stay(at: #function) } == .outcomeUnknown)
             #expect(await code { _ = try await clerks[0].reading(.local).on(late).total() } == .noAnswer)
@@ -208,8 +208,8 @@ struct OneMemberTests {
     }
 
     @Test func areHeldBackWhereNobodyAnswers() async throws {
-        let lanes: @Sendable (Int) -> GroupOptions = { $0 == 1 ? inLane() : GroupOptions() }
-        try await withClerks(callTimeout: .seconds(1), options: lanes) { _, clerks in
+        let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
+        try await withClerks(callTimeout: .seconds(1), options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
             let codes = await withTaskGroup(of: LockstepError.Code?.self) { group in
                 for _ in 0..<100 {
@@ -240,8 +240,8 @@ struct OneMemberTests {
     }
 
     @Test func withdrawWhatIsCancelledInTime() async throws {
-        let lanes: @Sendable (Int) -> GroupOptions = { $0 == 1 ? inLane() : GroupOptions() }
-        try await withClerks(options: lanes) { _, clerks in
+        let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
+        try await withClerks(options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
             let stays = Task { try await clerks[0].on(late).stay(at: #function) }
             await Latch.named(#function).waitForArrivals(1)

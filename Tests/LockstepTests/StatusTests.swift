@@ -79,7 +79,7 @@ struct StatusTests {
     @Test func saysWhichReplicaIsBusy() async throws {
         try await withCluster(of: 1) { nodes in
             let latch = Latch.named(#function)
-            let busy = try await nodes[0].host("busy", options: inLane()) { Slow(actorSystem: $0) }
+            let busy = try await nodes[0].host("busy", options: onDedicatedThread()) { Slow(actorSystem: $0) }
             _ = try await nodes[0].host("idle") { Slow(actorSystem: $0) }
             async let passed = busy.pass(#function)
             await latch.waitForArrivals(1)

@@ -78,7 +78,7 @@ func withTapes(
     let configure = { @Sendable (configuration: inout NodeConfiguration) in
         configuration.ringBytes = ringBytes
         // Some tests block a poller, for as long as the rest of them takes.
-        configuration.stuckLimit = .seconds(300)
+        configuration.stallTimeout = .seconds(300)
     }
     try await withCluster(of: count, configure: configure) { nodes in
         let tapes = try await hostTapes(on: nodes, order: order)

@@ -22,9 +22,9 @@ public final class LockstepSystem: DistributedActorSystem {
     public typealias ResultHandler = LockstepResultHandler
 
     private let registry: GroupRegistry
-    /// Where the replica runs, unless it has a lane.
+    /// Where the replica runs, unless it has a dedicated thread.
     private let poller: Poller
-    private let lane: Lane?
+    private let dedicatedThread: DedicatedThread?
     /// Where the replica publishes; nil for a system without one.
     private let changes: ChangeFeed?
     /// The group whose replica is being made with this system, until it is made.
@@ -54,13 +54,14 @@ public final class LockstepSystem: DistributedActorSystem {
     }
 
     init(
-        _ registry: GroupRegistry, hosting: GroupID? = nil, on poller: Poller? = nil, in lane: Lane? = nil,
+        _ registry: GroupRegistry, hosting: GroupID? = nil, on poller: Poller? = nil,
+        in dedicatedThread: DedicatedThread? = nil,
         publishingTo changes: ChangeFeed? = nil
     ) {
         self.registry = registry
         self.changes = changes
         self.poller = poller ?? registry.pollers.first
-        self.lane = lane
+        self.dedicatedThread = dedicatedThread
         self.hosting = Mutex(hosting)
         isOfReplica = hosting != nil
         let view = registry.view
@@ -89,7 +90,7 @@ public final class LockstepSystem: DistributedActorSystem {
 
     /// Stops the process on any other thread than the replica's own.
     func checkIsolated() {
-        if let lane { lane.checkIsolated() } else { poller.checkIsolated() }
+        if let dedicatedThread { dedicatedThread.checkIsolated() } else { poller.checkIsolated() }
     }
 
     /// Lets an update leave something for later, by the identity that it is given.
@@ -196,14 +197,14 @@ public final class LockstepSystem: DistributedActorSystem {
     /// True once the instance that this system was made for exists.
     var hasHosted: Bool { hosting.withLock { $0 == nil } }
 
-    /// Where the replica runs: the poller of this node, or a lane.
+    /// Where the replica runs: the poller of this node, or a dedicated thread.
     public var unownedExecutor: UnownedSerialExecutor {
         // An update of such an instance would run here alone, and look like one of the group.
         precondition(
             isOfReplica,
             "an actor that no group hosts cannot be called: let `node.host` make it, and call the handle that this returns"
         )
-        return lane?.asUnownedSerialExecutor() ?? poller.asUnownedSerialExecutor()
+        return dedicatedThread?.asUnownedSerialExecutor() ?? poller.asUnownedSerialExecutor()
     }
 
     /// Never a local instance: calls always go through the group.

@@ -117,7 +117,7 @@ public macro Renamed(from oldName: String) = #externalMacro(module: "LockstepMac
 
 /// Marks a method of a replicated actor that may be called from a level of the group on.
 ///
-/// Before every replica runs a release of that level, its calls throw ``LockstepError/Code/notYet``, and it runs nowhere.
+/// Before every replica runs a release of that level, its calls throw ``LockstepError/Code/methodUnavailable``, and it runs nowhere.
 ///
 /// ```swift
 /// @Since(2) @Query

@@ -17,14 +17,14 @@ final class ClientServer: Sendable {
         _ configuration: NodeConfiguration, _ registry: GroupRegistry, _ views: AsyncStream<View>,
         comingIn streams: StreamQueue?, logger: Logger
     ) throws {
-        var listeners: [ClientDoor] = []
+        var listeners: [ClientListener] = []
         if configuration.fabric.sharesMemory {
             let address = ClientAddress(cluster: configuration.cluster, node: configuration.name).text
             let listener = LocalListener(try Descriptor(lockstep_listen(address, address.utf8.count), of: "listen"))
-            listeners.append(ClientDoor(listener: listener, address: address))
+            listeners.append(ClientListener(listener: listener, address: address))
         }
         if let streams {
-            listeners.append(ClientDoor(listener: streams, address: nil))
+            listeners.append(ClientListener(listener: streams, address: nil))
             streams.setOpen(true)
         }
         let key = try configuration.key.load()
@@ -34,7 +34,7 @@ final class ClientServer: Sendable {
         thread = try .make(name: "lockstep-client") { [listeners] in
             guard let ready = ready.withLock({ $0.take() }) else { return }
             ClientServerLoop(
-                ClientDesk(node: configuration.name, registry: registry), cluster: configuration.cluster, key,
+                ClientRequestHandler(node: configuration.name, registry: registry), cluster: configuration.cluster, key,
                 listeners, orders, ready, logger
             ).run()
         }
@@ -54,7 +54,7 @@ final class ClientServer: Sendable {
 }
 
 /// Where clients come in.
-struct ClientDoor {
+struct ClientListener {
     var listener: any ControlListener
     /// On this host.
     let address: String?

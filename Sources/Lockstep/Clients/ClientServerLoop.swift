@@ -5,11 +5,11 @@ import Logging
 /// The thread of a ``ClientServer``: a loop that sleeps until somebody says something. What it does then takes no longer
 /// with many clients than with few.
 final class ClientServerLoop {
-    private let desk: ClientDesk
+    private let handler: ClientRequestHandler
     private let cluster: String
     private let key: SecretKey
     /// The keys behind the first in `ready` are theirs, and those behind them the guests'.
-    private var doors: [ClientDoor]
+    private var listeners: [ClientListener]
     private let orders: ClientServerOrders
     private let ready: ReadySet
     private var guests: [UInt64: ClientGuest] = [:]
@@ -17,20 +17,21 @@ final class ClientServerLoop {
     /// Nobody is to be left before that.
     private var nextExpiry = Int64.max
     private var hasEnded = false
-    private var door: DoorLog
+    private var rejections: RejectionLog
 
     init(
-        _ desk: ClientDesk, cluster: String, _ key: SecretKey, _ doors: [ClientDoor], _ orders: ClientServerOrders,
+        _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [ClientListener],
+        _ orders: ClientServerOrders,
         _ ready: ReadySet, _ logger: Logger
     ) {
-        self.desk = desk
+        self.handler = handler
         self.cluster = cluster
         self.key = key
-        self.doors = doors
+        self.listeners = listeners
         self.orders = orders
         self.ready = ready
-        guestsEver = UInt64(doors.count)
-        door = DoorLog(logger)
+        guestsEver = UInt64(listeners.count)
+        rejections = RejectionLog(logger)
     }
 
     func run() { while turn() {} }
@@ -39,8 +40,8 @@ final class ClientServerLoop {
     func turn() -> Bool {
         _ = ready.watch(.init(pollfd(reading: orders.wake.reader)), as: 0)
         // A door that rests is not looked at.
-        for index in doors.indices {
-            _ = ready.watch(.init(doors[index].listener.polled), as: UInt64(index + 1))
+        for index in listeners.indices {
+            _ = ready.watch(.init(listeners[index].listener.polled), as: UInt64(index + 1))
         }
         for key in ready.wait(until: nextDeadline) { look(at: key) }
         expire()
@@ -58,7 +59,7 @@ final class ClientServerLoop {
             for order in orders.take() where !hasEnded { follow(order) }
             return
         }
-        if key <= doors.count { return admit(at: Int(key) - 1) }
+        if key <= listeners.count { return admit(at: Int(key) - 1) }
         guard let guest = guests[key] else { return }
         guard guest.connection.flush() else { return close(guest) }
         receive(from: guest)
@@ -75,8 +76,8 @@ final class ClientServerLoop {
     // MARK: - Coming and going
 
     private func admit(at index: Int) {
-        let address = doors[index].address
-        for socket in doors[index].listener.acceptAll() {
+        let address = listeners[index].address
+        for socket in listeners[index].listener.acceptAll() {
             guard let peer = try? socket.peer(), peer.user == getuid() else { continue }
             guestsEver += 1
             let connection = ClientConnection(
@@ -99,11 +100,11 @@ final class ClientServerLoop {
                 $0.silentUntil < $1.silentUntil
             })
         else { return }
-        reject(first, "The node \"\(desk.node)\" has \(ClientLimit.connectionsMax) clients. Call another.")
+        reject(first, "The node \"\(handler.node)\" has \(ClientLimit.connectionsMax) clients. Call another.")
     }
 
     private func reject(_ guest: ClientGuest, _ sentence: String) {
-        door.note(because: sentence)
+        rejections.note(because: sentence)
         _ = guest.connection.send(.reject(sentence: sentence))
         close(guest)
     }
@@ -116,7 +117,7 @@ final class ClientServerLoop {
 
     private func expire() {
         let now = lockstep_monotonic_ns()
-        for index in doors.indices { doors[index].listener.rested(by: now) }
+        for index in listeners.indices { listeners[index].listener.rested(by: now) }
         guard nextExpiry <= now else { return }
         for guest in present where guest.deadline <= now { close(guest) }
         nextExpiry = guests.values.map(\.deadline).min() ?? .max
@@ -124,7 +125,7 @@ final class ClientServerLoop {
 
     /// When there is something to do if nothing comes.
     var nextDeadline: Int64? {
-        let next = doors.compactMap(\.listener.restsUntil).reduce(nextExpiry, min)
+        let next = listeners.compactMap(\.listener.restsUntil).reduce(nextExpiry, min)
         return next == .max ? nil : next
     }
 
@@ -144,11 +145,11 @@ final class ClientServerLoop {
                 return reject(
                     guest,
                     """
-                    The node "\(desk.node)" speaks version \(ControlLimit.wireVersion), and the client version \(theirs): run \
+                    The node "\(handler.node)" speaks version \(ControlLimit.wireVersion), and the client version \(theirs): run \
                     one release of Lockstep.
                     """)
             case .end(.malformed(let flaw)?):
-                return reject(guest, "The node \"\(desk.node)\" cannot read a message of the client: \(flaw).")
+                return reject(guest, "The node \"\(handler.node)\" cannot read a message of the client: \(flaw).")
             }
         }
     }
@@ -169,12 +170,13 @@ final class ClientServerLoop {
             say(.pong, to: guest)
         default:
             reject(
-                guest, "The node \"\(desk.node)\" cannot read a message of the client: it does not come at this time.")
+                guest,
+                "The node \"\(handler.node)\" cannot read a message of the client: it does not come at this time.")
         }
     }
 
     private func members() -> ClientMessage {
-        let view = desk.registry.view
+        let view = handler.registry.view
         return .members(
             view: view.number, speaker: view.me.incarnation, view.members.map { MeshNode($0) })
     }
@@ -187,7 +189,7 @@ final class ClientServerLoop {
         guest.unanswered += 1
         do {
             // So that nobody has more ways than there are groups.
-            let channel = try desk.registry.channel(to: request.group)
+            let channel = try handler.registry.channel(to: request.group)
             if case .watch(_, let session, let version) = request {
                 try watch(channel, for: session, after: version, guest)
                 reply(.answer(number, ClientAnswer(version: version, outcome: .result([]))), to: guest)
@@ -204,10 +206,10 @@ final class ClientServerLoop {
     private func way(to group: GroupID, of guest: ClientGuest) -> AsyncStream<ClientGuest.Job>.Continuation {
         if let way = guest.ways[group] { return way }
         let (jobs, way) = AsyncStream.makeStream(of: ClientGuest.Job.self)
-        let (desk, orders, guestNumber) = (desk, orders, guest.number)
+        let (handler, orders, guestNumber) = (handler, orders, guest.number)
         Task {
             for await job in jobs {
-                await desk.begin(job.request, as: job.number) { orders.give(.reply(to: guestNumber, $0)) }
+                await handler.begin(job.request, as: job.number) { orders.give(.reply(to: guestNumber, $0)) }
             }
         }
         guest.ways[group] = way
@@ -242,7 +244,7 @@ final class ClientServerLoop {
             hasEnded = true
             guard isOrderly else { return }
             for guest in present {
-                _ = guest.connection.send(.reject(sentence: "The node \"\(desk.node)\" leaves."))
+                _ = guest.connection.send(.reject(sentence: "The node \"\(handler.node)\" leaves."))
             }
         }
     }

@@ -48,7 +48,7 @@ extension ActorReplica {
         let failure = timer.call.withUnsafeBytes { payload in
             CallHeader(payload).flatMap { run($0, payload, on: actor) }
         }
-        guard let failure, driver.isDoer else { return }
+        guard let failure, driver.runsEffects else { return }
         logger.error("a timer's method has thrown", metadata: ["timer": "\(place)", "error": "\(failure)"])
     }
 
@@ -56,7 +56,7 @@ extension ActorReplica {
         driver.noteDone(done.place)
         guard actor.actorSystem.withEffects({ $0.outbox.remove(done.place) }), let reason = done.failure else { return }
         let failure = EffectFailure(id: EffectID(group: actor.id, place: done.place), reason: reason)
-        if driver.isDoer { logger.error("an effect has failed", metadata: ["effect": "\(failure)"]) }
+        if driver.runsEffects { logger.error("an effect has failed", metadata: ["effect": "\(failure)"]) }
         actor.effectFailed(failure)
     }
 
@@ -72,12 +72,12 @@ extension ActorReplica {
 
     // MARK: - Doing it
 
-    func become(doer: Bool) {
-        actor.actorSystem.withEffects { driver.become(doer: doer, of: &$0) }
+    func setRunsEffects(_ runsEffects: Bool) {
+        actor.actorSystem.withEffects { driver.setRunsEffects(runsEffects, of: &$0) }
     }
 
     func driveEffects() -> Int64? {
-        guard driver.isDoer, !counts.value.isHeld else { return nil }
+        guard driver.runsEffects, !counts.value.isHeld else { return nil }
         return system.withEffects { $0.isIdle ? nil : driver.drive(&$0) }
     }
 

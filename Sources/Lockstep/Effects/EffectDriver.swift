@@ -10,7 +10,7 @@ final class EffectDriver {
     private let worker: EffectWorker
     private let tasks: PollerTasks
     /// True while this member is the one.
-    private(set) var isDoer = false
+    private(set) var runsEffects = false
     /// The outbox's effects that this member has begun.
     private var begun: [EffectID.Place: Task<Void, Never>] = [:]
     /// After this a ring that was full is tried again, in nanoseconds.
@@ -23,16 +23,16 @@ final class EffectDriver {
     }
 
     /// Begins anew: this member is the one that does it from now on, or is not.
-    func become(doer: Bool, of effects: inout Effects) {
+    func setRunsEffects(_ runsEffects: Bool, of effects: inout Effects) {
         stop()
-        isDoer = doer
+        self.runsEffects = runsEffects
         effects.takeOver()
     }
 
     /// Proposes what is due, and begins what else may be done; returns when to look again, on the monotonic clock, nil if
     /// not before the next update.
     func drive(_ effects: inout Effects) -> Int64? {
-        guard isDoer else { return nil }
+        guard runsEffects else { return nil }
         if effects.outbox.hasNews { begin(effects.outbox.takeReady { begun[$0] != nil }) }
         guard let due = Self.nextDue(&effects) else { return nil }
         let now = now()

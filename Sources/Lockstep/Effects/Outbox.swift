@@ -23,7 +23,7 @@ struct Outbox {
 
     private var standing: StandingEffects<Entry>
     /// The places of what stands, in their order, for each group that is called and for all that is outside.
-    private var lanes: [GroupID?: Deque<EffectID.Place>] = [:]
+    private var queues: [GroupID?: Deque<EffectID.Place>] = [:]
     /// True if something may be begun that could not be before.
     private(set) var hasNews = false
 
@@ -42,17 +42,17 @@ struct Outbox {
             )
         }
         standing.add(entry, at: place)
-        lanes[entry.target?.group, default: []].append(place)
+        queues[entry.target?.group, default: []].append(place)
         hasNews = true
     }
 
     /// Takes what is done; false if it does not stand any more.
     mutating func remove(_ place: EffectID.Place) -> Bool {
         guard let entry = standing.remove(place) else { return false }
-        let lane = entry.target?.group
+        let target = entry.target?.group
         // It is one of the first: they are begun in their order.
-        if let index = lanes[lane]?.firstIndex(of: place) { lanes[lane]?.remove(at: index) }
-        if lanes[lane]?.isEmpty == true { lanes[lane] = nil }
+        if let index = queues[target]?.firstIndex(of: place) { queues[target]?.remove(at: index) }
+        if queues[target]?.isEmpty == true { queues[target] = nil }
         hasNews = true
         return true
     }
@@ -60,8 +60,8 @@ struct Outbox {
     /// What may be begun now and is not.
     mutating func takeReady(unless isBegun: (EffectID.Place) -> Bool) -> [(EffectID.Place, Entry)] {
         hasNews = false
-        return lanes.flatMap { lane, places in
-            places.prefix(lane == nil ? Self.outsideMax : 1).compactMap { place in
+        return queues.flatMap { target, places in
+            places.prefix(target == nil ? Self.outsideMax : 1).compactMap { place in
                 isBegun(place) ? nil : standing[place].map { (place, $0) }
             }
         }
@@ -79,7 +79,7 @@ struct Outbox {
     init(from reader: StateReader) throws {
         standing = try StandingEffects(from: reader, as: Self.name)
         for (place, entry) in standing.values.sorted(by: { $0.key < $1.key }) {
-            lanes[entry.target?.group, default: []].append(place)
+            queues[entry.target?.group, default: []].append(place)
         }
         hasNews = true
     }

@@ -4,7 +4,7 @@ import LockstepProtocol
 import Logging
 
 /// This node's copy of a replicated actor.
-final class ActorReplica<Actor: ReplicatedActor>: Replica, LaneRunner {
+final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private(set) var actor: Actor
     /// Makes another instance, which has the state of the first.
     private let make: @Sendable () throws -> Actor
@@ -360,7 +360,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, LaneRunner {
         metrics.noteSlow()
         pace.value.forget(method)
         guard let duration = watch.value.takeSlow() else { return }
-        let who = execution == .lane ? "the group" : "the node"
+        let who = execution == .dedicatedThread ? "the group" : "the node"
         let what =
             switch Actor.schema.methods.first(where: { $0.number == method })?.kind {
             case .update: "an update"

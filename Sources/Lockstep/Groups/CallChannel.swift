@@ -16,8 +16,8 @@ final class CallChannel: Sendable {
     /// Longer calls are encoded in memory of their own.
     private static let scratchSize = 1024
     let shard: Int
-    private let strand: Int
-    let layout: GroupLayout
+    private let partition: Int
+    let placement: ReplicaPlacement
     private let ringSize: Int
     let options: GroupOptions
     let registry: GroupRegistry
@@ -25,21 +25,21 @@ final class CallChannel: Sendable {
     private let successor = Mutex<CallChannel?>(nil)
 
     init(
-        group: GroupID, shard: Int, strand: Int, ringSize: Int, options: GroupOptions, schema: ActorSchema,
-        actorType: (any ReplicatedActor.Type)?, layout: GroupLayout, registry: GroupRegistry
+        group: GroupID, shard: Int, partition: Int, ringSize: Int, options: GroupOptions, schema: ActorSchema,
+        actorType: (any ReplicatedActor.Type)?, placement: ReplicaPlacement, registry: GroupRegistry
     ) {
         self.group = group
         self.shard = shard
-        self.strand = strand
+        self.partition = partition
         (self.ringSize, self.options) = (ringSize, options)
         self.schema = schema
         self.actorType = actorType
-        self.layout = layout
+        self.placement = placement
         self.registry = registry
         timeoutNanoseconds = registry.callTimeout.nanoseconds
         methods = Dictionary(schema.methods.map { ($0.number, $0) }) { first, _ in first }
         namedMethods = Dictionary(grouping: schema.methods, by: \.name).compactMapValues { $0.count == 1 ? $0[0] : nil }
-        let poller = registry.pollers.place(group, shard: shard, on: strand)
+        let poller = registry.pollers.place(group, shard: shard, on: partition)
         queue = registry.makeQueue(
             group, shard: shard, on: poller, ringSize: ringSize, changesKept: options.changesKept)
     }
@@ -245,10 +245,10 @@ final class CallChannel: Sendable {
     func open(
         delivery: OrderedMulticast.DeliveryOrder = .total, _ replica: @escaping @Sendable () -> any Replica
     ) async throws {
-        let (group, shard, queue, layout, positionMax) = (group, shard, queue, layout, options.positionMax)
+        let (group, shard, queue, placement, positionMax) = (group, shard, queue, placement, options.positionMax)
         queue.poller.run { loop in
             let engine = ShardEngine(
-                group: group, queue: queue, layout: layout, delivery: delivery, positionMax: positionMax,
+                group: group, queue: queue, placement: placement, delivery: delivery, positionMax: positionMax,
                 replica: replica()
             )
             loop.add(engine, at: shard)
@@ -267,8 +267,8 @@ final class CallChannel: Sendable {
     /// Tells all members where this node keeps its part of the group; where they know it to be.
     private func register(_ place: ShardPlace) async throws -> ShardPlace {
         let registration = Registration(
-            group: group, schema: schema, plan: layout.plan, hasState: actorType != nil, place: place,
-            strand: strand, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
+            group: group, schema: schema, plan: placement.plan, hasState: actorType != nil, place: place,
+            partition: partition, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
             time: Timestamp(nanoseconds: lockstep_realtime_ns())
         )
         // A separate task: a cancelled caller must not leave a registration without a replica.
@@ -286,19 +286,19 @@ final class CallChannel: Sendable {
                 agree, or give the group another name.
                 """
             )
-        case .layoutDiffers(let other):
+        case .placementDiffers(let other):
             throw LockstepError(
-                .layoutMismatch,
+                .placementMismatch,
                 """
-                The members lay "\(group)" out differently: this node as \(layout), the others as \(other). Give the \
-                group the same layout on all of them.
+                The members lay "\(group)" out differently: this node as \(placement), the others as \(other). Give the \
+                group the same placement on all of them.
                 """
             )
         case .pollerDiffers(let other):
             throw LockstepError(
-                .layoutMismatch,
+                .placementMismatch,
                 """
-                The members give "\(group)" different pollers: this node number \(strand), the others number \(other). Host it \
+                The members give "\(group)" different pollers: this node number \(partition), the others number \(other). Host it \
                 with the same `poller` in the options of all of them.
                 """
             )

@@ -20,7 +20,7 @@ final class Catalogue: Replica, ReplicaState {
     static let group = GroupID("lockstep.catalogue")
     static let shard = 0
     static let bell = 0
-    static let strand = 0
+    static let partition = 0
     static let ringSize = 1 << 16
 
     private(set) var view: View

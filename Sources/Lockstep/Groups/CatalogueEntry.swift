@@ -6,8 +6,8 @@ struct CatalogueEntry: Codable, Sendable {
     /// The number that all members know the shard by.
     let bell: Int
     /// What its messages travel on.
-    let strand: Int
-    let plan: LayoutPlan
+    let partition: Int
+    let plan: PlacementPlan
     /// True if a replica that comes later has to be given a state.
     let keepsState: Bool
     /// By incarnation.
@@ -24,7 +24,7 @@ struct CatalogueEntry: Codable, Sendable {
     private(set) var objection: String?
     /// The replica that runs each update before the others in this view; nil if all run it at once.
     private var canary: UInt64?
-    private var poll = LayoutPoll()
+    private var poll = PlacementPoll()
     /// Where the rings are, if members read messages in the memory of their senders.
     private(set) var rings: RingPlaces?
 
@@ -61,7 +61,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     init(bell: Int, _ registration: Registration) {
         self.bell = bell
-        (strand, plan, keepsState) = (registration.strand, registration.plan, registration.hasState)
+        (partition, plan, keepsState) = (registration.partition, registration.plan, registration.hasState)
         rings = registration.hasState ? nil : RingPlaces()
     }
 
@@ -123,7 +123,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// What a member's function gave.
-    mutating func note(_ answer: LayoutPoll.Answer, of node: UInt64, to question: UInt64, in view: View) {
+    mutating func note(_ answer: PlacementPoll.Answer, of node: UInt64, to question: UInt64, in view: View) {
         poll.note(answer, of: node, to: question)
         let members = view.members.filter { hosts[$0.incarnation] != nil }
         guard stage == .waiting || stage == .active, let outcome = poll.outcome(of: plan, among: members) else {
@@ -144,9 +144,9 @@ struct CatalogueEntry: Codable, Sendable {
                 return (suspension, objection) = (nil, nil)
             }
             if !canBegin(with: next) {
-                suspension = "the layout \(plan) leaves out every replica that has the state"
+                suspension = "the placement \(plan) leaves out every replica that has the state"
             } else if !poll.plan(replicas) {
-                suspension = "the layout \(plan) gives other replicas each time, though the members are the same"
+                suspension = "the placement \(plan) gives other replicas each time, though the members are the same"
             }
         }
     }
@@ -203,7 +203,7 @@ struct CatalogueEntry: Codable, Sendable {
         suspend(unlessEnoughIn: view)
         guard plan.isCustom else { return }
         poll.ask()
-        suspension = "its layout \(plan) for view \(view.number) is not known yet"
+        suspension = "its placement \(plan) for view \(view.number) is not known yet"
     }
 
     private mutating func suspend(unlessEnoughIn view: View) {
@@ -218,10 +218,10 @@ struct CatalogueEntry: Codable, Sendable {
         Set(plan.assign(request(in: view)).joined().map(\.incarnation))
     }
 
-    private func request(in view: View) -> LayoutRequest {
+    private func request(in view: View) -> PlacementContext {
         let members = view.members.filter { hosts[$0.incarnation]?.isLeaving == false }
         let current = members.filter { isReplica($0) }
-        return LayoutRequest(members: members, current: stage == .active ? [current] : [])
+        return PlacementContext(members: members, current: stage == .active ? [current] : [])
     }
 
     /// Replicas that are about to leave, and stay until then.
@@ -292,7 +292,7 @@ struct CatalogueEntry: Codable, Sendable {
     func isLeaving(_ node: UInt64) -> Bool { hosts[node]?.isLeaving == true }
 
     /// What a member has to ask its function, with the number of the question; nil if it has, or need not.
-    func question(for node: UInt64, in view: View) -> (number: UInt64, request: LayoutRequest)? {
+    func question(for node: UInt64, in view: View) -> (number: UInt64, request: PlacementContext)? {
         guard plan.isCustom, stage == .waiting || stage == .active, hosts[node] != nil,
             let number = poll.question(for: node)
         else {

@@ -27,8 +27,8 @@ struct CatalogueState: Codable, Sendable {
             let difference = registration.schema.difference(from: schema, here: node.name, there: other.name)
             if let difference { return .differs(difference) }
         }
-        guard entry.plan == registration.plan || entry.hosts.isEmpty else { return .layoutDiffers("\(entry.plan)") }
-        guard entry.strand == registration.strand else { return .pollerDiffers(entry.strand) }
+        guard entry.plan == registration.plan || entry.hosts.isEmpty else { return .placementDiffers("\(entry.plan)") }
+        guard entry.partition == registration.partition else { return .pollerDiffers(entry.partition) }
         guard registration.place.isValid(in: node.regionSize) else { return .misplaced }
         let place = entry.add(registration, of: node.incarnation, in: view)
         groups[registration.group] = entry
@@ -57,7 +57,7 @@ struct CatalogueState: Codable, Sendable {
 
     /// A member's function has laid a group out.
     mutating func note(
-        _ answer: LayoutPoll.Answer, for group: String, to question: UInt64, on node: View.Member, in view: View
+        _ answer: PlacementPoll.Answer, for group: String, to question: UInt64, on node: View.Member, in view: View
     ) {
         groups[group]?.note(answer, of: node.incarnation, to: question, in: view)
     }
@@ -112,8 +112,8 @@ struct CatalogueState: Codable, Sendable {
     /// Why the calls of an active group wait, for people; nil if they do not.
     func suspension(of group: GroupID) -> String? { groups[group.name]?.suspension }
 
-    /// What this node has to ask its own layout of a group, with the number of the question.
-    func layoutQuestion(of group: GroupID, in view: View) -> (number: UInt64, request: LayoutRequest)? {
+    /// What this node has to ask its own placement of a group, with the number of the question.
+    func placementQuestion(of group: GroupID, in view: View) -> (number: UInt64, request: PlacementContext)? {
         groups[group.name]?.question(for: view.me.incarnation, in: view)
     }
 
@@ -124,13 +124,13 @@ struct CatalogueState: Codable, Sendable {
     func isLeaving(_ view: View) -> Bool { groups.values.contains { $0.isLeaving(view.me.incarnation) } }
 
     /// How a group is laid out, nil if nobody hosts it.
-    func layout(of group: GroupID, in view: View) -> GroupStatus.Layout? {
+    func placement(of group: GroupID, in view: View) -> GroupStatus.Placement? {
         guard let entry = groups[group.name] else { return nil }
         func names(_ standing: CatalogueEntry.Standing) -> [String] {
             view.members.filter { entry.hosts[$0.incarnation]?.standing == standing }.map(\.name)
         }
         let isActive = entry.stage == .active
-        return GroupStatus.Layout(
+        return GroupStatus.Placement(
             name: "\(entry.plan)", replicas: isActive ? names(.whole) : [],
             restoring: isActive ? names(.restoring) : [],
             spares: isActive ? names(.spare) : [], suspension: entry.suspension,
@@ -162,7 +162,7 @@ struct CatalogueState: Codable, Sendable {
             me: me
         )
         return GroupPart(
-            bell: entry.bell, strand: entry.strand, layout: layout, copiesMessages: entry.rings?.isCopied ?? true,
+            bell: entry.bell, partition: entry.partition, layout: layout, copiesMessages: entry.rings?.isCopied ?? true,
             members: members,
             missingMethods: MissingMethods(zip(members, hosts).map { ($0.name, $1.schema) }),
             level: entry.level, isWhole: hosts[me].standing == .whole,
@@ -192,7 +192,7 @@ struct GroupPart {
     /// The number that all members know its shard by.
     let bell: Int
     /// What its messages travel on.
-    let strand: Int
+    let partition: Int
     let layout: ShardLayout
     /// True if this node copies each message before it is delivered, and checks the copy.
     let copiesMessages: Bool

@@ -9,7 +9,7 @@ enum CatalogueUpdate: Codable, Sendable {
     /// A former member has ended, so that it reads no message any more.
     case ended(node: UInt64)
     /// The sender's function has laid a group out.
-    case laidOut(group: String, question: UInt64, LayoutPoll.Answer)
+    case laidOut(group: String, question: UInt64, PlacementPoll.Answer)
     /// The sender is about to leave the cluster.
     case leaving
     /// The sender cannot take the state that it was given of a group.
@@ -28,12 +28,12 @@ enum CatalogueUpdate: Codable, Sendable {
 struct Registration: Codable, Sendable {
     let group: String
     let schema: ActorSchema
-    let plan: LayoutPlan
+    let plan: PlacementPlan
     /// False if whoever comes later need not be given anything.
     let hasState: Bool
     let place: ShardPlace
     /// What the group's messages travel on, which gives it its poller.
-    let strand: Int
+    let partition: Int
     /// True if the member would run updates behind, or as, the group's canary.
     let usesCanary: Bool
     /// True if the member's replica runs on the thread of its poller.
@@ -42,10 +42,11 @@ struct Registration: Codable, Sendable {
     let time: Timestamp?
 
     init(
-        group: GroupID, schema: ActorSchema, plan: LayoutPlan = GroupLayout.everyone.plan, hasState: Bool = true,
-        place: ShardPlace, strand: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, time: Timestamp? = nil
+        group: GroupID, schema: ActorSchema, plan: PlacementPlan = ReplicaPlacement.everyone.plan,
+        hasState: Bool = true,
+        place: ShardPlace, partition: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, time: Timestamp? = nil
     ) {
-        (self.strand, self.usesCanary, self.runsInline, self.time) = (strand, usesCanary, runsInline, time)
+        (self.partition, self.usesCanary, self.runsInline, self.time) = (partition, usesCanary, runsInline, time)
         self.group = group.name
         self.schema = schema
         self.plan = plan
@@ -58,8 +59,8 @@ struct Registration: Codable, Sendable {
         case accepted(at: ShardPlace)
         /// Another member has registered a schema that this one does not go together with, for this reason.
         case differs(String)
-        /// The other members have this layout.
-        case layoutDiffers(String)
+        /// The other members have this placement.
+        case placementDiffers(String)
         /// The other members have given it this poller.
         case pollerDiffers(Int)
         /// The memory that it names is not in the member's region.

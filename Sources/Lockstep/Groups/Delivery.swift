@@ -76,7 +76,7 @@ public struct Delivery: Sendable {
         if since <= level { return true }
         fail(
             LockstepError(
-                .notYet,
+                .methodUnavailable,
                 """
                 "\(name)" cannot be called yet, and was not: it is of level \(since), and some member runs a release of \
                 level \(level). Bring all members to one release.

@@ -21,10 +21,10 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The group's name.
     public var id: GroupID { way.group }
 
-    /// For how long the others may have gone on without this process: on a member, what ``Node/timeOutOfTouch`` says; in a
+    /// For how long the others may have gone on without this process: on a member, what ``Node/timeSinceLeaseExpired`` says; in a
     /// client, the time since it sent the last that the group has heard of it. The group keeps the client's session for
     /// ``ClientConfiguration/sessionTimeout`` after that, by the clocks of the members.
-    public var timeOutOfTouch: Duration {
+    public var timeSinceLeaseExpired: Duration {
         switch way {
         case .member(let channel): .nanoseconds(channel.current.registry.pollers.lease.age)
         case .client(let client): .nanoseconds(client.session.silence)
@@ -50,8 +50,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     }
 
     /// From now on this member does what updates leave to be done, or another one does.
-    package func become(doer: Bool) async throws {
-        try await channel.onPoller { loop, shard in loop.become(doer: doer, shard: shard) }
+    package func setRunsEffects(_ runsEffects: Bool) async throws {
+        try await channel.onPoller { loop, shard in loop.setRunsEffects(runsEffects, shard: shard) }
     }
 
     /// Returns the outcome of an update of this group, whichever member or client has made it.

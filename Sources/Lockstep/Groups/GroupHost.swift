@@ -1,8 +1,8 @@
 /// A node, real or simulated, as a program sees it that hosts groups.
 package protocol GroupHost: Sendable {
-    /// Makes the replica of a group: see ``Node/host(_:layout:options:_:)``.
+    /// Makes the replica of a group: see ``Node/host(_:placement:options:_:)``.
     func host<Replica: ReplicatedActor>(
-        _ group: GroupID, layout: GroupLayout, options: GroupOptions,
+        _ group: GroupID, placement: ReplicaPlacement, options: GroupOptions,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Handle where Replica.Effect == Never
 

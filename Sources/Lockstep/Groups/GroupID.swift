@@ -19,8 +19,8 @@ public struct GroupID: Hashable, Sendable, Codable, ExpressibleByStringLiteral, 
         name.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
     }
 
-    /// The strand of the group's messages where ``GroupOptions/poller`` is nil, equal on all members.
-    var strand: Int { Int((stableHash >> 32 ^ stableHash) % UInt64(Strand.count)) }
+    /// The partition of the group's messages where ``GroupOptions/poller`` is nil, equal on all members.
+    var partition: Int { Int((stableHash >> 32 ^ stableHash) % UInt64(PollerPartition.count)) }
 
     func check() throws(LockstepError) {
         guard !name.hasPrefix("lockstep.") else {

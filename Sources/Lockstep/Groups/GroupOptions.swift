@@ -21,7 +21,7 @@ public struct GroupOptions: Sendable, Hashable {
     /// Which of a node's pollers moves the group's messages and runs its replica, from 0 to 7, modulo the number of pollers
     /// that the node has; the same at all members. Nil leaves it to the group's name. See ``NodeConfiguration/pollers``.
     public var poller: Int?
-    /// With ``Execution/lane``: how many bytes of calls may wait for the replica, each with 64 more. When there are as
+    /// With ``Execution/dedicatedThread``: how many bytes of calls may wait for the replica, each with 64 more. When there are as
     /// many, this node takes no more of the group's, and those who send in it get no room in their rings, until the
     /// replica has caught up.
     public var backlogBytes = 1 << 20
@@ -30,7 +30,7 @@ public struct GroupOptions: Sendable, Hashable {
     /// all its memory, then costs one process and not all of them: the others leave it out, and its caller gets
     /// ``LockstepError/Code/replicaCrashed``.
     ///
-    /// A group has a canary if all its replicas ask for one. Between hosts and with ``Execution/lane``, each update then takes a round
+    /// A group has a canary if all its replicas ask for one. Between hosts and with ``Execution/dedicatedThread``, each update then takes a round
     /// trip of its own. A canary that is lost for another reason costs the update that it was at, too: see <doc:Failures>.
     public var usesCanary = false
 
@@ -54,7 +54,7 @@ public struct GroupOptions: Sendable, Hashable {
         case inline
         /// A thread of the replica's own, for updates that take long: the node's other groups go on meanwhile, and this
         /// group goes on receiving. It costs each call a copy, a change of threads and an allocation.
-        case lane
+        case dedicatedThread
     }
 
     func check() throws(LockstepError) {
@@ -79,9 +79,10 @@ public struct GroupOptions: Sendable, Hashable {
                 .invalidConfiguration, "`effectAttemptsMax` must be 1 or more, or nil for attempts without an end."
             )
         }
-        guard (0..<Strand.count).contains(poller ?? 0) else {
+        guard (0..<PollerPartition.count).contains(poller ?? 0) else {
             throw LockstepError(
-                .invalidConfiguration, "`poller` must be 0 to \(Strand.count - 1), or nil, and is \(poller ?? 0)."
+                .invalidConfiguration,
+                "`poller` must be 0 to \(PollerPartition.count - 1), or nil, and is \(poller ?? 0)."
             )
         }
         guard let ringBytes else { return }

@@ -5,14 +5,17 @@ import Logging
 extension GroupRegistry {
     /// Makes a replica of an actor, and returns the way to its group.
     func host<Replica: ReplicatedActor>(
-        _ group: GroupID, _ options: GroupOptions, _ layout: GroupLayout,
+        _ group: GroupID, _ options: GroupOptions, _ placement: ReplicaPlacement,
         _ perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> CallChannel {
-        let channel = try reserve(group, schema: Replica.schema, of: Replica.self, options: options, layout: layout)
-        let lane = options.execution == .lane ? Lane(backlogMax: options.backlogBytes) { channel.mark() } : nil
+        let channel = try reserve(
+            group, schema: Replica.schema, of: Replica.self, options: options, placement: placement)
+        let thread =
+            options.execution == .dedicatedThread
+            ? DedicatedThread(backlogMax: options.backlogBytes) { channel.mark() } : nil
         try await publish(channel) {
-            let first = try self.make(channel, lane, make)
+            let first = try self.make(channel, thread, make)
             var logger = logger
             logger[metadataKey: "group"] = "\(group)"
             let worker = EffectWorker(
@@ -25,53 +28,53 @@ extension GroupRegistry {
                 let poller = channel.queue.poller
                 let driver = EffectDriver(
                     queue: channel.queue, worker: worker, tasks: pollers.executor(of: poller))
-                // Nobody watches what a lane is at.
-                let progress = lane == nil ? poller.progress : PollerProgress()
+                // Nobody watches what a dedicated thread is at.
+                let progress = thread == nil ? poller.progress : PollerProgress()
                 return ActorReplica(
                     first, channel.queue, driver, options: options, progress: progress, logger: logger
                 ) {
-                    try self.make(channel, lane, make)
+                    try self.make(channel, thread, make)
                 }
             }
-            try await open(channel, lane, replica)
+            try await open(channel, thread, replica)
         }
         return channel
     }
 
     /// Makes a receiver, and returns the way to its group.
     func hostRaw<Receiver: RawReceiver>(
-        _ group: GroupID, _ order: RawOrder, _ options: GroupOptions, _ layout: GroupLayout,
+        _ group: GroupID, _ order: RawOrder, _ options: GroupOptions, _ placement: ReplicaPlacement,
         _ make: @escaping @Sendable () -> Receiver
     ) async throws -> CallChannel {
         let schema = ActorSchema(type: "raw bytes, order of \(order)", methods: [])
-        let channel = try reserve(group, schema: schema, of: nil, options: options, layout: layout)
+        let channel = try reserve(group, schema: schema, of: nil, options: options, placement: placement)
         try await publish(channel) {
             try await channel.open(delivery: order == .total ? .total : .senders) { RawReplica(make()) }
         }
         return channel
     }
 
-    /// Opens a group whose replica runs in a lane, or on the poller if there is none.
+    /// Opens a group whose replica runs on a dedicated thread, or on the poller if there is none.
     private func open<Replica: ReplicatedActor>(
-        _ channel: CallChannel, _ lane: Lane?, _ replica: @escaping @Sendable () -> ActorReplica<Replica>
+        _ channel: CallChannel, _ thread: DedicatedThread?, _ replica: @escaping @Sendable () -> ActorReplica<Replica>
     ) async throws {
-        guard let lane else { return try await channel.open(replica) }
-        try lane.start()
+        guard let thread else { return try await channel.open(replica) }
+        try thread.start()
         do {
-            try await channel.open { LaneReplica(lane, replica) }
+            try await channel.open { ThreadedReplica(thread, replica) }
         } catch {
-            lane.end()
+            thread.end()
             throw error
         }
     }
 
     /// Makes an instance with an actor system of its own.
     private func make<Replica: ReplicatedActor>(
-        _ channel: CallChannel, _ lane: Lane?, _ make: (LockstepSystem) throws -> Replica
+        _ channel: CallChannel, _ thread: DedicatedThread?, _ make: (LockstepSystem) throws -> Replica
     ) throws -> Replica {
         let group = channel.group
         let system = LockstepSystem(
-            self, hosting: group, on: channel.queue.poller, in: lane, publishingTo: channel.queue.changes)
+            self, hosting: group, on: channel.queue.poller, in: thread, publishingTo: channel.queue.changes)
         let replica = try make(system)
         guard replica.actorSystem === system, system.hasHosted else { throw Self.madeElsewhere(group) }
         return replica

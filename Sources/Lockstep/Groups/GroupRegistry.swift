@@ -49,7 +49,7 @@ final class GroupRegistry: Sendable {
     /// Reserves the name of a group that this node is about to host.
     func reserve(
         _ group: GroupID, schema: ActorSchema, of type: (any ReplicatedActor.Type)?, options: GroupOptions,
-        layout: GroupLayout
+        placement: ReplicaPlacement
     ) throws(LockstepError) -> CallChannel {
         let ringSize = options.sends ? options.ringBytes ?? ringSize : 0
         let shard = try state.withLock { state throws(LockstepError) in
@@ -64,8 +64,8 @@ final class GroupRegistry: Sendable {
             return state.shardsEver
         }
         return CallChannel(
-            group: group, shard: shard, strand: options.poller ?? group.strand, ringSize: ringSize,
-            options: options, schema: schema, actorType: type, layout: layout, registry: self
+            group: group, shard: shard, partition: options.poller ?? group.partition, ringSize: ringSize,
+            options: options, schema: schema, actorType: type, placement: placement, registry: self
         )
     }
 

@@ -9,7 +9,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     /// The members that do not host it yet, by name.
     public let missing: [String]
     /// Who has its replicas.
-    public let layout: Layout
+    public let placement: Placement
     /// How this member's replica is given the state; nil if it has it.
     public let transfer: Transfer?
     /// The least level of the replicas' releases (``Replicated(level:)``); nil if the group is not active here.
@@ -30,8 +30,8 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let divergence: Divergence?
 
     /// Where a group is in a view; members by name, in rank order.
-    public struct Layout: Sendable, Hashable, Codable {
-        /// The layout's own name, such as `3 replicas, at least 2`.
+    public struct Placement: Sendable, Hashable, Codable {
+        /// The placement's own name, such as `3 replicas, at least 2`.
         public let name: String
         /// Who has a replica with the state.
         public let replicas: [String]

@@ -2,7 +2,7 @@ import LockstepProtocol
 
 /// The methods of a replica that have proved to be short.
 ///
-/// A task that waits for a call may run what is delivered meanwhile, in place of the poller (``Helm``). It is on a thread of
+/// A task that waits for a call may run what is delivered meanwhile, in place of the poller (``LoopLock``). It is on a thread of
 /// the language's pool then, of which there are as many as cores: a method that blocks there would keep other tasks from
 /// running, also the one that it waits for. So only methods run there that were short on the poller several times in a row.
 struct MethodPace {

@@ -15,8 +15,8 @@ protocol Replica: EffectRunner {
     /// True if a query has proved to be short.
     func isShort(_ query: OutgoingQuery) -> Bool
 
-    /// What was delivered to a lane, and may not be executed yet; nil if there is none.
-    var inLane: LaneMessages? { get }
+    /// What was delivered to a dedicated thread, and may not be executed yet; nil if there is none.
+    var threadedCalls: ThreadedCalls? { get }
 
     /// Answers queries from what has been delivered so far.
     func answer(_ queries: [OutgoingQuery])
@@ -68,7 +68,7 @@ protocol Replica: EffectRunner {
 /// What sees to it that what updates have left is done.
 protocol EffectRunner: AnyObject {
     /// From now on this member does what updates leave to be done, or another one does.
-    func become(doer: Bool)
+    func setRunsEffects(_ runsEffects: Bool)
 
     /// Does what updates have left and what can be done now; returns when to do it again, on the monotonic clock, nil if
     /// not before the next update.
@@ -79,7 +79,7 @@ protocol EffectRunner: AnyObject {
 }
 
 extension EffectRunner {
-    func become(doer: Bool) {}
+    func setRunsEffects(_ runsEffects: Bool) {}
 
     func driveEffects() -> Int64? { nil }
 
@@ -119,8 +119,8 @@ protocol ReplicaState: AnyObject {
     var effects: (timers: Int, outbox: Int) { get }
 }
 
-/// A replica that can run in a lane.
-protocol LaneRunner: ReplicaState, EffectRunner {
+/// A replica that can run on a dedicated thread.
+protocol MessageRunner: ReplicaState, EffectRunner {
     func answer(_ queries: [OutgoingQuery])
 
     /// Runs a call to this member alone.
@@ -138,7 +138,7 @@ protocol LaneRunner: ReplicaState, EffectRunner {
     func showResults()
 }
 
-extension LaneRunner {
+extension MessageRunner {
     func serve(_ call: MemberCall) { call.refuse("The group has no methods.") }
 }
 
@@ -149,7 +149,7 @@ extension Replica {
 
     func isShort(_ query: OutgoingQuery) -> Bool { true }
 
-    var inLane: LaneMessages? { nil }
+    var threadedCalls: ThreadedCalls? { nil }
 
     func execute(_ message: KeptMessage) {}
 

@@ -17,7 +17,7 @@ extension ShardEngine {
         active = ThreadBound(
             Active(
                 core: core, own: own, view: view, part: part,
-                others: part.layout.others, strand: part.strand, isSuspended: isSuspended,
+                others: part.layout.others, partition: part.partition, isSuspended: isSuspended,
                 needsLease: view.canGoOn(without: part.members)
             )
         )
@@ -43,7 +43,7 @@ extension ShardEngine {
             }
         }
         queue.open(ring, in: view, part)
-        become(doer: part.layout.senders.first == part.layout.me)
+        setRunsEffects(part.layout.senders.first == part.layout.me)
         serveEarly()
     }
 
@@ -59,7 +59,7 @@ extension ShardEngine {
     mutating func becomeSpare(_ reason: LockstepError?) {
         (isRestored, backlog) = (false, nil)
         attempt += 1
-        replica.become(doer: false)
+        replica.setRunsEffects(false)
         guard let reason else { return }
         queue.refuse(because: reason)
         refuseEarly(reason)

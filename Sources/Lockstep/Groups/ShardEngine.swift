@@ -9,7 +9,7 @@ struct ShardEngine: ~Copyable {
     let group: GroupID
     let replica: any Replica
     let queue: SendQueue
-    let layout: GroupLayout
+    let placement: ReplicaPlacement
     let delivery: OrderedMulticast.DeliveryOrder
     let positionMax: UInt64
     /// Nil until every member hosts the group.
@@ -32,7 +32,7 @@ struct ShardEngine: ~Copyable {
     var early: [MemberCall] = []
     /// Requests for the state that came while the results of a canary were held back.
     var stateRequests: [StateRequest] = []
-    /// The last question about its layout that was answered.
+    /// The last question about its placement that was answered.
     private var answered: UInt64 = 0
 
     /// What there is only in a view where every member hosts the group.
@@ -42,7 +42,7 @@ struct ShardEngine: ~Copyable {
         let view: View
         let part: GroupPart
         let others: PeerSet
-        let strand: Int
+        let partition: Int
         /// False once the view is wedged: nothing is sent any more.
         var mayChange = true
         /// True if the view has too few replicas: nothing is sent.
@@ -64,13 +64,13 @@ struct ShardEngine: ~Copyable {
     }
 
     init(
-        group: GroupID, queue: SendQueue, layout: GroupLayout = .everyone,
+        group: GroupID, queue: SendQueue, placement: ReplicaPlacement = .everyone,
         delivery: OrderedMulticast.DeliveryOrder = .total, positionMax: UInt64 = OrderedMulticast.positionMax,
         replica: any Replica
     ) {
         self.group = group
         self.queue = queue
-        self.layout = layout
+        self.placement = placement
         self.delivery = delivery
         self.positionMax = positionMax
         self.replica = replica
@@ -86,7 +86,7 @@ struct ShardEngine: ~Copyable {
     /// True if somebody waits for something here.
     var isAwaited: Bool {
         if !hasFailed, hasWaiters || effectsDue != nil { return true }
-        if replica.inLane?.isEmpty == false { return true }
+        if replica.threadedCalls?.isEmpty == false { return true }
         guard let active else { return false }
         return !active.value.own.isEmpty
     }
@@ -98,11 +98,11 @@ struct ShardEngine: ~Copyable {
         return active.value.mostWaiting
     }
 
-    /// What the layout gives, unless that was asked already.
-    mutating func lay(_ request: LayoutRequest, as question: UInt64) -> LayoutPoll.Answer? {
+    /// What the placement gives, unless that was asked already.
+    mutating func lay(_ request: PlacementContext, as question: UInt64) -> PlacementPoll.Answer? {
         guard answered < question, !hasFailed else { return nil }
         answered = question
-        return layout.answer(request)
+        return placement.answer(request)
     }
 
     /// True if it may have waited for a lease.
@@ -110,8 +110,8 @@ struct ShardEngine: ~Copyable {
 
     /// Of the members that can send, the one of the lowest rank does what updates have left to be done. In a new view
     /// that may be another one.
-    mutating func become(doer: Bool) {
-        replica.become(doer: doer)
+    mutating func setRunsEffects(_ runsEffects: Bool) {
+        replica.setRunsEffects(runsEffects)
         effectsDue = replica.driveEffects()
     }
 
@@ -194,7 +194,7 @@ struct ShardEngine: ~Copyable {
     /// Ends the shard and the replica, also what that has still to do.
     mutating func close(_ error: LockstepError) {
         fail(error)
-        replica.inLane?.fail(.unknown(after: error), queries: error)
+        replica.threadedCalls?.fail(.unknown(after: error), queries: error)
         replica.close()
     }
 
@@ -209,8 +209,8 @@ struct ShardEngine: ~Copyable {
     /// Fails those whose deadline has passed, and does what is due.
     mutating func expire(at now: Int64, because reason: LockstepError) {
         active?.value.own.expire(at: now)
-        replica.inLane?.expire(at: now)
-        earliestDeadline = min(active?.value.own.deadline ?? .max, replica.inLane?.deadline ?? .max)
+        replica.threadedCalls?.expire(at: now)
+        earliestDeadline = min(active?.value.own.deadline ?? .max, replica.threadedCalls?.deadline ?? .max)
         queue.expire(at: now, reason)
         if let due = effectsDue, due <= now { effectsDue = replica.driveEffects() }
     }
@@ -354,15 +354,15 @@ extension ShardEngine.Active {
 
     @discardableResult
     mutating func push(to fabric: any Fabric) -> Bool {
-        let (others, strand) = (others, strand)
+        let (others, partition) = (others, partition)
         let isNews: Bool
         // Not by `==`, for which the language would look up while the program runs.
-        switch core.publish({ fabric.push($0, to: others, on: strand) }) {
+        switch core.publish({ fabric.push($0, to: others, on: partition) }) {
         case .nothing: return false
         case .progress: isNews = false
         case .news: isNews = true
         }
-        fabric.notify(others, of: bell, on: strand) { isNews || core.completesStability() }
+        fabric.notify(others, of: bell, on: partition) { isNews || core.completesStability() }
         return true
     }
 }

@@ -24,7 +24,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
     var isReadInPlace: Bool { ringCount == RingPlaces.count }
 
     /// The offset of the line in a view.
-    func line(in view: UInt64) -> Int { lines + Int(view % 2) * Line.size }
+    func line(in view: UInt64) -> Int { lines + Int(view % 2) * CounterRow.size }
 
     /// The offsets of the ring in a view of a group whose messages are copied.
     func ring(in view: UInt64) -> Range<Int> { ring(at: Int(view % 2)) }
@@ -38,7 +38,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
     /// The first allocations of every region.
     static let catalogue = ShardPlace(
         lines: SharedMemoryRegion.firstAllocation,
-        rings: SharedMemoryRegion.firstAllocation + 2 * Line.size,
+        rings: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size,
         ringSize: Catalogue.ringSize
     )
 
@@ -47,8 +47,8 @@ struct ShardPlace: Codable, Sendable, Hashable {
         (ringSize == 0
             || ringSize.nonzeroBitCount == 1 && (Record.ringSizeMin...Record.ringSizeMax).contains(ringSize))
             && (RingPlaces.copiedCount...RingPlaces.count).contains(ringCount) && ringSize <= regionSize / ringCount
-            && lines % Line.alignment == 0 && rings % Line.alignment == 0
-            && (0...regionSize - 2 * Line.size).contains(lines)
+            && lines % CounterRow.alignment == 0 && rings % CounterRow.alignment == 0
+            && (0...regionSize - 2 * CounterRow.size).contains(lines)
             && (0...regionSize - ringCount * ringSize).contains(rings)
     }
 
@@ -58,7 +58,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
     static func allocate(
         in region: SharedMemoryRegion, ringSize: Int, isReadInPlace: Bool = false, near home: PollerHome = PollerHome()
     ) throws(FabricError) -> ShardPlace {
-        let lines = try region.allocate(2 * Line.size, onNUMANode: home.numaNode)
+        let lines = try region.allocate(2 * CounterRow.size, onNUMANode: home.numaNode)
         let ringCount = isReadInPlace ? RingPlaces.count : RingPlaces.copiedCount
         let rings =
             ringSize > 0

@@ -4,7 +4,7 @@ import LockstepProtocol
 /// How a node gets into a cluster that runs: it follows the views of its members, who take it in as soon as all of them
 /// know it.
 struct Candidacy {
-    let desk: ClusterDesk
+    let inbox: MeshInbox
     let mesh: Mesh
     /// Who was in the cluster when this node found it.
     let members: [MeshNode]
@@ -20,12 +20,12 @@ struct Candidacy {
     /// Learns the view, and takes a place that nobody in it has.
     func begin() async throws -> (me: MemberRecord, view: MembershipView) {
         var looks = 0
-        while desk.told == nil {
+        while inbox.told == nil {
             if looks % Self.looksPerQuestion == 0 { ask(members.map(\.id)) }
             looks += 1
             try await rest()
         }
-        guard let view = desk.told else { throw TryAgain() }
+        guard let view = inbox.told else { throw TryAgain() }
         let taken = Set(view.members.map(\.peer.index))
         guard let place = (0..<Peer.countMax).filter({ !taken.contains($0) }).randomElement() else {
             throw LockstepError(
@@ -42,14 +42,14 @@ struct Candidacy {
         var isReady = false
         var looks = 0
         while member.isOutside {
-            let current = desk.told.map { $0.number > view.number ? $0 : view } ?? view
+            let current = inbox.told.map { $0.number > view.number ? $0 : view } ?? view
             let asks = looks % Self.looksPerQuestion == 0
             for other in current.members where !followed.contains(other.incarnation) {
-                guard let mirror = desk.mirror(of: other.incarnation) else {
+                guard let mirror = inbox.mirror(of: other.incarnation) else {
                     if asks, let node = try? other.node { mesh.connect(to: node) }
                     continue
                 }
-                switch desk.answer(of: other.incarnation) {
+                switch inbox.answer(of: other.incarnation) {
                 case true? where (try? other.node)?.name == mesh.own.name:
                     throw nameTaken(by: other)
                 case true?:
@@ -95,7 +95,7 @@ struct Candidacy {
                 """
             )
         }
-        if desk.isAlone { throw TryAgain() }
+        if inbox.isAlone { throw TryAgain() }
         try await sleep(for: Self.pause)
     }
 

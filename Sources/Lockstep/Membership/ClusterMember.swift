@@ -13,7 +13,7 @@ final class ClusterMember: MembershipHost, MembershipPort {
     let exchange: StateExchange
     private let parts: Membership.Parts
     private let rendezvous: Rendezvous
-    let desk: ClusterDesk
+    let inbox: MeshInbox
     private let logger: Logger
     private let state = Mutex(State())
 
@@ -43,16 +43,16 @@ final class ClusterMember: MembershipHost, MembershipPort {
     private static let questionPause = Duration.milliseconds(100)
 
     init(
-        me: MemberRecord, _ parts: Membership.Parts, _ rendezvous: Rendezvous, _ desk: ClusterDesk, logger: Logger
+        me: MemberRecord, _ parts: Membership.Parts, _ rendezvous: Rendezvous, _ inbox: MeshInbox, logger: Logger
     ) {
         self.me = me
         self.parts = parts
         self.rendezvous = rendezvous
-        self.desk = desk
+        self.inbox = inbox
         self.logger = logger
         driver = MembershipDriver(region: parts.region)
         exchange = StateExchange(pollers: parts.pollers, mesh: rendezvous.mesh) {
-            desk.mirror(of: $0).map { $0 is SharedMemoryMirror }
+            inbox.mirror(of: $0).map { $0 is SharedMemoryMirror }
         }
         parts.calls.begin(over: rendezvous.mesh)
     }
@@ -69,7 +69,7 @@ final class ClusterMember: MembershipHost, MembershipPort {
     var changes: [ViewChangeReport] { state.withLock(\.changes) }
 
     /// What moves the bytes between this node and another, and why.
-    func link(to node: UInt64) -> (NodeStatus.Link, reason: String)? { desk.link(to: node) }
+    func link(to node: UInt64) -> (NodeStatus.Link, reason: String)? { inbox.link(to: node) }
 
     /// Why this node is out of the cluster, if nobody asked it to leave.
     var failure: LockstepError? { state.withLock { $0.ending.flatMap { $0.code == .notMember ? nil : $0 } } }
@@ -142,7 +142,7 @@ final class ClusterMember: MembershipHost, MembershipPort {
         driver.tell(.stop)
         exchange.close()
         calls.end(because: ending)
-        desk.close()
+        inbox.close()
         rendezvous.leave()
     }
 
@@ -264,7 +264,7 @@ final class ClusterMember: MembershipHost, MembershipPort {
     func connect(to nodes: [MemberRecord]) {
         state.withLock { $0.awaited = nodes }
         for node in nodes {
-            if let mirror = desk.mirror(of: node.incarnation) {
+            if let mirror = inbox.mirror(of: node.incarnation) {
                 noteConnected(node.incarnation, mirror)
             } else if let node = try? node.node {
                 rendezvous.mesh.connect(to: node)

@@ -8,18 +8,18 @@ struct Joining: Sendable {
     private let parts: Membership.Parts
     private let request: RendezvousRequest
     private let rendezvous: Rendezvous
-    private let desk: ClusterDesk
+    private let inbox: MeshInbox
     private let logger: Logger
 
     init(
         _ configuration: NodeConfiguration, _ parts: Membership.Parts, _ request: RendezvousRequest,
-        _ rendezvous: Rendezvous, _ desk: ClusterDesk, logger: Logger
+        _ rendezvous: Rendezvous, _ inbox: MeshInbox, logger: Logger
     ) {
         self.configuration = configuration
         self.parts = parts
         self.request = request
         self.rendezvous = rendezvous
-        self.desk = desk
+        self.inbox = inbox
         self.logger = logger
     }
 
@@ -33,7 +33,7 @@ struct Joining: Sendable {
             case .candidate(_, let members): return try await beTakenIn(by: members)
             }
         } catch {
-            desk.close()
+            inbox.close()
             rendezvous.leave()
             throw error
         }
@@ -54,7 +54,7 @@ struct Joining: Sendable {
         let view = MembershipView(number: 1, members: records)
         var mirrors: [Peer: any PeerMemory] = [:]
         for (record, node) in zip(records, nodes) where record.peer.index != rank {
-            guard let mirror = desk.mirror(of: node.id) else {
+            guard let mirror = inbox.mirror(of: node.id) else {
                 throw LockstepError(
                     .joinTimedOut,
                     "The node \"\(node.name)\" died while the first view was formed. Start it again, and this one."
@@ -78,7 +78,7 @@ struct Joining: Sendable {
 
     private func beTakenIn(by members: [MeshNode]) async throws -> (ClusterMember, ViewFeed) {
         let candidacy = Candidacy(
-            desk: desk, mesh: rendezvous.mesh, members: members, deadline: request.deadline
+            inbox: inbox, mesh: rendezvous.mesh, members: members, deadline: request.deadline
         )
         let (me, view) = try await candidacy.begin()
         let member = makeMember(me)
@@ -94,8 +94,8 @@ struct Joining: Sendable {
     // MARK: - Parts
 
     private func makeMember(_ me: MemberRecord) -> ClusterMember {
-        let member = ClusterMember(me: me, parts, rendezvous, desk, logger: logger)
-        desk.serve(member)
+        let member = ClusterMember(me: me, parts, rendezvous, inbox, logger: logger)
+        inbox.serve(member)
         return member
     }
 

@@ -79,7 +79,7 @@ public actor Membership {
     static func join(
         _ configuration: NodeConfiguration, _ parts: Parts, deadline: Int64, logger: Logger
     ) async throws -> Membership {
-        let desk = ClusterDesk()
+        let inbox = MeshInbox()
         var request = RendezvousRequest(
             cluster: configuration.cluster, name: configuration.name, expected: configuration.expecting,
             incarnation: .random(in: 1 ... .max), region: parts.region, deadline: deadline,
@@ -92,13 +92,13 @@ public actor Membership {
             request.traits.pollers = parts.region.pollers
             request.traits.rdma = request.network?.rdma.device?.reach
             rendezvous = try await Rendezvous.join(
-                request, handler: desk.note,
+                request, handler: inbox.note,
                 waiting: { logger.info("waiting for nodes", metadata: ["present": "\($0)"]) }
             )
         } catch let error as RendezvousError {
             throw LockstepError(error)
         }
-        let joining = Joining(configuration, parts, request, rendezvous, desk, logger: logger)
+        let joining = Joining(configuration, parts, request, rendezvous, inbox, logger: logger)
         let (member, feed) = try await joining.run()
         return Membership(
             feed, member, request.network?.rdma.device, patience: configuration.failureTimeout * 10,

@@ -14,13 +14,13 @@ final class MeshLoop {
     var branches: [MeshBranch] = []
     /// Nodes to call again, and when.
     private var recalls: [(node: MeshNode, due: Int64)] = []
-    private var door: DoorLog
+    private var rejections: RejectionLog
 
     init(_ plan: MeshPlan, _ listener: LocalListener?, _ orders: MeshOrders) {
         self.plan = plan
         self.listener = listener
         self.orders = orders
-        door = DoorLog(plan.logger)
+        rejections = RejectionLog(plan.logger)
     }
 
     func run() {
@@ -32,12 +32,12 @@ final class MeshLoop {
     private func turn() {
         let (watched, watchedBranches) = (connections, branches)
         let nobody = pollfd(reading: -1)
-        let doors = [listener?.polled ?? nobody, plan.network?.endpoint.nodes.polled ?? nobody]
-        var polled = [pollfd(reading: orders.wake.reader)] + doors
+        let listeners = [listener?.polled ?? nobody, plan.network?.endpoint.nodes.polled ?? nobody]
+        var polled = [pollfd(reading: orders.wake.reader)] + listeners
         polled += watched.map(\.polled) + watchedBranches.map(\.polled)
         pollDescriptors(&polled, until: nextDeadline())
         // Connections before new ones: a node that comes back must not find its former connection.
-        let news = polled.dropFirst(1 + doors.count)
+        let news = polled.dropFirst(1 + listeners.count)
         for (connection, poll) in zip(watched, news) where poll.revents != 0 {
             // Between hosts something to read may be room to send.
             if !connection.flush() { close(connection) }
@@ -174,7 +174,7 @@ extension MeshLoop {
     }
 
     func reject(_ connection: MeshConnection, _ sentence: String) {
-        door.note(process: connection.process, told: sentence)
+        rejections.note(process: connection.process, told: sentence)
         _ = connection.send(.reject(.refused, sentence: sentence))
         close(connection)
     }

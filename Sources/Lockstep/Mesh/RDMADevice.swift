@@ -30,8 +30,8 @@ final class RDMADevice: Sendable {
             if let port { return port }
             let opened = try VerbsPort(choice, own: own, settings: settings)
             do {
-                let doorman = opened.doorman
-                _ = try BlockingThread(name: "lockstep-rdma") { doorman.serve() }
+                let waker = opened.waker
+                _ = try BlockingThread(name: "lockstep-rdma") { waker.serve() }
             } catch {
                 throw FabricError("\(error)")
             }

@@ -19,17 +19,17 @@ public final class Node: Sendable {
     /// Resolves references to the groups that this node hosts.
     public let actorSystem: LockstepSystem
     /// What the node was joined with.
-    public var configuration: NodeConfiguration { residence.configuration }
-    let residence: Residence
-    private let companions = Companions()
+    public var configuration: NodeConfiguration { lifecycle.configuration }
+    let lifecycle: NodeLifecycle
+    private let nodeLocals = NodeLocals()
 
-    private init(_ residence: Residence) {
-        self.residence = residence
-        actorSystem = LockstepSystem(residence.tenure.registry)
+    private init(_ lifecycle: NodeLifecycle) {
+        self.lifecycle = lifecycle
+        actorSystem = LockstepSystem(lifecycle.incarnation.registry)
     }
 
     /// Who is in the cluster. If the node comes back after it was excluded, it is another one then.
-    public var membership: Membership { residence.tenure.membership }
+    public var membership: Membership { lifecycle.incarnation.membership }
 
     /// Finds the other nodes of the cluster and forms the first view with them.
     ///
@@ -45,8 +45,8 @@ public final class Node: Sendable {
     ) async throws -> Node {
         try configuration.check()
         let logger = LogRelay.relaying(to: logger)
-        let tenure = try await Tenure.join(configuration, logger: logger)
-        return Node(Residence(configuration, tenure, logger: logger))
+        let incarnation = try await Incarnation.join(configuration, logger: logger)
+        return Node(NodeLifecycle(configuration, incarnation, logger: logger))
     }
 
     /// The views of the cluster, beginning with the current one; each caller gets a sequence of its own.
@@ -59,16 +59,16 @@ public final class Node: Sendable {
     ///
     /// - Parameters:
     ///   - group: The group's name.
-    ///   - layout: Which of the nodes that host the group have replicas; the same on all of them.
+    ///   - placement: Which of the nodes that host the group have replicas; the same on all of them.
     ///   - options: How this node takes part.
     ///   - make: Makes the replica.
     /// - Throws: ``LockstepError``, such as ``LockstepError/Code/schemaMismatch`` if another member hosts the group
     ///   with other methods.
     public func host<Replica: ReplicatedActor>(
-        _ group: GroupID, layout: GroupLayout = .everyone, options: GroupOptions = GroupOptions(),
+        _ group: GroupID, placement: ReplicaPlacement = .everyone, options: GroupOptions = GroupOptions(),
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Handle where Replica.Effect == Never {
-        try await host(group, layout: layout, options: options, performing: { _, _ in }, make)
+        try await host(group, placement: placement, options: options, performing: { _, _ in }, make)
     }
 
     /// Makes this node's replica of a group whose updates leave effects to be done outside.
@@ -81,19 +81,19 @@ public final class Node: Sendable {
     ///
     /// - Parameters:
     ///   - group: The group's name.
-    ///   - layout: Which of the nodes that host the group have replicas; the same on all of them.
+    ///   - placement: Which of the nodes that host the group have replicas; the same on all of them.
     ///   - options: How this node takes part.
     ///   - perform: Does an effect, on one member, and again if it throws. The identity is the same each time.
     ///   - make: Makes the replica.
     public func host<Replica: ReplicatedActor>(
-        _ group: GroupID, layout: GroupLayout = .everyone, options: GroupOptions = GroupOptions(),
+        _ group: GroupID, placement: ReplicaPlacement = .everyone, options: GroupOptions = GroupOptions(),
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Handle {
         try group.check()
-        try check(options, layout)
+        try check(options, placement)
         return Replica.Handle(
-            Group(try await residence.host { try await $0.registry.host(group, options, layout, perform, make) })
+            Group(try await lifecycle.host { try await $0.registry.host(group, options, placement, perform, make) })
         )
     }
 
@@ -103,31 +103,32 @@ public final class Node: Sendable {
     /// - Parameters:
     ///   - group: The group's name.
     ///   - order: Whether messages come in one total order, or as soon as they are here.
-    ///   - layout: Which of the nodes that host the group receive; the same on all of them.
+    ///   - placement: Which of the nodes that host the group receive; the same on all of them.
     ///   - options: The size of this node's ring, and whether it sends.
     ///   - make: Makes what receives, on the poller's thread, which it never leaves.
     /// - Throws: ``LockstepError``.
     public func hostRaw<Receiver: RawReceiver>(
-        _ group: GroupID, order: RawOrder = .total, layout: GroupLayout = .everyone,
+        _ group: GroupID, order: RawOrder = .total, placement: ReplicaPlacement = .everyone,
         options: GroupOptions = GroupOptions(),
         _ make: @escaping @Sendable () -> Receiver
     ) async throws -> RawGroup<Receiver> {
         try group.check()
-        try check(options, layout)
+        try check(options, placement)
         guard options.execution == .inline else {
             throw LockstepError(
                 .invalidConfiguration, "The receiver of a raw group runs on the poller: host it with `.inline`."
             )
         }
-        return RawGroup(try await residence.host { try await $0.registry.hostRaw(group, order, options, layout, make) })
+        return RawGroup(
+            try await lifecycle.host { try await $0.registry.hostRaw(group, order, options, placement, make) })
     }
 
-    private func check(_ options: GroupOptions, _ layout: GroupLayout) throws(LockstepError) {
+    private func check(_ options: GroupOptions, _ placement: ReplicaPlacement) throws(LockstepError) {
         try options.check()
-        try layout.check()
-        guard layout.plan.shardCount == 1 else {
+        try placement.check()
+        guard placement.plan.shardCount == 1 else {
             throw LockstepError(
-                .unsupported, "A group of \(layout) cannot be hosted yet: give it a layout of one shard."
+                .unsupported, "A group of \(placement) cannot be hosted yet: give it a placement of one shard."
             )
         }
     }
@@ -140,15 +141,15 @@ public final class Node: Sendable {
     /// ```
     ///
     /// Where a node has several pollers, ``executor(for:)`` gives that of a group.
-    public var executor: any TaskExecutor { executor(of: residence.tenure.registry.pollers.first) }
+    public var executor: any TaskExecutor { executor(of: lifecycle.incarnation.registry.pollers.first) }
 
     /// Runs tasks on the poller of a group that this node hosts; on the first, if it does not host it.
     public func executor(for group: GroupID) -> any TaskExecutor {
-        executor(of: residence.tenure.registry.pollers.poller(of: group))
+        executor(of: lifecycle.incarnation.registry.pollers.poller(of: group))
     }
 
     private func executor(of poller: Poller) -> any TaskExecutor {
-        residence.tenure.registry.pollers.executor(of: poller)
+        lifecycle.incarnation.registry.pollers.executor(of: poller)
     }
 
     /// How this node stands, and the groups that it hosts. `lockstep status` prints it for all nodes of this host.
@@ -156,40 +157,40 @@ public final class Node: Sendable {
     /// It takes a second where a replica, or the node's own thread, is busy for longer.
     ///
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
-    public var status: NodeStatus { get async throws { try await residence.tenure.status() } }
+    public var status: NodeStatus { get async throws { try await lifecycle.incarnation.status() } }
 
     /// For how long there may have been a view without this node; zero while there is certainly none.
     ///
     /// The others promise again and again not to go on without this node for a while: see ``Consistency/leased``, also for
     /// what that assumes of clocks. In a change of views nobody promises anything, until some heartbeats after it: less
     /// than ``NodeConfiguration/failureTimeout`` means nothing.
-    public var timeOutOfTouch: Duration { .nanoseconds(residence.tenure.registry.pollers.lease.age) }
+    public var timeSinceLeaseExpired: Duration { .nanoseconds(lifecycle.incarnation.registry.pollers.lease.age) }
 
     /// A value that a library keeps with this node, until that leaves: one of each type, made when it is first asked for.
     ///
     /// ```swift
     /// extension Node {
     ///     func shop() async throws -> Shop.Handle {
-    ///         try await companion { try await $0.host("shop") { Shop(actorSystem: $0) } }
+    ///         try await nodeLocal { try await $0.host("shop") { Shop(actorSystem: $0) } }
     ///     }
     /// }
     /// ```
     ///
     /// - Throws: What `make` throws; the next one who asks tries again.
-    public func companion<Value: Sendable>(
+    public func nodeLocal<Value: Sendable>(
         _ make: @escaping @Sendable (Node) async throws -> Value
     ) async throws -> Value {
-        try await companions.value { [self] in try await make(self) }
+        try await nodeLocals.value { [self] in try await make(self) }
     }
 
     /// Zeroed memory of this node's region, at the same offset on all nodes that take the same in the same order.
-    package func allocate(_ byteCount: Int) throws -> Int { try residence.tenure.registry.allocate(byteCount) }
+    package func allocate(_ byteCount: Int) throws -> Int { try lifecycle.incarnation.registry.allocate(byteCount) }
 
     /// Runs a measurement on the poller, which does nothing else meanwhile.
     package func runOnPoller<Value: Sendable>(
         _ body: @escaping @Sendable (any Fabric, View) -> Value
     ) async throws -> Value {
-        let registry = residence.tenure.registry
+        let registry = lifecycle.incarnation.registry
         return try await registry.on(registry.pollers.first) { loop in loop.withFabric(body) }
     }
 
@@ -197,10 +198,10 @@ public final class Node: Sendable {
     public func leave() async {
         // A task of its own: if the caller is cancelled, the node still hands over its state and ends its threads.
         await Task {
-            await companions.prepareToLeave()
-            await residence.leave()
+            await nodeLocals.prepareToLeave()
+            await lifecycle.leave()
         }.value
-        companions.removeAll()
+        nodeLocals.removeAll()
     }
 
     /// Stays until the task is cancelled, the node leaves or its service group shuts down, and leaves.
@@ -223,6 +224,6 @@ public final class Node: Sendable {
         }
         if let shutdown = LinkedModules.shutdown { await shutdown.cancelWhenShuttingDown(stay) } else { await stay() }
         await leave()
-        if let failure = residence.tenure.failure { throw failure }
+        if let failure = lifecycle.incarnation.failure { throw failure }
     }
 }

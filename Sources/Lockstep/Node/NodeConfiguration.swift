@@ -31,15 +31,15 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// How long the node's own thread may be at one update, or at one piece of a task that prefers
     /// ``Node/executor``. If that takes longer, the log names the method, and the node leaves its cluster, so that the others do
     /// not wait for it for ever. It stays where the other replicas need as long for the update: up to three times the longest time
-    /// of any of them. Updates in a ``GroupOptions/Execution/lane`` count only while a change of views waits for a canary.
-    public var stuckLimit: Duration = .seconds(10)
+    /// of any of them. Updates in a ``GroupOptions/Execution/dedicatedThread`` count only while a change of views waits for a canary.
+    public var stallTimeout: Duration = .seconds(10)
     /// A member that is not heard for so long is left out of the next view: at least 20 milliseconds. On one host the
     /// death of a process is noticed at once, so this is for those that hang or are stopped; one that only gets no
     /// processor, because the host is busy, is given up to twenty times as long. All members should have the same.
     public var failureTimeout: Duration = .milliseconds(100)
     /// What the node is to its cluster. ``expecting`` counts nodes of all roles, and at least one must vote.
     public var role = NodeRole.member
-    /// Where the node is, and what else layouts may ask for: at most ``NodeLabels/countMax`` labels.
+    /// Where the node is, and what else placements may ask for: at most ``NodeLabels/countMax`` labels.
     public var labels = NodeLabels()
     /// What the node does when the others have gone on without it.
     public var rejoin: Rejoin = .never
@@ -90,7 +90,7 @@ public struct NodeConfiguration: Sendable, Hashable {
         try traits.labels.check()
         for (label, _) in labels.sorted { try check(name: label, of: "label") }
         try Self.require(callTimeout > .zero, "`callTimeout` must be more than nothing, and is \(callTimeout).")
-        try Self.require(stuckLimit > .zero, "`stuckLimit` must be more than nothing, and is \(stuckLimit).")
+        try Self.require(stallTimeout > .zero, "`stallTimeout` must be more than nothing, and is \(stallTimeout).")
     }
 
     private func checkNetwork() throws(LockstepError) {

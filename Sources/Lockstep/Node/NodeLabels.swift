@@ -1,12 +1,12 @@
 import Glibc
 
-/// What a node says of itself and of where it is, for layouts to go by.
+/// What a node says of itself and of where it is, for placements to go by.
 ///
 /// ```swift
 /// configuration.labels = ["zone": "eu-1", "rack": "r7", "disk": "ssd"]
 /// ```
 ///
-/// Ready-made layouts look at `zone`, `rack` and `host`, and keep the replicas of a group apart by them. Without a `host`
+/// Ready-made placements look at `zone`, `rack` and `host`, and keep the replicas of a group apart by them. Without a `host`
 /// a node takes the name of its machine.
 public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLiteral, CustomStringConvertible {
     private var values: [String: String]

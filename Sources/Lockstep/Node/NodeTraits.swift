@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// What the others go by when they decide on views and layouts.
+/// What the others go by when they decide on views and placements.
 package struct NodeTraits: Sendable, Hashable {
     package var role = NodeRole.member
     package var labels = NodeLabels()

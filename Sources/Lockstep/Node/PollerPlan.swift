@@ -66,7 +66,8 @@ extension PollerPlan {
         case .automatic:
             guard usable.count > 1 else { return [PollerHome()] }
             let nearest = usable.filter { $0 == device } + usable.filter { $0 != device }
-            let count = (1...min(usable.count, Strand.count)).last { SharedMemoryRegion.isPollerCount($0) } ?? 1
+            let count =
+                (1...min(usable.count, PollerPartition.count)).last { SharedMemoryRegion.isPollerCount($0) } ?? 1
             return nearest.prefix(count).map { PollerHome(numaNode: $0) }
         }
     }

@@ -19,12 +19,12 @@ final class Poller: SerialExecutor {
     /// What it is at.
     let progress = PollerProgress()
     let lease: Lease
-    let helm = Helm()
+    let loopLock = LoopLock()
     private let inbox = Mutex(Inbox())
     private let waker: FabricWaker
     /// The thread that runs jobs now: the poller's, that of a task in its place, or after the end whoever enqueues one.
     private let thread = Atomic<UInt>(0)
-    /// Only who has the helm looks at it. The poller's thread keeps it.
+    /// Only who has the loop lock looks at it. The poller's thread keeps it.
     private nonisolated(unsafe) var loop: Unmanaged<PollerLoop>?
 
     /// True if the inbox may hold something: looked at without a lock in every turn.
@@ -71,7 +71,7 @@ final class Poller: SerialExecutor {
     /// The same for a task that waits for the reply next: if it may turn the loop, it looks itself.
     func mark(_ shard: Int, awaiting reply: PendingReply) {
         guard !isOnThread else { return mark(shard) }
-        let answer = standIn(for: shard) { loop in
+        let answer = borrowLoop(for: shard) { loop in
             loop.mark(shard)
             loop.help(shard, with: reply)
             return reply
@@ -85,39 +85,39 @@ final class Poller: SerialExecutor {
 
     /// True if a task may turn the loop on this thread: it is the poller's, or that sleeps. If not, the poller hears that
     /// somebody would like to.
-    func asksToTurn() -> Bool { isOnThread || helm.ask() }
+    func asksToTurn() -> Bool { isOnThread || loopLock.ask() }
 
     /// Sends a message of a task that is about to wait for it, if that may turn the loop; nil if not, or if that cannot be
     /// done now.
     func send(_ message: RingSpace, in shard: Int, deadline: Int64) -> PendingReply? {
         withLoopHere { $0.send(message, in: shard, deadline: deadline) }
-            ?? standIn(for: shard) { $0.send(message, in: shard, deadline: deadline) }
+            ?? borrowLoop(for: shard) { $0.send(message, in: shard, deadline: deadline) }
     }
 
     /// Does something with the loop on this thread, in place of the poller's while that sleeps: to wake it, and to be woken
     /// by it, would take many times as long. Nil if it is awake, or will be, because somebody waits for it.
-    private func standIn(for shard: Int, _ body: (PollerLoop) -> PendingReply?) -> PendingReply? {
-        guard helm.ask(), helm.takeIfFree(), let loop else { return nil }
+    private func borrowLoop(for shard: Int, _ body: (PollerLoop) -> PendingReply?) -> PendingReply? {
+        guard loopLock.ask(), loopLock.takeIfFree(), let loop else { return nil }
         guard !loop._withUnsafeGuaranteedRef({ $0.isAwaited }) else {
-            helm.letGo()
+            loopLock.letGo()
             return nil
         }
         let sleeping = thread.load(ordering: .relaxed)
         thread.store(currentThread(), ordering: .relaxed)
         waker.noteAwake()
         let (reply, mayRest) = loop._withUnsafeGuaranteedRef { loop in
-            loop.beginStandIn()
-            return (body(loop), loop.endStandIn(for: shard, sayingSo: waker.noteAsleep))
+            loop.beginBorrowing()
+            return (body(loop), loop.endBorrowing(for: shard, sayingSo: waker.noteAsleep))
         }
         thread.store(sleeping, ordering: .relaxed)
-        helm.letGo()
+        loopLock.letGo()
         if !mayRest { waker.wake() }
         return reply
     }
 
     /// The thread has slept and turns the loop again, as soon as no task does.
-    func takeHelmBack() {
-        helm.takeBack()
+    func takeLoopBack() {
+        loopLock.takeBack()
         // The last task may have said that it sleeps.
         waker.noteAwake()
     }

@@ -78,7 +78,8 @@ extension PollerLoop {
     /// Every member of a view has the catalogue; who has just come is given it by another.
     private var cataloguePart: GroupPart {
         GroupPart(
-            bell: Catalogue.bell, strand: Catalogue.strand, layout: Catalogue.layout(of: view), copiesMessages: true,
+            bell: Catalogue.bell, partition: Catalogue.partition, layout: Catalogue.layout(of: view),
+            copiesMessages: true,
             members: view.members,
             missingMethods: MissingMethods(), level: 1, isWhole: catalogue.isWhole,
             sources: view.members.filter { $0.rank != view.rank }, change: nil, canary: nil
@@ -109,7 +110,7 @@ extension PollerLoop {
         guard catalogue.isWhole else { return }
         reportEnds()
         for engine in shards.value.engines {
-            guard let engine, let question = catalogue.state.layoutQuestion(of: engine.value.group, in: view),
+            guard let engine, let question = catalogue.state.placementQuestion(of: engine.value.group, in: view),
                 let answer = engine.value.lay(question.request, as: question.number)
             else { continue }
             announce(.laidOut(group: engine.value.group.name, question: question.number, answer))

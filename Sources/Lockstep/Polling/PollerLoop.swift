@@ -3,7 +3,7 @@ import DequeModule
 import LockstepFabric
 import LockstepProtocol
 
-/// What a poller's thread works on. Only who has the ``Helm`` touches it: that thread, or a task in its place while it sleeps.
+/// What a poller's thread works on. Only who has the ``LoopLock`` touches it: that thread, or a task in its place while it sleeps.
 final class PollerLoop {
     let poller: Poller
     let fabric: any Fabric
@@ -137,11 +137,11 @@ final class PollerLoop {
     /// True if a task would rather turn the loop itself, and nobody waits for this thread. What several tasks send is better
     /// done together.
     private var mustLetGo: Bool {
-        guard poller.helm.isWanted, fabric.isWithinHost, !isAwaited else { return false }
+        guard poller.loopLock.isWanted, fabric.isWithinHost, !isAwaited else { return false }
         guard let busy = near.value.busy, let engine = shards.value[busy], engine.value.takeMostWaiting() > 1 else {
             return true
         }
-        poller.helm.forgetWish()
+        poller.loopLock.forgetWish()
         return false
     }
 
@@ -163,10 +163,10 @@ final class PollerLoop {
             hasWorked = turn()
             poller.progress.park()
             isLent = !hasWorked && fabric.isWithinHost
-            if isLent { poller.helm.letGo() }
+            if isLent { poller.loopLock.letGo() }
             return hasWorked
         }
-        if isLent { poller.takeHelmBack() }
+        if isLent { poller.takeLoopBack() }
         poller.progress.unpark()
         if hasWorked { spinner.value.noteWork() }
     }
@@ -335,7 +335,8 @@ final class PollerLoop {
     }
 
     private func help(_ shard: Int, _ engine: ThreadBound<ShardEngine>.Place, with reply: PendingReply) {
-        var turns = TurnsOfTask(loop: .passUnretained(self), shard: shard, engine: engine, awaited: .passUnretained(reply))
+        var turns = TurnsOfTask(
+            loop: .passUnretained(self), shard: shard, engine: engine, awaited: .passUnretained(reply))
         withExtendedLifetime(reply) { turns.run() }
     }
 
@@ -394,7 +395,7 @@ final class PollerLoop {
     private func mayHelp(_ shard: Int) -> Bool { !poller.isWorkLeft && shards.value.changed.isEmpty(but: shard) }
 
     /// A task on another thread begins to do what this one would, which sleeps.
-    func beginStandIn() {
+    func beginBorrowing() {
         poller.progress.unpark()
         spinner.value.noteWork()
         near.value.isLent = true
@@ -403,7 +404,7 @@ final class PollerLoop {
 
     /// The task has done what it wanted to in a shard, and `sayAsleep` tells everybody that the thread sleeps as before. False
     /// if it must not.
-    func endStandIn(for shard: Int, sayingSo sayAsleep: () -> Void) -> Bool {
+    func endBorrowing(for shard: Int, sayingSo sayAsleep: () -> Void) -> Bool {
         defer {
             near.value.isLent = false
             poller.progress.park()
@@ -467,7 +468,7 @@ final class PollerLoop {
         engine.value.serve(call, in: view.number)
     }
 
-    /// What delivers to a shard; nil once the loop has ended, since a lane may be busy long after.
+    /// What delivers to a shard; nil once the loop has ended, since a dedicated thread may be busy long after.
     func replica(shard: Int) -> (any Replica)? { isStopped ? nil : shards.value[shard]?.value.replica }
 
     /// True if a shard delivers nothing more.
@@ -524,22 +525,22 @@ final class PollerLoop {
     }
 
     /// From now on this member does what the updates of a shard have left, or another one does.
-    func become(doer: Bool, shard: Int) {
-        shards.value[shard]?.value.become(doer: doer)
+    func setRunsEffects(_ runsEffects: Bool, shard: Int) {
+        shards.value[shard]?.value.setRunsEffects(runsEffects)
         shards.value.noteAwaited(shard)
     }
 
     /// How a shard stands here, with what its replica says of itself.
     func status(shard: Int, _ replica: ReplicaStatus, stateHash: UInt64) -> GroupStatus? {
         guard let engine = shards.value[shard],
-            let layout = catalogue.state.layout(of: engine.value.group, in: view)
+            let placement = catalogue.state.placement(of: engine.value.group, in: view)
         else { return nil }
         return GroupStatus(
             group: engine.value.group,
             isActive: engine.value.isActive,
             poller: poller.index,
             missing: catalogue.state.missing(in: engine.value.group, of: view),
-            layout: layout,
+            placement: placement,
             transfer: transfer(to: shard),
             level: engine.value.active?.value.part.level,
             updates: replica.updates,

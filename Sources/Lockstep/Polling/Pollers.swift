@@ -2,7 +2,7 @@ import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
-/// The pollers of a node. Each has its share of the groups: those of the strands whose number, modulo the number of pollers,
+/// The pollers of a node. Each has its share of the groups: those of the partitions whose number, modulo the number of pollers,
 /// is its place.
 ///
 /// The first has the catalogue as well. What concerns the views of all goes to it, and it passes that on: so the others see a
@@ -39,8 +39,8 @@ final class Pollers: Sendable {
     // MARK: - Whose is what
 
     /// Gives a group that this node hosts its poller.
-    func place(_ group: GroupID, shard: Int, on strand: Int) -> Poller {
-        let poller = all[strand % all.count]
+    func place(_ group: GroupID, shard: Int, on partition: Int) -> Poller {
+        let poller = all[partition % all.count]
         placed.withLock { ($0.groups[group], $0.shards[shard]) = (poller, poller) }
         return poller
     }

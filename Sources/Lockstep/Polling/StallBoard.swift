@@ -44,7 +44,7 @@ enum StallVerdict {
 
     /// - Parameters:
     ///   - duration: How long the thread has been at the step.
-    ///   - limit: ``NodeConfiguration/stuckLimit``.
+    ///   - limit: ``NodeConfiguration/stallTimeout``.
     ///   - others: How long each other replica of the group is or was at an update; nil if the step is no part of a group.
     ///   - isAhead: True if the other replicas wait for this one to run an update.
     ///   - isOwn: True if the step is a query or a direct method, which only this replica runs. Then one other replica that is well

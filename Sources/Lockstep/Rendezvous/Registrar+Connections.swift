@@ -59,7 +59,7 @@ extension Registrar {
     }
 
     func reject(_ connection: RegistrarConnection, _ code: RejectCode, _ sentence: String) {
-        door.note(process: connection.process, told: sentence)
+        rejections.note(process: connection.process, told: sentence)
         _ = connection.socket?.send(.reject(code, sentence: sentence))
         close(connection)
     }

@@ -94,13 +94,13 @@ final class Registrar {
     /// Closed, but the others do not know it yet.
     var departures: [RegistrarConnection] = []
     var isPresenceNews = false
-    var door: DoorLog
+    var rejections: RejectionLog
 
     init(_ listener: any ControlListener, _ orders: RegistrarOrders, host: RendezvousRequest) {
         self.listener = listener
         self.orders = orders
         self.host = host
-        door = DoorLog(host.logger)
+        rejections = RejectionLog(host.logger)
     }
 
     func run() {

@@ -18,7 +18,7 @@ package struct RendezvousRequest: Sendable {
     var key: SecretKey
     /// Hears of those whom this node turns away.
     var logger: Logger
-    /// What the others go by when they decide on views and layouts.
+    /// What the others go by when they decide on views and placements.
     package var traits = NodeTraits()
     /// How the nodes of other hosts are reached; nil if all are on this one.
     var network: NodeNetwork?

@@ -16,7 +16,7 @@ struct MissingMethods: Sendable, Hashable {
     func check(_ method: UInt32, named name: String) throws(LockstepError) {
         guard let members = members[method] else { return }
         throw LockstepError(
-            .notYet,
+            .methodUnavailable,
             """
             "\(name)" cannot be called yet, and was not: \(members.joined(separator: ", ")) runs a release without it. \
             Bring all members to one release.

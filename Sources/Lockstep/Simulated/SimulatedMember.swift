@@ -25,7 +25,7 @@ package final class SimulatedMember: @unchecked Sendable {
     /// The host of all nodes, if they share their memory.
     private let host: HostIdentity
     /// The thread that serves clients; nil as long as none has come.
-    private var clients: (door: SimulatedDoor, orders: ClientServerOrders, loop: ClientServerLoop)?
+    private var clients: (listener: SimulatedListener, orders: ClientServerOrders, loop: ClientServerLoop)?
     /// What nodes and clients know.
     static let key = SecretKey([1, 2, 3])
     package static let cluster = "simulated"
@@ -43,7 +43,7 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// Where the membership's row lies in each region.
     package static let row = MembershipLayout(
-        start: SharedMemoryRegion.firstAllocation + 2 * Line.size + 2 * Catalogue.ringSize, capacity: 64)
+        start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * Catalogue.ringSize, capacity: 64)
     /// The size of each region.
     package static let regionSize = row.start + row.size + 64 << 10
 
@@ -294,11 +294,11 @@ package final class SimulatedMember: @unchecked Sendable {
         func endCalls(because error: LockstepError) { calls?.end(because: error) }
     }
 
-    /// Takes part in a raw group, as ``Node/hostRaw(_:order:layout:options:_:)`` does.
+    /// Takes part in a raw group, as ``Node/hostRaw(_:order:placement:options:_:)`` does.
     package func hostRaw<Receiver: RawReceiver>(
-        _ group: GroupID, layout: GroupLayout, _ make: @escaping @Sendable () -> Receiver
+        _ group: GroupID, placement: ReplicaPlacement, _ make: @escaping @Sendable () -> Receiver
     ) async throws -> RawGroup<Receiver> {
-        RawGroup(try await registry.hostRaw(group, .total, GroupOptions(), layout, make))
+        RawGroup(try await registry.hostRaw(group, .total, GroupOptions(), placement, make))
     }
 
     // MARK: - Clients
@@ -312,15 +312,15 @@ package final class SimulatedMember: @unchecked Sendable {
     package func admit(_ socket: SimulatedSocket) throws {
         let clients = try self.clients ?? makeServer()
         self.clients = clients
-        clients.door.add(socket)
+        clients.listener.add(socket)
     }
 
-    private func makeServer() throws -> (SimulatedDoor, ClientServerOrders, ClientServerLoop) {
-        let (door, orders) = (try SimulatedDoor(), ClientServerOrders(wake: try PollWake()))
+    private func makeServer() throws -> (SimulatedListener, ClientServerOrders, ClientServerLoop) {
+        let (listener, orders) = (try SimulatedListener(), ClientServerOrders(wake: try PollWake()))
         let loop = ClientServerLoop(
-            ClientDesk(node: present.view.me.name, registry: registry), cluster: Self.cluster, Self.key,
-            [ClientDoor(listener: door, address: nil)], orders, try ReadySet(), Self.logger)
-        return (door, orders, loop)
+            ClientRequestHandler(node: present.view.me.name, registry: registry), cluster: Self.cluster, Self.key,
+            [ClientListener(listener: listener, address: nil)], orders, try ReadySet(), Self.logger)
+        return (listener, orders, loop)
     }
 
     /// Lets the thread that serves clients go on as far as it can without sleeping.
@@ -334,10 +334,10 @@ package final class SimulatedMember: @unchecked Sendable {
 
 extension SimulatedMember: GroupHost {
     package func host<Replica: ReplicatedActor>(
-        _ group: GroupID, layout: GroupLayout = .everyone, options: GroupOptions = GroupOptions(),
+        _ group: GroupID, placement: ReplicaPlacement = .everyone, options: GroupOptions = GroupOptions(),
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Handle where Replica.Effect == Never {
-        Replica.Handle(Group(try await registry.host(group, options, layout, { _, _ in }, make)))
+        Replica.Handle(Group(try await registry.host(group, options, placement, { _, _ in }, make)))
     }
 
     package var executor: any TaskExecutor { pollers.executor(of: poller) }

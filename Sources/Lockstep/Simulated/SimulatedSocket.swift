@@ -49,7 +49,7 @@ package final class SimulatedSocket: ControlSocket, @unchecked Sendable {
 /// Where simulated clients come in.
 ///
 /// `@unchecked Sendable`: one thread steps all of a simulation.
-final class SimulatedDoor: ControlListener, @unchecked Sendable {
+final class SimulatedListener: ControlListener, @unchecked Sendable {
     private let wake: PollWake
     private var waiting: [SimulatedSocket] = []
 

@@ -5,7 +5,7 @@ import Synchronization
 final class Scopes: Sendable {
     /// For how long this process may be out of touch: less than the others wait with what belongs to who is silent.
     private let patience: Duration
-    private let timeOutOfTouch: @Sendable () -> Duration
+    private let timeSinceLeaseExpired: @Sendable () -> Duration
     private let state = Mutex(State())
 
     fileprivate struct State {
@@ -16,8 +16,8 @@ final class Scopes: Sendable {
         var hasEnded = false
     }
 
-    init(patience: Duration, timeOutOfTouch: @escaping @Sendable () -> Duration) {
-        (self.patience, self.timeOutOfTouch) = (patience, timeOutOfTouch)
+    init(patience: Duration, timeSinceLeaseExpired: @escaping @Sendable () -> Duration) {
+        (self.patience, self.timeSinceLeaseExpired) = (patience, timeSinceLeaseExpired)
     }
 
     /// Runs something for as long as this process holds a ticket.
@@ -60,20 +60,20 @@ final class Scopes: Sendable {
     }
 
     /// True if what this process holds may be another's by now.
-    var isLost: Bool { timeOutOfTouch() >= patience }
+    var isLost: Bool { timeSinceLeaseExpired() >= patience }
 
     /// True if no view can exist without this process.
-    var isInTouch: Bool { timeOutOfTouch() == .zero }
+    var isInTouch: Bool { timeSinceLeaseExpired() == .zero }
 
     /// Returns when another process may hold the tickets of this one.
     func waitUntilLost() async throws {
-        while case let left = patience - timeOutOfTouch(), left > .zero { try await sleep(for: left) }
+        while case let left = patience - timeSinceLeaseExpired(), left > .zero { try await sleep(for: left) }
     }
 
     /// Looks whether this process is in touch, as long as something runs.
     private func watch() async throws {
         while !state.withLock({ $0.stopsWatching() }) {
-            let left = patience - timeOutOfTouch()
+            let left = patience - timeSinceLeaseExpired()
             if left > .zero { try await sleep(for: left) } else { cancelAll() }
         }
     }

@@ -309,7 +309,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         }
     }
 
-    /// A client knows when its session may have ended: see ``Group/timeOutOfTouch``.
+    /// A client knows when its session may have ended: see ``Group/timeSinceLeaseExpired``.
     func sessionEnded(_ session: SessionKey) { takeBack(from: [.client(session)]) }
 
     /// Takes back everything that members hold and wait for who fell silent.

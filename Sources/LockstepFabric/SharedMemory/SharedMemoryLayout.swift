@@ -17,7 +17,8 @@ enum SharedMemoryLayout {
     static let lifeOffset = 1024
     static func lifeOffset(for peer: Peer) -> Int { lifeOffset + lockstep_life_word_offset(peer.index) }
 
-    static let arenaOffset = FabricChannel.all(pollers: Strand.count).map { $0.offset + FabricChannel.size }.max() ?? 0
+    static let arenaOffset =
+        FabricChannel.all(pollers: PollerPartition.count).map { $0.offset + FabricChannel.size }.max() ?? 0
 }
 
 /// Who uses the fabric on a node. Each has words of its own to park on and to wake with, and bells of its own.
@@ -32,7 +33,7 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
 
     /// One of the pollers.
     package static func poller(_ index: Int) -> FabricChannel {
-        precondition((0..<Strand.count).contains(index), "a node has at most Strand.count pollers")
+        precondition((0..<PollerPartition.count).contains(index), "a node has at most PollerPartition.count pollers")
         return FabricChannel(number: index == 0 ? 0 : index + 1)
     }
 

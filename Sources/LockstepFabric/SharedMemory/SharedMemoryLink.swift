@@ -3,7 +3,7 @@ struct SharedMemoryLink {
     let peer: Peer
     let memory: SharedMemoryMirror
     let channel: FabricChannel
-    let strands: StrandShare
+    let partitions: PartitionShare
     private let parked: WatchedWord
     private let coreOffset: Int
     /// The word of mine on which the peer sleeps.
@@ -15,7 +15,7 @@ struct SharedMemoryLink {
         self.peer = peer
         self.memory = memory
         self.channel = channel
-        strands = StrandShare(of: channel, own.pollers, memory.pollers)
+        partitions = PartitionShare(of: channel, own.pollers, memory.pollers)
         let thread = channel.thread(pollers: memory.pollers)
         word = own.region.futexWord(thread.wakeOffset(for: peer))
         parked = memory.mirror.watchedWord(thread.parkedOffset)
@@ -29,9 +29,9 @@ struct SharedMemoryLink {
         return channel == .membership ? [wake, life] : [wake]
     }
 
-    /// True if it is one of these, has the strand, and sleeps.
-    func mustBeWoken(among peers: PeerSet, for strand: Int) -> Bool {
-        peers.contains(peer) && strands.contains(strand) && parked.value != 0
+    /// True if it is one of these, has the partition, and sleeps.
+    func mustBeWoken(among peers: PeerSet, for partition: Int) -> Bool {
+        peers.contains(peer) && partitions.contains(partition) && parked.value != 0
     }
 
     /// The core that the peer's thread has or wants; nil if it sleeps, or has never wanted one.

@@ -11,13 +11,14 @@ package final class SharedMemoryRegion: Sendable {
     package let descriptor: Int32
     /// The offset that the first allocation of every region has.
     package static let firstAllocation = SharedMemoryLayout.arenaOffset
-    /// How many pollers this node has: a power of two up to ``Strand/count``.
+    /// How many pollers this node has: a power of two up to ``PollerPartition/count``.
     package let pollers: Int
     private let arenaEnd = Mutex(SharedMemoryLayout.arenaOffset)
 
     /// Makes a region of a fixed size. Memory is taken only as the arena is used.
     package init(name: String, size: Int, pollers: Int = 1) throws(FabricError) {
-        precondition(Self.isPollerCount(pollers), "a node has as many pollers as a power of two, up to Strand.count")
+        precondition(
+            Self.isPollerCount(pollers), "a node has as many pollers as a power of two, up to PollerPartition.count")
         self.pollers = pollers
         var descriptor: Int32 = -1
         var base: UnsafeMutableRawPointer?
@@ -44,7 +45,7 @@ package final class SharedMemoryRegion: Sendable {
 
     /// True if a node may have so many pollers.
     package static func isPollerCount(_ count: Int) -> Bool {
-        (1...Strand.count).contains(count) && count.nonzeroBitCount == 1
+        (1...PollerPartition.count).contains(count) && count.nonzeroBitCount == 1
     }
 
     /// What other threads wake the thread with that does the work of a channel.

@@ -44,7 +44,7 @@ struct VerbsConnection: Sendable {
         )
 
         let received = try VerbsHandle.completions(
-            Self.receives, on: port.device, announcedAt: port.doorman.channel, tag: channel.number
+            Self.receives, on: port.device, announcedAt: port.waker.channel, tag: channel.number
         )
         request = lockstep_verbs_queue_pair()
         request.sends = 1

@@ -32,7 +32,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
     package init(_ bytes: [UInt8]) throws(FabricError) {
         let channels = (bytes.count - 16 - 8 * 8) / 16
         let count = 8 + 2 * channels
-        guard bytes.count == count * 8 + 16, (2...Strand.count + 1).contains(channels) else {
+        guard bytes.count == count * 8 + 16, (2...PollerPartition.count + 1).contains(channels) else {
             throw FabricError(
                 "A peer sent \(bytes.count) bytes for its RDMA address. Run one release on all nodes.")
         }

@@ -18,7 +18,7 @@ package final class VerbsMemory: AgreedMemory {
     private let isClosed = Atomic<Bool>(false)
 
     /// The words of the channels, each in a cache line of its own.
-    private static let wordsSize = FabricChannel.all(pollers: Strand.count).count * 64
+    private static let wordsSize = FabricChannel.all(pollers: PollerPartition.count).count * 64
 
     /// Where they lie behind a mirror.
     static func wordOffset(of channel: FabricChannel, behind size: Int) -> Int { size + channel.number * 64 }

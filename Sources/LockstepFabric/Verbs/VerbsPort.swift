@@ -14,7 +14,7 @@ package final class VerbsPort: Sendable {
     /// The key of the node's own region.
     let ownKey: UInt32
     private let ownMemory: VerbsHandle
-    package let doorman: VerbsDoorman
+    package let waker: VerbsWaker
     let counters = VerbsCounters()
 
     /// The requests of this node to the device so far.
@@ -46,8 +46,8 @@ package final class VerbsPort: Sendable {
         let registered = try VerbsHandle.memory(own.region, of: own, in: domain, isWritable: false)
         ownMemory = registered.handle
         ownKey = registered.keys.local
-        doorman = try VerbsDoorman(device, own: own)
+        waker = try VerbsWaker(device, own: own)
     }
 
-    deinit { doorman.end() }
+    deinit { waker.end() }
 }

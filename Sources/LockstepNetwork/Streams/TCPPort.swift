@@ -100,9 +100,9 @@ private final class Flag {
 /// Connections that have not said what they are for: how many, and what is wrong with them.
 private final class Strangers: Sendable {
     private let count = Mutex(0)
-    private let door: Mutex<DoorLog>
+    private let rejections: Mutex<RejectionLog>
 
-    init(_ logger: Logger) { door = Mutex(DoorLog(logger)) }
+    init(_ logger: Logger) { rejections = Mutex(RejectionLog(logger)) }
 
     /// False if there are too many.
     func add() -> Bool {
@@ -115,7 +115,7 @@ private final class Strangers: Sendable {
 
     func remove() { count.withLock { $0 -= 1 } }
 
-    func note(_ sentence: String) { door.withLock { $0.note(because: sentence) } }
+    func note(_ sentence: String) { rejections.withLock { $0.note(because: sentence) } }
 }
 
 extension NodeAddress {

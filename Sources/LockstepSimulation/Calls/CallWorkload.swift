@@ -56,7 +56,7 @@ final class CallProgram: Program, @unchecked Sendable {
     /// What calls one of the groups.
     private struct Caller {
         let group: GroupID
-        let layout: GroupLayout
+        let placement: ReplicaPlacement
         let book: CallBook
         var handle: Chronicle.Handle?
         /// The calls that are made as soon as there is a handle.
@@ -66,9 +66,9 @@ final class CallProgram: Program, @unchecked Sendable {
     /// How much later than its deadline a call may end on a slow node.
     private static let lateness: Int64 = 10_000
 
-    init(_ engine: ClusterEngine, _ groups: [(GroupID, GroupLayout, CallBook)]) {
+    init(_ engine: ClusterEngine, _ groups: [(GroupID, ReplicaPlacement, CallBook)]) {
         self.engine = engine
-        callers = groups.map { Caller(group: $0, layout: $1, book: $2) }
+        callers = groups.map { Caller(group: $0, placement: $1, book: $2) }
     }
 
     func begin() {
@@ -80,7 +80,7 @@ final class CallProgram: Program, @unchecked Sendable {
         var options = GroupOptions()
         options.usesCanary = process.world.scenario.usesCanary
         do {
-            let handle = try await engine.member.host(caller.group, layout: caller.layout, options: options) {
+            let handle = try await engine.member.host(caller.group, placement: caller.placement, options: options) {
                 Chronicle(actorSystem: $0) { [unowned self] call, isBad in
                     engine.noteUpdate()
                     if isBad { end(at: call, caller.book) }

@@ -26,11 +26,11 @@ final class ClusterFabric: Fabric {
         return other === process ? region.mirror : process.mirror(of: other).mirror
     }
 
-    func push(_ range: Range<Int>, to peers: PeerSet, on strand: Int) {
+    func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {
         process.push(range, over: process.dataChannels(to: peers))
     }
 
-    func notify(_ peers: PeerSet, of bell: Int, on strand: Int, wakingWhen isNeeded: () -> Bool) {
+    func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
         let wakes = process.world.sharesMemory ? isNeeded() : true
         for channel in process.dataChannels(to: peers) { channel.ring(bell, waking: wakes, from: process) }
     }

@@ -51,16 +51,16 @@ final class RawProgram: Program, @unchecked Sendable {
 
     /// The node's part in one of the groups.
     private struct Sender {
-        let layout: GroupLayout
+        let placement: ReplicaPlacement
         let book: MessageBook
         var ticks: RawGroup<RawLog>?
         /// How many messages are to be sent as soon as the node takes part.
         var wanted = 0
     }
 
-    init(_ engine: ClusterEngine, _ groups: [(GroupLayout, MessageBook)]) {
+    init(_ engine: ClusterEngine, _ groups: [(ReplicaPlacement, MessageBook)]) {
         self.engine = engine
-        senders = groups.map { Sender(layout: $0, book: $1) }
+        senders = groups.map { Sender(placement: $0, book: $1) }
     }
 
     func begin() {
@@ -70,7 +70,7 @@ final class RawProgram: Program, @unchecked Sendable {
     private func host(_ place: Int) async {
         let (process, book, group) = (engine.process, senders[place].book, GroupID("ticks-\(place)"))
         do {
-            senders[place].ticks = try await engine.member.hostRaw(group, layout: senders[place].layout) {
+            senders[place].ticks = try await engine.member.hostRaw(group, placement: senders[place].placement) {
                 [weak engine] in
                 RawLog(engine: engine, book: book)
             }

@@ -25,8 +25,8 @@ extension VerbsHost {
         _ choices: [RDMAChoice] = choices
     ) throws -> VerbsPort {
         let port = try VerbsPort(choices[index], own: own, settings: settings)
-        let doorman = port.doorman
-        Thread.detachNewThread { doorman.serve() }
+        let waker = port.waker
+        Thread.detachNewThread { waker.serve() }
         return port
     }
 

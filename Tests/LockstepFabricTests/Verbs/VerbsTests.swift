@@ -136,7 +136,7 @@ struct VerbsTests {
     func nothingLeaks(failure: SetupFailure) throws {
         let before = try VerbsHost.resources()
         #expect(throws: FabricError.self) { try failure.provoke() }
-        // The doorman's thread may still be about to end.
+        // The waker's thread may still be about to end.
         while try VerbsHost.resources() != before { usleep(1000) }
     }
 }

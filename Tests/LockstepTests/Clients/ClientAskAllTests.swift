@@ -63,7 +63,8 @@ struct ClientAskAllTests {
 
     /// The replica of the last node is late.
     private func withPanels(
-        callTimeout: Duration = .seconds(30), options: @escaping @Sendable (Int) -> GroupOptions = { _ in inLane() },
+        callTimeout: Duration = .seconds(30),
+        options: @escaping @Sendable (Int) -> GroupOptions = { _ in onDedicatedThread() },
         _ body: ([Node], [Panel.Handle], Client) async throws -> Void
     ) async throws {
         let nodes = try await cluster.found()
@@ -134,7 +135,7 @@ struct ClientAskAllTests {
     }
 
     @Test func askThroughMembersThatSend() async throws {
-        let silent: @Sendable (Int) -> GroupOptions = { place in inLane { $0.sends = place != 0 } }
+        let silent: @Sendable (Int) -> GroupOptions = { place in onDedicatedThread { $0.sends = place != 0 } }
         try await withPanels(options: silent) { _, _, client in
             let panel = try await client.group(Panel.self, "panel")
             let answers = try await panel.all.note("all")

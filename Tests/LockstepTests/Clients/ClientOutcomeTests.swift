@@ -12,7 +12,9 @@ struct ClientOutcomeTests {
         let latch = Latch.named(#function)
         defer { latch.open() }
         let nodes = try await cluster.found()
-        let members = try await hostEverywhere("slow", on: nodes, options: inLane()) { Slow(actorSystem: $0) }
+        let members = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) {
+            Slow(actorSystem: $0)
+        }
         let client = try await cluster.connect()
         let slow = try await client.group(Slow.self, "slow")
         let ofMember = try await members[0].pipeline.pass(#function)

@@ -113,7 +113,7 @@ struct ClientTests {
     /// A query that ends one member would end the next one too.
     @Test func askNoOtherMemberForWhatHasEndedOne() async throws {
         var cluster = cluster
-        cluster.stuckLimit = .milliseconds(400)
+        cluster.stallTimeout = .milliseconds(400)
         let nodes = try await cluster.found()
         let slow = try await hostEverywhere("slow", on: nodes) { Slow(actorSystem: $0) }
         let client = try await cluster.connect()
@@ -169,7 +169,7 @@ struct ClientTests {
 
     @Test func findTheReplicasOfAGroup() async throws {
         let nodes = try await cluster.found()
-        for node in nodes { _ = try await node.host("ledger", layout: .replicas(1)) { Ledger(actorSystem: $0) } }
+        for node in nodes { _ = try await node.host("ledger", placement: .replicas(1)) { Ledger(actorSystem: $0) } }
         let client = try await cluster.connect()
         for policy in [.first, .key("z"), .roundRobin] as [MemberPolicy] {
             let ledger = try await client.group(Ledger.self, "ledger", through: policy)

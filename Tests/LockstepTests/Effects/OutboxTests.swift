@@ -75,11 +75,11 @@ struct ForwardedCallTests {
 
     @Test func runOnceThoughTwoMembersMakeThem() async throws {
         try await withTills { _, tills, books in
-            try await tills[1].group.become(doer: true)
+            try await tills[1].group.setRunsEffects(true)
             for number in 0..<50 { try await tills[2].sell(number) }
             for till in tills { try await till.emptyOutbox() }
             // Whatever comes twice comes before what the slower of the two members makes last.
-            try await tills[0].group.become(doer: false)
+            try await tills[0].group.setRunsEffects(false)
             try await tills[2].sell(50)
             #expect(try await books[0].posted(atLeast: 51) == Array(0...50))
         }
@@ -87,11 +87,11 @@ struct ForwardedCallTests {
 
     @Test func areTakenOverByAnotherMember() async throws {
         try await withTills { _, tills, books in
-            try await tills[0].group.become(doer: false)
+            try await tills[0].group.setRunsEffects(false)
             try await tills[0].sellMany(3)
             #expect(try await books[0].all().isEmpty)
             #expect(try await tills[0].group.status().outbox == 3)
-            try await tills[2].group.become(doer: true)
+            try await tills[2].group.setRunsEffects(true)
             #expect(try await books[0].posted(atLeast: 3) == [0, 1, 2])
             try await tills[0].emptyOutbox()
         }
@@ -113,8 +113,8 @@ struct ForwardedCallTests {
         try await withTills { _, tills, books in
             for number in 0..<30 {
                 try await tills[number % 3].sell(number)
-                try await tills[number % 3].group.become(doer: false)
-                try await tills[(number + 1) % 3].group.become(doer: true)
+                try await tills[number % 3].group.setRunsEffects(false)
+                try await tills[(number + 1) % 3].group.setRunsEffects(true)
             }
             #expect(try await books[0].posted(atLeast: 30) == Array(0..<30))
             for till in tills { try await till.emptyOutbox() }
@@ -133,7 +133,7 @@ struct ForwardedCallTests {
 
     @Test func thatThrowAreReportedByTheNextMemberToo() async throws {
         try await withTills { _, tills, books in
-            try await tills[0].group.become(doer: false)
+            try await tills[0].group.setRunsEffects(false)
             try await tills[1].sell(-1)
             // The call runs, and the member that has made it ends before it can say so.
             let id = EffectID(group: "till", place: EffectID.Place(version: 1, index: 0))
@@ -142,7 +142,7 @@ struct ForwardedCallTests {
             try call.add(-1)
             await #expect(throws: ForwardedFailure.self) { try await books[0].group.channel.forward(call.bytes) }
             #expect(try await books[1].posted(atLeast: 1) == [-1])
-            try await tills[2].group.become(doer: true)
+            try await tills[2].group.setRunsEffects(true)
             #expect(try await tills[0].failures(atLeast: 1) == ["NegativeAmount()"])
             #expect(try await books[1].all() == [-1])
         }
@@ -220,8 +220,8 @@ struct OutsideEffectTests {
             let id = try await tills[1].sendReceipt(5)
             while started.value == 0 { await Task.yield() }
             #expect(try await tills[1].group.status().outbox == 1)
-            try await tills[0].group.become(doer: false)
-            try await tills[1].group.become(doer: true)
+            try await tills[0].group.setRunsEffects(false)
+            try await tills[1].group.setRunsEffects(true)
             for till in tills { try await till.emptyOutbox() }
             #expect(outside.done.map(\.id) == [id])
         }
@@ -237,7 +237,7 @@ struct OutsideEffectTests {
         } _: { _, tills, _ in
             let id = try await tills[0].sendReceipt(5)
             while started.value == 0 { await Task.yield() }
-            try await tills[0].group.become(doer: true)
+            try await tills[0].group.setRunsEffects(true)
             try await tills[0].emptyOutbox()
             #expect(outside.done.map(\.id) == [id])
         }

@@ -76,7 +76,7 @@ struct TimerTests {
 
     @Test func runOnceThoughTwoMembersProposeThem() async throws {
         try await withLocks { locks in
-            try await locks[2].group.become(doer: true)
+            try await locks[2].group.setRunsEffects(true)
             for number in 0..<50 { try await locks[1].take("\(number)", for: "b", milliseconds: number % 5) }
             _ = try await locks[1].expired(atLeast: 50)
             // What was proposed twice comes before this.
@@ -89,12 +89,12 @@ struct TimerTests {
 
     @Test func areTakenOverByAnotherMember() async throws {
         try await withLocks { locks in
-            try await locks[0].group.become(doer: false)
+            try await locks[0].group.setRunsEffects(false)
             try await locks[0].take("runway", for: "a", milliseconds: 0)
             // It has been executed there.
             _ = try await locks[1].allExpired()
             #expect(try await locks[1].group.status().timers == 1)
-            try await locks[1].group.become(doer: true)
+            try await locks[1].group.setRunsEffects(true)
             #expect(try await locks[0].expired(atLeast: 1) == ["runway"])
         }
     }

@@ -77,7 +77,8 @@ struct VerbsClusterTests {
         // Until the devices have given each other up.
         for node in nodes {
             for other in view.members where other.incarnation != node.membership.member.me.incarnation {
-                while (node.membership.member.desk.mirror(of: other.incarnation) as? any RemoteMemory)?.isOpen == true {
+                while (node.membership.member.inbox.mirror(of: other.incarnation) as? any RemoteMemory)?.isOpen == true
+                {
                     try await Task.sleep(for: .milliseconds(10))
                 }
             }

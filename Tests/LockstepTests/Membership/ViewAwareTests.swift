@@ -69,7 +69,7 @@ struct ViewAwareTests {
         #expect(hashes.count == 1)
     }
 
-    @Test(arguments: [GroupOptions(), inLane()])
+    @Test(arguments: [GroupOptions(), onDedicatedThread()])
     func hearOfItBeforeAnyUpdateOfTheView(options: GroupOptions) async throws {
         let nodes = try await TestCluster(size: 3).found()
         let locks = try await locks(on: nodes, options: options)

@@ -98,7 +98,7 @@ struct WedgedViewTests {
     private func onPoller<Value: Sendable>(
         of node: Node, _ body: @escaping @Sendable (PollerLoop) -> Value
     ) async throws -> Value {
-        let registry = node.residence.tenure.registry
+        let registry = node.lifecycle.incarnation.registry
         return try await registry.on(registry.pollers.first, body)
     }
 

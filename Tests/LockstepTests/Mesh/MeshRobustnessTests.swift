@@ -118,7 +118,7 @@ struct MeshRobustnessTests {
         }
     }
 
-    @Test func whoOnlyHoldsTheDoorOpenMakesRoom() async throws {
+    @Test func anIdleConnectionIsClosedFirst() async throws {
         let pair = try [MeshMember("a", in: cluster), MeshMember("b", in: cluster)]
         var strangers: [RawMeshPeer] = []
         for _ in 0...ControlLimit.connectionsMax {

@@ -37,8 +37,8 @@ private final class ScriptedFabric: Fabric {
 
     var region: Region { own.region }
     func mirror(of peer: Peer) -> Mirror { (peer.index == 0 ? own : self.peer).region.mirror }
-    func push(_ range: Range<Int>, to peers: PeerSet, on strand: Int) {}
-    func notify(_ peers: PeerSet, of bell: Int, on strand: Int, wakingWhen isNeeded: () -> Bool) {}
+    func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {}
+    func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {}
 
     func takeBells(_ body: (Int) -> Void) {
         for bell in bells { body(bell) }
@@ -62,10 +62,10 @@ private final class ScriptedFabric: Fabric {
         let tag = ViewTag(view: twoMembers.number)
         switch step {
         case .receive:
-            peer.region.storeReleasing(Counter.pack(rounds, tag), at: line + Line.sent)
-            peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: line + Line.received)
+            peer.region.storeReleasing(Counter.pack(rounds, tag), at: line + CounterRow.sent)
+            peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: line + CounterRow.received)
         case .release:
-            peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: line + Line.released)
+            peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: line + CounterRow.released)
         }
         bells = [Catalogue.bell]
     }

@@ -27,7 +27,7 @@ struct NUMATests {
 
     /// Its cores, the rings that it writes, and what it allocates.
     private func check(_ poller: Int, _ place: Int, on node: Node) async throws {
-        let registry = node.residence.tenure.registry
+        let registry = node.lifecycle.incarnation.registry
         let (cores, ring, heap) = try await registry.on(registry.pollers.all[poller]) { loop in
             let cores = CoreSet.ofThisThread
             let part = loop.shards.value.engines.last.flatMap { $0 }?.value.active?.value.part

@@ -7,8 +7,8 @@ import Testing
 /// Nodes with several pollers, also such as have different numbers of them.
 @Suite("Several pollers", .timeLimit(.minutes(2)))
 struct PollersTests {
-    /// As many groups as strands, one on each.
-    private static let groups = (0..<Strand.count).map { GroupID("group \($0)") }
+    /// As many groups as partitions, one on each.
+    private static let groups = (0..<PollerPartition.count).map { GroupID("group \($0)") }
 
     /// Three nodes, over shared memory or the loopback network, with so many pollers each.
     private static func cluster(_ pollers: [Int], isAbroad: Bool = false) -> TestCluster {
@@ -20,9 +20,9 @@ struct PollersTests {
 
     private static func host(on nodes: [Node]) async throws -> [[Ledger.Handle]] {
         var ledgers: [[Ledger.Handle]] = []
-        for (strand, group) in groups.enumerated() {
+        for (partition, group) in groups.enumerated() {
             var options = GroupOptions()
-            options.poller = strand
+            options.poller = partition
             ledgers.append(try await hostEverywhere(group, on: nodes, options: options) { Ledger(actorSystem: $0) })
         }
         return ledgers
@@ -48,8 +48,8 @@ struct PollersTests {
             let status = try await node.status
             #expect(status.pollers.count == count)
             for group in status.groups {
-                let strand = try #require(Self.groups.firstIndex(of: group.id))
-                #expect(group.status?.poller == strand % count)
+                let partition = try #require(Self.groups.firstIndex(of: group.id))
+                #expect(group.status?.poller == partition % count)
             }
         }
         await leave(nodes)
@@ -68,10 +68,10 @@ struct PollersTests {
         }
         await nodes.removeLast().leave()
         nodes.append(try await cluster.join("late"))
-        for (strand, group) in Self.groups.enumerated() {
+        for (partition, group) in Self.groups.enumerated() {
             var options = GroupOptions()
-            options.poller = strand
-            ledgers[strand][2] = try await nodes[2].host(group, options: options) { Ledger(actorSystem: $0) }
+            options.poller = partition
+            ledgers[partition][2] = try await nodes[2].host(group, options: options) { Ledger(actorSystem: $0) }
         }
         try await load.value
         for group in ledgers {
@@ -84,13 +84,13 @@ struct PollersTests {
     @Test func tasksRunOnThePollerOfTheirGroup() async throws {
         try await withCluster(of: 2, configure: { $0.pollers = .count(2) }) { nodes in
             let ledgers = try await Self.host(on: nodes)
-            for (strand, group) in Self.groups.enumerated() {
-                let pollers = nodes[0].residence.tenure.registry.pollers.all
+            for (partition, group) in Self.groups.enumerated() {
+                let pollers = nodes[0].lifecycle.incarnation.registry.pollers.all
                 let here = Task(executorPreference: nodes[0].executor(for: group)) {
-                    _ = try await ledgers[strand][0].deposit(1, to: "x")
+                    _ = try await ledgers[partition][0].deposit(1, to: "x")
                     return pollers.map { $0.isIsolatingCurrentContext() == true }
                 }
-                #expect(try await here.value == [strand % 2 == 0, strand % 2 == 1])
+                #expect(try await here.value == [partition % 2 == 0, partition % 2 == 1])
             }
         }
     }
@@ -100,11 +100,11 @@ struct PollersTests {
             async let first = code { _ = try await nodes[0].host("a") { Ledger(actorSystem: $0) } }
             #expect(await first == nil)
             var other = GroupOptions()
-            other.poller = (GroupID("a").strand + 1) % Strand.count
+            other.poller = (GroupID("a").partition + 1) % PollerPartition.count
             let options = other
             #expect(
                 await code { _ = try await nodes[1].host("a", options: options) { Ledger(actorSystem: $0) } }
-                    == .layoutMismatch)
+                    == .placementMismatch)
         }
     }
 
@@ -121,9 +121,9 @@ struct PollersTests {
         #expect(error?.message.contains("63") == true)
     }
 
-    @Test func namesSpreadOverTheStrands() {
-        var counts = [Int](repeating: 0, count: Strand.count)
-        for number in 0..<800 { counts[GroupID("shard \(number)").strand] += 1 }
+    @Test func namesSpreadOverThePartitions() {
+        var counts = [Int](repeating: 0, count: PollerPartition.count)
+        for number in 0..<800 { counts[GroupID("shard \(number)").partition] += 1 }
         #expect(counts.allSatisfy { $0 > 50 })
     }
 }

@@ -32,7 +32,7 @@ struct WatchdogTests {
     func alone(pollers: Int) async throws {
         let log = LogLines()
         let configure: @Sendable (inout NodeConfiguration) -> Void = {
-            $0.stuckLimit = .milliseconds(200)
+            $0.stallTimeout = .milliseconds(200)
             $0.callTimeout = .milliseconds(500)
             $0.pollers = .count(pollers)
         }
@@ -56,7 +56,7 @@ struct WatchdogTests {
 
     @Test(arguments: [1, 2]) func isNotStuckWhereAllAreSlow(groups: Int) async throws {
         let configure: @Sendable (inout NodeConfiguration) -> Void = {
-            $0.stuckLimit = .milliseconds(800)
+            $0.stallTimeout = .milliseconds(800)
             // Members tell each other with their heartbeats.
             $0.failureTimeout = .seconds(1)
             $0.pollers = .count(groups)
@@ -90,7 +90,7 @@ struct WatchdogTests {
 
     @Test func isStuckWhereOthersGoOn() async throws {
         let log = LogLines()
-        let configure: @Sendable (inout NodeConfiguration) -> Void = { $0.stuckLimit = .milliseconds(300) }
+        let configure: @Sendable (inout NodeConfiguration) -> Void = { $0.stallTimeout = .milliseconds(300) }
         try await withCluster(of: 3, logger: log.logger, configure: configure) { nodes in
             let latch = Latch.named(#function)
             defer { latch.open() }
@@ -105,7 +105,7 @@ struct WatchdogTests {
     }
 
     @Test func givesUpAnUpdateThatDoesNotEnd() async throws {
-        try await withCluster(of: 3, configure: { $0.stuckLimit = .milliseconds(100) }) { nodes in
+        try await withCluster(of: 3, configure: { $0.stallTimeout = .milliseconds(100) }) { nodes in
             let latch = Latch.named(#function)
             defer { latch.open() }
             var options = GroupOptions()
@@ -121,7 +121,7 @@ struct WatchdogTests {
     @Test func theOthersHearThatItLeaves() async throws {
         let log = LogLines()
         let configure: @Sendable (inout NodeConfiguration) -> Void = {
-            if $0.name == "a" { $0.stuckLimit = .milliseconds(400) }
+            if $0.name == "a" { $0.stallTimeout = .milliseconds(400) }
         }
         try await withCluster(of: 3, logger: log.logger, configure: configure) { nodes in
             let latch = Latch.named(#function)
@@ -136,7 +136,7 @@ struct WatchdogTests {
 
     @Test func needsALimit() async {
         var configuration = NodeConfiguration(cluster: "x", name: "a", expecting: 1)
-        configuration.stuckLimit = .zero
+        configuration.stallTimeout = .zero
         let wrong = configuration
         #expect(await code { _ = try await Node.join(wrong) } == .invalidConfiguration)
     }

@@ -49,11 +49,11 @@ struct ConsistencyTests {
         }
     }
 
-    @Test("are answered in a lane behind what was delivered before", arguments: all)
-    func keepTheOrderOfALane(consistency: Consistency) async throws {
+    @Test("are answered on a dedicated thread behind what was delivered before", arguments: all)
+    func keepTheOrderOfATarget(consistency: Consistency) async throws {
         try await withCluster(of: 2) { nodes in
             var options = GroupOptions()
-            options.execution = .lane
+            options.execution = .dedicatedThread
             let ledgers = try await hostEverywhere("ledger", on: nodes, options: options) { Ledger(actorSystem: $0) }
             for round in 1...20 {
                 let balance = try await ledgers[0].deposit(1, to: "x")

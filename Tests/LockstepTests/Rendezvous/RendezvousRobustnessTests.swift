@@ -95,7 +95,7 @@ struct RendezvousRobustnessTests {
         try await formsWithTwoMore(node, joining)
     }
 
-    @Test func whoOnlyHoldsTheDoorOpenMakesRoom() async throws {
+    @Test func anIdleConnectionIsClosedFirst() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3)
         let joining = Task { try await node.join() }
         try await node.journal.until { !$0.waiting.isEmpty }

@@ -116,7 +116,7 @@ struct StateTransferTests {
         await Latch.named(latch).waitForArrivals(1)
         let transfer = try #require(try await depot.group.status().transfer)
         #expect(["a", "b"].contains(transfer.source))
-        #expect(try await depots[0].group.status().layout.restoring == ["late"])
+        #expect(try await depots[0].group.status().placement.restoring == ["late"])
         // Several times what the ring holds, while the newcomer is busy with the state.
         let padding = [UInt8](repeating: 1, count: 8_000)
         for box in 1...40 { #expect(try await depots[0].add(box, padding) == box) }

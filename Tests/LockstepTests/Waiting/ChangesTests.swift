@@ -13,7 +13,7 @@ struct ChangesTests {
         return options
     }
 
-    @Test(arguments: [GroupOptions(), inLane()])
+    @Test(arguments: [GroupOptions(), onDedicatedThread()])
     func comeOnEveryMemberWithTheirVersions(options: GroupOptions) async throws {
         try await withCluster(of: 3) { nodes in
             let beacons = try await hostEverywhere("beacon", on: nodes, options: options) { Beacon(actorSystem: $0) }

@@ -13,7 +13,7 @@ struct StateWaitingTests {
         }
     }
 
-    @Test(arguments: [GroupOptions(), inLane()])
+    @Test(arguments: [GroupOptions(), onDedicatedThread()])
     func endsWithTheUpdateThatMakesItTrue(options: GroupOptions) async throws {
         try await withBeacons(of: 2, options: options) { beacons in
             async let waiting: Void = beacons[1].group.wait { $0.reached(3) }

@@ -97,7 +97,7 @@ enum LostMember {
         }
         // Where half of the members are lost there is no view without them.
         let alarm = Task {
-            while node.timeOutOfTouch < max(outOfTouchMin, failureTimeout * 5) {
+            while node.timeSinceLeaseExpired < max(outOfTouchMin, failureTimeout * 5) {
                 try await Task.sleep(for: .milliseconds(200))
             }
             return ProgramFailure(

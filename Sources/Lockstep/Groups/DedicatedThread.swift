@@ -5,7 +5,7 @@ import Synchronization
 
 /// A thread of one replica's own, and the executor of its actor: updates may take long there, and the poller goes on
 /// meanwhile. With nothing to do it sleeps.
-final class Lane: SerialExecutor {
+final class DedicatedThread: SerialExecutor {
     /// What a message takes of the backlog besides its bytes.
     private static let messageOverhead = 64
 
@@ -13,10 +13,10 @@ final class Lane: SerialExecutor {
     private let whenRoom: @Sendable () -> Void
     private let sleeper = Sleeper()
     private let state = Mutex(State())
-    /// The thread that runs work now: the lane's, or after its end whoever leaves some.
+    /// The thread that runs work now: the dedicated thread's, or after its end whoever leaves some.
     private let thread = Atomic<UInt>(0)
     /// Only that thread looks at it.
-    private nonisolated(unsafe) var replica: (any LaneRunner)?
+    private nonisolated(unsafe) var replica: (any MessageRunner)?
 
     private struct State {
         var work: Deque<Work> = []
@@ -43,7 +43,7 @@ final class Lane: SerialExecutor {
         /// Who waits for it on this node.
         let waiting: InFlight?
 
-        fileprivate var size: Int { kept.payload.count + Lane.messageOverhead }
+        fileprivate var size: Int { kept.payload.count + DedicatedThread.messageOverhead }
     }
 
     private enum Work {
@@ -64,15 +64,15 @@ final class Lane: SerialExecutor {
     func start() throws(LockstepError) {
         state.withLock { $0.hasRunner = true }
         do {
-            _ = try BlockingThread(name: "lockstep-lane") { self.run() }
+            _ = try BlockingThread(name: "lockstep-actor") { self.run() }
         } catch {
             state.withLock { $0.hasRunner = false }
             throw LockstepError(.unsupportedHost, error.description, cause: error)
         }
     }
 
-    /// Makes the replica on the lane's thread, which it never leaves.
-    func host(_ make: @escaping @Sendable () -> any LaneRunner) {
+    /// Makes the replica on the dedicated thread's thread, which it never leaves.
+    func host(_ make: @escaping @Sendable () -> any MessageRunner) {
         add(.command { self.replica = make() })
     }
 
@@ -111,7 +111,7 @@ final class Lane: SerialExecutor {
     func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { command { body($0) } }
 
     /// The same for what changes more than a look.
-    func command(_ body: @escaping @Sendable ((any LaneRunner)?) -> Void) {
+    func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void) {
         add(.command { body(self.replica) })
     }
 
@@ -138,7 +138,7 @@ final class Lane: SerialExecutor {
         if mustRun { drain() }
     }
 
-    // MARK: - On the lane's thread
+    // MARK: - On the dedicated thread's thread
 
     private func run() {
         thread.store(currentThread(), ordering: .relaxed)
@@ -209,7 +209,7 @@ final class Lane: SerialExecutor {
     func isIsolatingCurrentContext() -> Bool? { isOnThread }
 
     func checkIsolated() {
-        precondition(isOnThread, "a replica's state may be touched only by its calls, in its lane")
+        precondition(isOnThread, "a replica's state may be touched only by its calls, on its dedicated thread")
     }
 
     private var isOnThread: Bool { thread.load(ordering: .relaxed) == currentThread() }

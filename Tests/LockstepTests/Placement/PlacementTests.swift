@@ -3,13 +3,15 @@ import LockstepTesting
 import Testing
 
 @Suite("Groups are laid out over a cluster", .timeLimit(.minutes(2)))
-struct LayoutTests {
+struct PlacementTests {
     private func host(
-        _ layout: GroupLayout, on nodes: [Node], timeout: Duration? = nil
+        _ placement: ReplicaPlacement, on nodes: [Node], timeout: Duration? = nil
     ) async throws -> [Ledger.Handle] {
         try await withThrowingTaskGroup(of: (Int, Ledger.Handle).self) { group in
             for (place, node) in nodes.enumerated() {
-                group.addTask { (place, try await node.host("ledger", layout: layout) { Ledger(actorSystem: $0) }) }
+                group.addTask {
+                    (place, try await node.host("ledger", placement: placement) { Ledger(actorSystem: $0) })
+                }
             }
             var handles: [(Int, Ledger.Handle)] = []
             for try await handle in group { handles.append(handle) }
@@ -25,10 +27,10 @@ struct LayoutTests {
         #expect(failure?.code == .notReplica)
         #expect(failure?.message.contains("call it on a, b") == true)
         await #expect(throws: LockstepError.self) { try await ledgers[2].balance(of: "x") }
-        let layout = try await ledgers[2].group.status().layout
-        #expect((layout.replicas, layout.spares) == (["a", "b"], ["c"]))
+        let placement = try await ledgers[2].group.status().placement
+        #expect((placement.replicas, placement.spares) == (["a", "b"], ["c"]))
         // All nodes are on one host.
-        #expect(layout.warnings.count == 1)
+        #expect(placement.warnings.count == 1)
 
         await nodes[1].leave()
         try await ledgers[0].group.wait(forMembers: 2)
@@ -58,15 +60,15 @@ struct LayoutTests {
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
         await nodes[2].leave()
         _ = try await nodes[0].view { $0.members.count == 2 }
-        #expect(try await ledgers[0].group.status().layout.suspension?.contains("at least 3") == true)
+        #expect(try await ledgers[0].group.status().placement.suspension?.contains("at least 3") == true)
         async let waiting = ledgers[0].deposit(1, to: "x")
         #expect(try await ledgers[1].reading(.local).balance(of: "x") == 5)
 
         let late = try await cluster.join("late")
-        let ledger = try await late.host("ledger", layout: .replicas(3, atLeast: 3)) { Ledger(actorSystem: $0) }
+        let ledger = try await late.host("ledger", placement: .replicas(3, atLeast: 3)) { Ledger(actorSystem: $0) }
         #expect(try await waiting == 6)
         #expect(try await ledger.balance(of: "x") == 6)
-        #expect(try await ledger.group.status().layout.suspension == nil)
+        #expect(try await ledger.group.status().placement.suspension == nil)
         await leave(nodes + [late])
     }
 
@@ -81,19 +83,19 @@ struct LayoutTests {
         }
     }
 
-    @Test func aLayoutOfOnesOwnDecides() async throws {
+    @Test func aCustomPlacementDecides() async throws {
         let cluster = TestCluster(size: 3)
         let nodes = try await cluster.found()
-        let layout = GroupLayout.custom("the last two") { request in [Array(request.members.suffix(2))] }
-        let ledgers = try await host(layout, on: nodes)
+        let placement = ReplicaPlacement.custom("the last two") { request in [Array(request.members.suffix(2))] }
+        let ledgers = try await host(placement, on: nodes)
         #expect(try await ledgers[2].deposit(5, to: "x") == 5)
         #expect(try await ledgers[1].balance(of: "x") == 5)
         await #expect(throws: LockstepError.self) { try await ledgers[0].deposit(1, to: "x") }
 
         // One of the replicas moves: the newcomer gets the state, and who had it is a spare.
         let late = try await cluster.join("late")
-        let ledger = try await late.host("ledger", layout: layout) { Ledger(actorSystem: $0) }
-        while try await ledger.group.status().layout.replicas != ["c", "late"] {
+        let ledger = try await late.host("ledger", placement: placement) { Ledger(actorSystem: $0) }
+        while try await ledger.group.status().placement.replicas != ["c", "late"] {
             try await Task.sleep(for: .milliseconds(1))
         }
         #expect(try await ledger.deposit(1, to: "x") == 6)
@@ -102,7 +104,7 @@ struct LayoutTests {
 
         // And back: it gets the present state, not the one that it had.
         await late.leave()
-        while try await ledgers[1].group.status().layout.replicas != ["b", "c"] {
+        while try await ledgers[1].group.status().placement.replicas != ["b", "c"] {
             try await Task.sleep(for: .milliseconds(1))
         }
         #expect(try await ledgers[1].deposit(1, to: "x") == 7)
@@ -114,10 +116,10 @@ struct LayoutTests {
         try await withCluster(of: 2) { configuration in
             configuration.callTimeout = .seconds(3)
         } _: { nodes in
-            let good = GroupLayout.custom("mine") { [$0.members] }
-            let bad = GroupLayout.custom("mine") { _ in throw NoDisk() }
-            async let first = nodes[0].host("ledger", layout: good) { Ledger(actorSystem: $0) }
-            _ = try await nodes[1].host("ledger", layout: bad) { Ledger(actorSystem: $0) }
+            let good = ReplicaPlacement.custom("mine") { [$0.members] }
+            let bad = ReplicaPlacement.custom("mine") { _ in throw NoDisk() }
+            async let first = nodes[0].host("ledger", placement: good) { Ledger(actorSystem: $0) }
+            _ = try await nodes[1].host("ledger", placement: bad) { Ledger(actorSystem: $0) }
             let ledger = try await first
             let failure = await #expect(throws: LockstepError.self) { try await ledger.deposit(1, to: "x") }
             #expect(failure?.code == .groupSuspended)
@@ -125,15 +127,15 @@ struct LayoutTests {
         }
     }
 
-    @Test func anotherLayoutIsRefusedAndTheClusterGoesOn() async throws {
+    @Test func anotherPlacementIsRefusedAndTheClusterGoesOn() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await host(.replicas(2), on: nodes)
         let late = try await cluster.join("late")
         let failure = await #expect(throws: LockstepError.self) {
-            try await late.host("ledger", layout: .replicas(3)) { Ledger(actorSystem: $0) }
+            try await late.host("ledger", placement: .replicas(3)) { Ledger(actorSystem: $0) }
         }
-        #expect(failure?.code == .layoutMismatch)
+        #expect(failure?.code == .placementMismatch)
         #expect(failure?.message.contains("3 replicas, at least 2, the others as 2 replicas, at least 2") == true)
         #expect(try await ledgers[0].deposit(1, to: "x") == 1)
         await leave(nodes + [late])
@@ -142,7 +144,7 @@ struct LayoutTests {
     @Test func groupsOfSeveralShardsCannotBeHostedYet() async throws {
         try await withCluster(of: 1) { nodes in
             let failure = await #expect(throws: LockstepError.self) {
-                try await nodes[0].host("ledger", layout: .shards(2, replicas: 1)) { Ledger(actorSystem: $0) }
+                try await nodes[0].host("ledger", placement: .shards(2, replicas: 1)) { Ledger(actorSystem: $0) }
             }
             #expect(failure?.code == .unsupported)
         }

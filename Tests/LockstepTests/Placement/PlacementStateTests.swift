@@ -4,10 +4,10 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("The members agree on the layout of a group")
-struct LayoutStateTests {
+@Suite("The members agree on the placement of a group")
+struct PlacementStateTests {
     private let place = ShardPlace(lines: 1 << 16, rings: 1 << 17, ringSize: 4096)
-    private let custom = GroupLayout.custom("mine") { _ in [] }
+    private let custom = ReplicaPlacement.custom("mine") { _ in [] }
 
     /// A view of nodes that are named by letters; those in capitals are witnesses.
     private func view(_ number: UInt64, _ names: String, as name: Character = "a") -> View {
@@ -21,32 +21,32 @@ struct LayoutStateTests {
         return View(number: number, members: members, rank: members.firstIndex { $0.name == String(name) } ?? 0)
     }
 
-    private func registration(_ layout: GroupLayout, hasState: Bool = true) -> Registration {
+    private func registration(_ placement: ReplicaPlacement, hasState: Bool = true) -> Registration {
         Registration(
-            group: "g", schema: ActorSchema(type: "Ledger", methods: []), plan: layout.plan, hasState: hasState,
+            group: "g", schema: ActorSchema(type: "Ledger", methods: []), plan: placement.plan, hasState: hasState,
             place: place
         )
     }
 
     /// A group that all members of a view host, witnesses aside.
-    private func hosted(_ layout: GroupLayout, in view: View, hasState: Bool = true) -> CatalogueState {
+    private func hosted(_ placement: ReplicaPlacement, in view: View, hasState: Bool = true) -> CatalogueState {
         var state = CatalogueState()
         for member in view.members where member.role.hosts {
-            _ = state.host(registration(layout, hasState: hasState), on: member, in: view)
+            _ = state.host(registration(placement, hasState: hasState), on: member, in: view)
         }
         return state
     }
 
     private func replicas(_ state: CatalogueState, _ view: View) -> String {
-        let layout = state.layout(of: "g", in: view)
-        return "\(layout?.replicas.joined() ?? "")+\(layout?.restoring.joined() ?? "")"
+        let placement = state.placement(of: "g", in: view)
+        return "\(placement?.replicas.joined() ?? "")+\(placement?.restoring.joined() ?? "")"
     }
 
     /// What the functions of members give.
     private func answer(_ state: inout CatalogueState, _ answers: [Character: String], in view: View) {
         for member in view.members {
             guard let answer = answers[Character(member.name)],
-                let question = state.layoutQuestion(
+                let question = state.placementQuestion(
                     of: "g", in: View(number: view.number, members: view.members, rank: member.rank))
             else { continue }
             let nodes = answer.map { UInt64($0.asciiValue ?? 0) }.sorted()
@@ -61,7 +61,7 @@ struct LayoutStateTests {
         let view = view(1, "abcd", as: "d")
         let state = hosted(.replicas(3), in: view)
         #expect(replicas(state, view) == "abc+")
-        #expect(state.layout(of: "g", in: view)?.spares == ["d"])
+        #expect(state.placement(of: "g", in: view)?.spares == ["d"])
         #expect(state.part(in: "g", of: view) == nil)
         #expect(state.replicasElsewhere(of: "g", in: view) == ["a", "b", "c"])
         #expect(!state.wantsView(in: view))
@@ -114,12 +114,12 @@ struct LayoutStateTests {
         #expect(replicas(state, view(4, "bd")) == "b+d")
     }
 
-    @Test func anotherLayoutIsRefused() {
+    @Test func anotherPlacementIsRefused() {
         let view = view(1, "ab")
         var state = CatalogueState()
         _ = state.host(registration(.replicas(2)), on: view.members[0], in: view)
         let outcome = state.host(registration(.everyone), on: view.members[1], in: view)
-        guard case .layoutDiffers("2 replicas, at least 2") = outcome else { Issue.record("\(outcome)"); return }
+        guard case .placementDiffers("2 replicas, at least 2") = outcome else { Issue.record("\(outcome)"); return }
         #expect(state.missing(in: "g", of: view) == ["b"])
     }
 
@@ -162,7 +162,7 @@ struct LayoutStateTests {
         #expect(state.mayLeave(view))
     }
 
-    // MARK: - Layouts of a user's own
+    // MARK: - Placements of a user's own
 
     @Test func whatAllFunctionsGiveCounts() {
         let first = view(1, "abc")

@@ -4,8 +4,8 @@ import Synchronization
 /// Who turns a poller's loop: its thread, or a task in place of that while it sleeps.
 ///
 /// It is a lock, of which the thread lets go only to sleep. Tasks take it if nobody has it, and never wait for it.
-/// `docs/models/park-wake/helm.pml` is a model of this.
-final class Helm: Sendable {
+/// `docs/models/park-wake/loop-lock.pml` is a model of this.
+final class LoopLock: Sendable {
     private enum State {
         static let free: UInt8 = 0
         static let held: UInt8 = 1

@@ -5,7 +5,7 @@ import Testing
 @testable import Lockstep
 
 /// Blocks at each message until the latch opens.
-private final class Recorder: LaneRunner {
+private final class Recorder: MessageRunner {
     private let latch: Latch
     private let positions: Positions
     let updates: UInt64 = 0
@@ -31,65 +31,65 @@ private final class Positions: Sendable {
     let roomsTold = Atomic<Int>(0)
 }
 
-@Suite("A lane", .timeLimit(.minutes(1)))
-struct LaneTests {
-    private func message(_ position: UInt64, _ byteCount: Int) -> Lane.Message {
-        Lane.Message(
+@Suite("A dedicated thread", .timeLimit(.minutes(1)))
+struct DedicatedThreadTests {
+    private func message(_ position: UInt64, _ byteCount: Int) -> DedicatedThread.Message {
+        DedicatedThread.Message(
             kept: KeptMessage(sender: 0, position: position, payload: Array(repeating: 0, count: byteCount)),
             waiting: nil)
     }
 
-    private func makeLane(_ latch: Latch, _ positions: Positions, backlogMax: Int) throws -> Lane {
-        let lane = Lane(backlogMax: backlogMax) { positions.roomsTold.wrappingAdd(1, ordering: .relaxed) }
-        try lane.start()
-        lane.host { Recorder(latch, positions) }
-        return lane
+    private func makeThread(_ latch: Latch, _ positions: Positions, backlogMax: Int) throws -> DedicatedThread {
+        let thread = DedicatedThread(backlogMax: backlogMax) { positions.roomsTold.wrappingAdd(1, ordering: .relaxed) }
+        try thread.start()
+        thread.host { Recorder(latch, positions) }
+        return thread
     }
 
     /// Waits until everything before has run.
-    private func settle(_ lane: Lane) async {
-        await withCheckedContinuation { done in lane.inspect { _ in done.resume() } }
+    private func settle(_ thread: DedicatedThread) async {
+        await withCheckedContinuation { done in thread.inspect { _ in done.resume() } }
     }
 
     @Test func isFullAtItsBoundAndTellsWhenThereIsRoomAgain() async throws {
         let (latch, positions) = (Latch.named(#function), Positions())
-        let lane = try makeLane(latch, positions, backlogMax: 300)
-        lane.put(message(0, 36))
+        let thread = try makeThread(latch, positions, backlogMax: 300)
+        thread.put(message(0, 36))
         await latch.waitForArrivals(1)
         // The first is not in the backlog any more.
-        #expect(lane.room() == 300)
-        for position in 1...3 { #expect(lane.put(message(UInt64(position), 36)) == 100) }
-        #expect(lane.room() == nil)
+        #expect(thread.room() == 300)
+        for position in 1...3 { #expect(thread.put(message(UInt64(position), 36)) == 100) }
+        #expect(thread.room() == nil)
         #expect(positions.roomsTold.load(ordering: .relaxed) == 0)
         latch.open()
-        await settle(lane)
+        await settle(thread)
         #expect(positions.roomsTold.load(ordering: .relaxed) == 1)
-        #expect(lane.room() == 300)
+        #expect(thread.room() == 300)
         #expect(positions.all.withLock { $0 } == [0, 1, 2, 3])
-        lane.end()
+        thread.end()
     }
 
     @Test func dropsWhatWaitsWhenItEndsAndAnswersAllTheSame() async throws {
         let (latch, positions) = (Latch.named(#function), Positions())
-        let lane = try makeLane(latch, positions, backlogMax: 300)
-        for position in 0..<3 { lane.put(message(UInt64(position), 0)) }
+        let thread = try makeThread(latch, positions, backlogMax: 300)
+        for position in 0..<3 { thread.put(message(UInt64(position), 0)) }
         await latch.waitForArrivals(1)
-        lane.end()
-        lane.put(message(3, 0))
+        thread.end()
+        thread.put(message(3, 0))
         latch.open()
-        await settle(lane)
+        await settle(thread)
         #expect(positions.all.withLock { $0 } == [0])
-        let isGone = await withCheckedContinuation { answer in lane.inspect { answer.resume(returning: $0 == nil) } }
+        let isGone = await withCheckedContinuation { answer in thread.inspect { answer.resume(returning: $0 == nil) } }
         #expect(isGone)
     }
 
     @Test func keepsNothingAliveAfterItsEnd() async throws {
-        weak var weakLane: Lane?
+        weak var weakThread: DedicatedThread?
         do {
-            let lane = try makeLane(Latch.named(#function), Positions(), backlogMax: 300)
-            weakLane = lane
-            lane.end()
+            let thread = try makeThread(Latch.named(#function), Positions(), backlogMax: 300)
+            weakThread = thread
+            thread.end()
         }
-        while weakLane != nil { await Task.yield() }
+        while weakThread != nil { await Task.yield() }
     }
 }

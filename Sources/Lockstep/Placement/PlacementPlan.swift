@@ -1,5 +1,5 @@
-/// A layout as the members compare it; all but a user's own function is here.
-enum LayoutPlan: Codable, Sendable, Hashable {
+/// A placement as the members compare it; all but a user's own function is here.
+enum PlacementPlan: Codable, Sendable, Hashable {
     case everyone(atLeast: Int)
     case spread(shards: Int, replicas: Int, atLeast: Int)
     case custom(String)
@@ -24,7 +24,7 @@ enum LayoutPlan: Codable, Sendable, Hashable {
     var flaw: String? {
         switch self {
         case .everyone(let least):
-            least > 0 ? nil : "A layout needs at least 1 replica, not \(least)."
+            least > 0 ? nil : "A placement needs at least 1 replica, not \(least)."
         case .spread(let shards, let replicas, let least):
             if !(1...Self.shardsMax).contains(shards) {
                 "A group has 1 to \(Self.shardsMax) shards, not \(shards)."
@@ -36,11 +36,11 @@ enum LayoutPlan: Codable, Sendable, Hashable {
                 nil
             }
         case .custom(let name):
-            name.utf8.count <= 64 ? nil : "A layout's name has at most 64 bytes: shorten \"\(name)\"."
+            name.utf8.count <= 64 ? nil : "A placement's name has at most 64 bytes: shorten \"\(name)\"."
         }
     }
 
-    func assign(_ request: LayoutRequest) -> [[View.Member]] {
+    func assign(_ request: PlacementContext) -> [[View.Member]] {
         switch self {
         case .everyone, .custom: return [request.members]
         case .spread(let shards, let replicas, _):
@@ -51,7 +51,7 @@ enum LayoutPlan: Codable, Sendable, Hashable {
     }
 }
 
-extension LayoutPlan: CustomStringConvertible {
+extension PlacementPlan: CustomStringConvertible {
     var description: String {
         switch self {
         case .everyone(let least): "everyone" + (least > 1 ? ", at least \(least)" : "")
@@ -69,7 +69,7 @@ private struct Spreading {
     /// How many replicas each has, by rank.
     private var loads: [Int: Int] = [:]
 
-    init(_ request: LayoutRequest, shards count: Int) {
+    init(_ request: PlacementContext, shards count: Int) {
         members = request.members
         shards = (0..<count).map { shard in
             request.current.indices.contains(shard) ? request.current[shard].filter(request.members.contains) : []

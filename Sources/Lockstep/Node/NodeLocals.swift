@@ -7,7 +7,7 @@ package protocol LeaveAware: Sendable {
 }
 
 /// What libraries keep with a node: one value of each type.
-final class Companions: Sendable {
+final class NodeLocals: Sendable {
     private let values = Mutex<[ObjectIdentifier: Task<any Sendable, any Error>]>([:])
     private let workers = Mutex<[any LeaveAware]>([])
 

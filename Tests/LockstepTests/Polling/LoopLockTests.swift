@@ -4,34 +4,34 @@ import Testing
 @testable import Lockstep
 
 /// Who turns a poller's loop.
-@Suite("Helm", .timeLimit(.minutes(1)))
-struct HelmTests {
+@Suite("LoopLock", .timeLimit(.minutes(1)))
+struct LoopLockTests {
     @Test func belongsToTheThreadUntilThatSleeps() {
-        let helm = Helm()
-        #expect(!helm.takeIfFree())
-        #expect(!helm.isWanted)
-        #expect(!helm.ask())
-        #expect(helm.isWanted)
-        helm.forgetWish()
-        #expect(!helm.isWanted)
-        #expect(!helm.ask())
-        helm.letGo()
-        #expect(helm.ask())
-        #expect(helm.takeIfFree())
-        #expect(!helm.takeIfFree())
-        helm.letGo()
-        helm.takeBack()
-        #expect(!helm.isWanted)
-        #expect(!helm.takeIfFree())
+        let loopLock = LoopLock()
+        #expect(!loopLock.takeIfFree())
+        #expect(!loopLock.isWanted)
+        #expect(!loopLock.ask())
+        #expect(loopLock.isWanted)
+        loopLock.forgetWish()
+        #expect(!loopLock.isWanted)
+        #expect(!loopLock.ask())
+        loopLock.letGo()
+        #expect(loopLock.ask())
+        #expect(loopLock.takeIfFree())
+        #expect(!loopLock.takeIfFree())
+        loopLock.letGo()
+        loopLock.takeBack()
+        #expect(!loopLock.isWanted)
+        #expect(!loopLock.takeIfFree())
     }
 
     /// The thread takes it back as often as it lets go, and never while a task has it.
     @Test func isNeverInTwoHands() async {
         let ship = Ship()
         await withTaskGroup { group in
-            for _ in 0..<3 { group.addTask { await ship.standIn() } }
+            for _ in 0..<3 { group.addTask { await ship.borrowLoop() } }
             await withUnsafeContinuation { end in
-                let thread = try? BlockingThread(name: "helm") {
+                let thread = try? BlockingThread(name: "loop lock") {
                     for _ in 0..<20_000 { ship.sailOn() }
                     ship.isOver.store(true, ordering: .relaxed)
                     end.resume()
@@ -43,24 +43,24 @@ struct HelmTests {
     }
 }
 
-/// What only whoever has the helm may touch.
+/// What only whoever has the loop lock may touch.
 private final class Ship: Sendable {
-    let helm = Helm()
+    let loopLock = LoopLock()
     let isOver = Atomic<Bool>(false)
     let mistakes = Atomic<Int>(0)
     private let hands = Atomic<Int>(0)
 
     func sailOn() {
         steer()
-        helm.letGo()
-        helm.takeBack()
+        loopLock.letGo()
+        loopLock.takeBack()
     }
 
-    func standIn() async {
+    func borrowLoop() async {
         while !isOver.load(ordering: .relaxed) {
-            if helm.takeIfFree() {
+            if loopLock.takeIfFree() {
                 steer()
-                helm.letGo()
+                loopLock.letGo()
             } else {
                 await Task.yield()
             }

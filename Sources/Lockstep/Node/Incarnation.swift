@@ -5,7 +5,7 @@ import Synchronization
 
 /// One incarnation of a node: what belongs to it as long as it is a member, and how it leaves, because it is told to or
 /// because its poller is stuck.
-final class Tenure: Sendable {
+final class Incarnation: Sendable {
     let membership: Membership
     let registry: GroupRegistry
     let logger: Logger
@@ -31,7 +31,9 @@ final class Tenure: Sendable {
     /// Joins the cluster, with everything new.
     ///
     /// - Parameter feed: Where the views go on if this is not the node's first incarnation.
-    static func join(_ configuration: NodeConfiguration, feed: ViewFeed? = nil, logger: Logger) async throws -> Tenure {
+    static func join(_ configuration: NodeConfiguration, feed: ViewFeed? = nil, logger: Logger) async throws
+        -> Incarnation
+    {
         let deadline = configuration.joinTimeout.deadline
         while true {
             do {
@@ -44,7 +46,7 @@ final class Tenure: Sendable {
 
     private static func joinOnce(
         _ configuration: NodeConfiguration, _ feed: ViewFeed?, deadline: Int64, _ logger: Logger
-    ) async throws -> Tenure {
+    ) async throws -> Incarnation {
         let homes = try configuration.pollers.homes(near: configuration.deviceNUMANode)
         let (region, layout) = try makeRegion(configuration, homes)
         let pollers = Pollers(region, homes: homes)
@@ -62,15 +64,15 @@ final class Tenure: Sendable {
             pollers: pollers, region: region, catalogueQueue: catalogueQueue, calls: calls, view: { membership.view },
             configuration: configuration, logger: logger
         )
-        let tenure = Tenure(membership, registry, cluster: configuration.cluster, logger)
+        let incarnation = Incarnation(membership, registry, cluster: configuration.cluster, logger)
         do {
-            try tenure.watch(stuckLimit: configuration.stuckLimit)
+            try incarnation.watch(stallTimeout: configuration.stallTimeout)
         } catch {
-            await tenure.leave(because: error)
+            await incarnation.leave(because: error)
             throw error
         }
-        tenure.serveClients(configuration)
-        return tenure
+        incarnation.serveClients(configuration)
+        return incarnation
     }
 
     private static func makeRegion(
@@ -93,10 +95,10 @@ final class Tenure: Sendable {
         }
     }
 
-    private func watch(stuckLimit: Duration) throws(LockstepError) {
+    private func watch(stallTimeout: Duration) throws(LockstepError) {
         for poller in registry.pollers.all {
-            let watchdog = try Watchdog(poller.progress, limit: stuckLimit) { [self] step, duration in
-                judge(step, of: poller, after: duration, limit: stuckLimit)
+            let watchdog = try Watchdog(poller.progress, limit: stallTimeout) { [self] step, duration in
+                judge(step, of: poller, after: duration, limit: stallTimeout)
             }
             watchdogs.withLock { $0.append(watchdog) }
         }
@@ -174,7 +176,7 @@ final class Tenure: Sendable {
         for channel in channels { channel.queue.expireAll(at: now(), Self.isBusy) }
         guard duration >= limit else { return true }
         let kind = channel?.method(step.method)?.kind
-        let isUpdate = kind == .update || channel?.options.execution == .lane
+        let isUpdate = kind == .update || channel?.options.execution == .dedicatedThread
         let verdict = StallVerdict(
             after: duration, limit: limit,
             others: channel.map { channel in
@@ -206,7 +208,7 @@ final class Tenure: Sendable {
             .notMember,
             """
             This node has left its cluster, because for \(duration) its thread was stuck in \(work). Let that do less \
-            at once, or run the group in a lane, and start the node anew.
+            at once, or run the group on a dedicated thread, and start the node anew.
             """
         )
         abandonment.withLock { $0 = error }

@@ -1,15 +1,15 @@
-/// What a shard's messages travel on, the same one at all members: a number below ``Strand/count``. Each poller of a node has
-/// its share of the strands, and what is pushed on one of them stays in order.
-package enum Strand {
+/// What a shard's messages travel on, the same one at all members: a number below ``PollerPartition/count``. Each poller of a node has
+/// its share of the partitions, and what is pushed on one of them stays in order.
+package enum PollerPartition {
     /// A node has no more pollers, and as many as a power of two.
     package static let count = 8
 }
 
-/// The strands that one channel between two nodes carries.
+/// The partitions that one channel between two nodes carries.
 ///
 /// Between nodes with different numbers of pollers there is a channel for each poller of the node that has more: so all that
 /// travels on it has one thread at each end.
-struct StrandShare: Hashable, Sendable {
+struct PartitionShare: Hashable, Sendable {
     private let first: Int
     private let mask: Int
 
@@ -22,5 +22,5 @@ struct StrandShare: Hashable, Sendable {
         (first, mask) = (poller, max(own, theirs) - 1)
     }
 
-    func contains(_ strand: Int) -> Bool { strand & mask == first }
+    func contains(_ partition: Int) -> Bool { partition & mask == first }
 }

@@ -1,5 +1,5 @@
 /// Does what clients ask a member for.
-struct ClientDesk: Sendable {
+struct ClientRequestHandler: Sendable {
     let node: String
     let registry: GroupRegistry
 
@@ -16,7 +16,7 @@ struct ClientDesk: Sendable {
             case .update(let group, let id, let patience, let method, let baggage, let arguments):
                 let channel = try registry.channel(to: group)
                 guard let described = channel.method(method), described.kind == .update else {
-                    throw ClientDesk.noUpdate(method)
+                    throw ClientRequestHandler.noUpdate(method)
                 }
                 try await order(
                     .ofClient(method, id, baggage: baggage, arguments: arguments), channel, patience: patience, number,

@@ -2,7 +2,7 @@ import Lockstep
 import Synchronization
 
 /// The requests of this process that wait for their turn. From the first one on it reads what the coordinator publishes.
-final class Desk: Sendable {
+final class PendingRequests: Sendable {
     private let group: Group<Coordinator>
     private let executor: (any TaskExecutor)?
     private let whenOut: @Sendable () -> Void
@@ -41,7 +41,7 @@ final class Desk: Sendable {
             return state.isReading ? nil : group.changes
         }
         guard let changes else { return }
-        // It must not keep the desk: a client that nobody has any more ends its session.
+        // It must not keep the requests: a client that nobody has any more ends its session.
         Task(executorPreference: executor) { [weak self] in
             do {
                 for try await news in changes { self?.take(news) }
@@ -92,7 +92,7 @@ final class Desk: Sendable {
     )
 }
 
-extension Desk.State {
+extension PendingRequests.State {
     fileprivate mutating func nextTicket(of client: UInt64) -> Ticket {
         ticketsEver += 1
         return Ticket(client: client, number: ticketsEver)

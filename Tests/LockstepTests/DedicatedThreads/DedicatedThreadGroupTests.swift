@@ -4,11 +4,11 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A group in a lane", .timeLimit(.minutes(1)))
-struct LaneGroupTests {
+@Suite("A group on a dedicated thread", .timeLimit(.minutes(1)))
+struct DedicatedThreadGroupTests {
     @Test func doesWhatOneOnThePollerDoes() async throws {
         try await withCluster(of: 3) { nodes in
-            let options = inLane { $0.auditInterval = 16 }
+            let options = onDedicatedThread { $0.auditInterval = 16 }
             let ledgers = try await hostEverywhere("ledger", on: nodes, options: options) { Ledger(actorSystem: $0) }
             try await load(ledgers, callers: 4, calls: 50)
             let lines = try await ledgers[0].lines()
@@ -25,16 +25,18 @@ struct LaneGroupTests {
     @Test func mayBeOneOnOneMemberOnly() async throws {
         try await withCluster(of: 2) { nodes in
             let inline = try await nodes[0].host("slow") { Slow(actorSystem: $0) }
-            let lane = try await nodes[1].host("slow", options: inLane()) { Slow(actorSystem: $0) }
-            for number in 0..<20 { _ = try await (number % 2 == 0 ? inline : lane).append(number) }
-            #expect(try await lane.numbers() == Array(0..<20))
+            let dedicatedThread = try await nodes[1].host("slow", options: onDedicatedThread()) {
+                Slow(actorSystem: $0)
+            }
+            for number in 0..<20 { _ = try await (number % 2 == 0 ? inline : dedicatedThread).append(number) }
+            #expect(try await dedicatedThread.numbers() == Array(0..<20))
             #expect(try await inline.numbers() == Array(0..<20))
         }
     }
 
     @Test func isMadeAnewFromSnapshots() async throws {
         try await withCluster(of: 2) { nodes in
-            let options = inLane { $0.restoresOneIn = 3 }
+            let options = onDedicatedThread { $0.restoresOneIn = 3 }
             let slow = try await hostEverywhere("slow", on: nodes, options: options) { Slow(actorSystem: $0) }
             for number in 0..<50 { #expect(try await slow[number % 2].append(number) == UInt64(number + 1)) }
             for handle in slow {
@@ -47,8 +49,12 @@ struct LaneGroupTests {
     @Test func leavesTheOtherGroupsOfTheNodeAlone() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
-            let slow = try await hostEverywhere("slow", on: nodes, options: inLane()) { Slow(actorSystem: $0) }
-            let other = try await hostEverywhere("other", on: nodes, options: inLane()) { Slow(actorSystem: $0) }
+            let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) {
+                Slow(actorSystem: $0)
+            }
+            let other = try await hostEverywhere("other", on: nodes, options: onDedicatedThread()) {
+                Slow(actorSystem: $0)
+            }
             let quick = try await hostEverywhere("quick", on: nodes) { Slow(actorSystem: $0) }
             async let passed = slow[0].pass(#function)
             await latch.waitForArrivals(2)
@@ -65,7 +71,7 @@ struct LaneGroupTests {
     @Test func losesNothingWhenItsBacklogIsFull() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
-            let options = inLane {
+            let options = onDedicatedThread {
                 $0.backlogBytes = 500
                 $0.ringBytes = 4096
             }
@@ -96,7 +102,7 @@ struct LaneGroupTests {
     @Test func failsItsCallersAtTheirDeadlines() async throws {
         try await withCluster(of: 1, configure: { $0.callTimeout = .seconds(1) }) { nodes in
             let latch = Latch.named(#function)
-            let slow = try await nodes[0].host("slow", options: inLane()) { Slow(actorSystem: $0) }
+            let slow = try await nodes[0].host("slow", options: onDedicatedThread()) { Slow(actorSystem: $0) }
             #expect(await code { _ = try await slow.pass(#function) } == .outcomeUnknown)
             #expect(await code { _ = try await slow.numbers() } == .notExecuted)
             latch.open()
@@ -107,7 +113,9 @@ struct LaneGroupTests {
     @Test func mayBeLeftWhileItIsBusy() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
-            let slow = try await hostEverywhere("slow", on: nodes, options: inLane()) { Slow(actorSystem: $0) }
+            let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) {
+                Slow(actorSystem: $0)
+            }
             let running = try await slow[0].pipeline.pass(#function)
             let behind = try await slow[0].pipeline.append(1)
             await latch.waitForArrivals(2)
@@ -123,7 +131,9 @@ struct LaneGroupTests {
     @Test func finishesWhatWasDeliveredWhenItsViewEnds() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
-            let slow = try await hostEverywhere("slow", on: nodes, options: inLane()) { Slow(actorSystem: $0) }
+            let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) {
+                Slow(actorSystem: $0)
+            }
             let running = try await slow[0].pipeline.pass(#function)
             await latch.waitForArrivals(2)
             await nodes[1].leave()
@@ -134,15 +144,15 @@ struct LaneGroupTests {
         }
     }
 
-    /// A node that is a spare in the next view, while its lane is busy with a call of the view before.
+    /// A node that is a spare in the next view, while its dedicated thread is busy with a call of the view before.
     private func withSpare(
         _ latch: String, callTimeout: Duration, _ body: (Node, _ running: Call<Int>) async throws -> Void
     ) async throws {
         let cluster = TestCluster(size: 2, callTimeout: callTimeout)
         let nodes = try await cluster.found()
-        let layout = GroupLayout.custom("the last two") { [Array($0.members.suffix(2))] }
+        let placement = ReplicaPlacement.custom("the last two") { [Array($0.members.suffix(2))] }
         let make: @Sendable (Node) async throws -> Slow.Handle = {
-            try await $0.host("slow", layout: layout, options: inLane()) { Slow(actorSystem: $0) }
+            try await $0.host("slow", placement: placement, options: onDedicatedThread()) { Slow(actorSystem: $0) }
         }
         async let other = make(nodes[1])
         let first = try await make(nodes[0])
@@ -176,10 +186,12 @@ struct LaneGroupTests {
             mutating func receive(_ message: RawMessage, _ bytes: RawSpan) {}
         }
         try await withCluster(of: 1) { nodes in
-            let wrong = await code { _ = try await nodes[0].hostRaw("raw", options: inLane()) { Deaf() } }
+            let wrong = await code { _ = try await nodes[0].hostRaw("raw", options: onDedicatedThread()) { Deaf() } }
             #expect(wrong == .invalidConfiguration)
             let none = await code {
-                _ = try await nodes[0].host("slow", options: inLane { $0.backlogBytes = 0 }) { Slow(actorSystem: $0) }
+                _ = try await nodes[0].host("slow", options: onDedicatedThread { $0.backlogBytes = 0 }) {
+                    Slow(actorSystem: $0)
+                }
             }
             #expect(none == .invalidConfiguration)
         }

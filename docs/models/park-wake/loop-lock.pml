@@ -1,6 +1,6 @@
 /*
  * A node that parks, a peer that pushes to it, and tasks that turn the node's loop while its thread sleeps. Whoever turns
- * has the helm, a lock of which the thread lets go only to sleep, and for which tasks never wait.
+ * has the loop lock, a lock of which the thread lets go only to sleep, and for which tasks never wait.
  * README.md says what the definitions leave out, and what is found then.
  */
 #ifndef MESSAGES

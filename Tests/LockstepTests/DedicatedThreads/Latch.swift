@@ -87,9 +87,9 @@ distributed actor Slow {
 private func block(_ name: String) { Latch.named(name).pass() }
 private func blockFirst(_ name: String) { Latch.named(name).passFirst() }
 
-func inLane(_ change: (inout GroupOptions) -> Void = { _ in }) -> GroupOptions {
+func onDedicatedThread(_ change: (inout GroupOptions) -> Void = { _ in }) -> GroupOptions {
     var options = GroupOptions()
-    options.execution = .lane
+    options.execution = .dedicatedThread
     change(&options)
     return options
 }

@@ -3,7 +3,7 @@ import Glibc
 
 /// Wakes the threads of a node when a peer's waking write has come: they sleep on words, and a device announces what it
 /// has at a descriptor.
-package final class VerbsDoorman: Sendable {
+package final class VerbsWaker: Sendable {
     let channel: VerbsHandle
     private let descriptor: Int32
     private let wakers: [FabricWaker]
@@ -11,7 +11,7 @@ package final class VerbsDoorman: Sendable {
 
     init(_ device: VerbsHandle, own: SharedMemoryRegion) throws(FabricError) {
         (channel, descriptor) = try VerbsHandle.channel(on: device)
-        wakers = FabricChannel.all(pollers: Strand.count).map { own.waker(of: $0) }
+        wakers = FabricChannel.all(pollers: PollerPartition.count).map { own.waker(of: $0) }
         var (reader, writer): (Int32, Int32) = (-1, -1)
         let result = lockstep_wake_pair(&reader, &writer)
         guard result == 0 else {

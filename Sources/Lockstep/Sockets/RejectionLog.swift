@@ -2,7 +2,7 @@ import CLockstep
 import Logging
 
 /// Tells the log whom this node turns away: one line a second at most, so that nobody can fill it.
-package struct DoorLog {
+package struct RejectionLog {
     private let logger: Logger
     private var quietUntil = Int64.min
     private var untold = 0

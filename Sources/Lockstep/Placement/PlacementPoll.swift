@@ -1,5 +1,5 @@
-/// What the functions of the members have given for a layout of a user's own: only what all of them give counts.
-struct LayoutPoll: Codable, Sendable {
+/// What the functions of the members have given for a placement of a user's own: only what all of them give counts.
+struct PlacementPoll: Codable, Sendable {
     /// Who is to have replicas from the next view on.
     private(set) var planned: Set<UInt64>?
     private var number: UInt64 = 0
@@ -41,7 +41,7 @@ struct LayoutPoll: Codable, Sendable {
     func question(for node: UInt64) -> UInt64? { isOpen && answers[node] == nil ? number : nil }
 
     /// What comes of the answers, once, when all of these have answered.
-    mutating func outcome(of plan: LayoutPlan, among members: [View.Member]) -> Outcome? {
+    mutating func outcome(of plan: PlacementPlan, among members: [View.Member]) -> Outcome? {
         guard isOpen, members.allSatisfy({ answers[$0.incarnation] != nil }), let first = members.first else {
             return nil
         }
@@ -49,7 +49,7 @@ struct LayoutPoll: Codable, Sendable {
         let names = Dictionary(members.map { ($0.incarnation, $0.name) }) { first, _ in first }
         for member in members {
             if case .failed(let reason)? = answers[member.incarnation] {
-                return .suspends("the layout \(plan) failed on \(member.name): \(reason)")
+                return .suspends("the placement \(plan) failed on \(member.name): \(reason)")
             }
         }
         guard case .replicas(let chosen)? = answers[first.incarnation] else { return nil }
@@ -58,13 +58,13 @@ struct LayoutPoll: Codable, Sendable {
         {
             func list(_ nodes: [UInt64]) -> String { nodes.map { names[$0] ?? "a stranger" }.joined(separator: ", ") }
             return .suspends(
-                "the layout \(plan) gave [\(list(chosen))] on \(first.name), and [\(list(others))] on \(other.name)"
+                "the placement \(plan) gave [\(list(chosen))] on \(first.name), and [\(list(others))] on \(other.name)"
             )
         }
         guard chosen.allSatisfy({ names[$0] != nil }) else {
-            return .suspends("the layout \(plan) gave nodes that do not host the group")
+            return .suspends("the placement \(plan) gave nodes that do not host the group")
         }
-        return chosen.isEmpty ? .suspends("the layout \(plan) gave no replicas") : .replicas(Set(chosen))
+        return chosen.isEmpty ? .suspends("the placement \(plan) gave no replicas") : .replicas(Set(chosen))
     }
 
     /// These are the replicas from the next view on; false if they have moved too often.

@@ -3,7 +3,7 @@ import LockstepProtocol
 import Synchronization
 
 /// What a node hears on its mesh, before it is a member and after.
-final class ClusterDesk: Sendable {
+final class MeshInbox: Sendable {
     private let state = Mutex(State())
 
     private struct State {

@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// The next incarnation has everything new, its memory too: somebody may still read that of the one before. What users
 /// hold leads on to it: the channels of their handles, the registry of their references, and the feed of their views.
-final class Residence: Sendable {
+final class NodeLifecycle: Sendable {
     /// Between two tries to come back.
     private static let pause = Duration.seconds(1)
 
@@ -16,11 +16,11 @@ final class Residence: Sendable {
     private let hostServer = Mutex<HostServer?>(nil)
 
     private struct State {
-        var tenure: Tenure
+        var incarnation: Incarnation
         var hosted: [Hosted] = []
         /// Brings the node back.
         var keeper: Task<Void, Never>?
-        /// True if it is not to come back: from here on the tenure is the last.
+        /// True if it is not to come back: from here on the incarnation is the last.
         var isLeaving = false
     }
 
@@ -28,13 +28,13 @@ final class Residence: Sendable {
     private struct Hosted {
         /// That of the handle.
         let channel: CallChannel
-        let open: @Sendable (Tenure) async throws -> CallChannel
+        let open: @Sendable (Incarnation) async throws -> CallChannel
     }
 
-    init(_ configuration: NodeConfiguration, _ tenure: Tenure, logger: Logger) {
+    init(_ configuration: NodeConfiguration, _ incarnation: Incarnation, logger: Logger) {
         self.configuration = configuration
         self.logger = logger
-        state = Mutex(State(tenure: tenure))
+        state = Mutex(State(incarnation: incarnation))
         serveHost()
         guard configuration.rejoin == .automatically else { return }
         let keeper = Task { await keep() }
@@ -42,20 +42,20 @@ final class Residence: Sendable {
     }
 
     /// The present incarnation, or the last.
-    var tenure: Tenure { state.withLock(\.tenure) }
+    var incarnation: Incarnation { state.withLock(\.incarnation) }
 
     /// Tells other processes of this host how the node stands, and takes their orders.
     private func serveHost() {
         let address = StatusAddress(cluster: configuration.cluster, node: configuration.name)
         let status = HostServer.Service(at: address.text) { [self] socket in
             // Nothing is read, so that no process can harm the node by what it sends.
-            guard let bytes = try? WireWriter.bytes(of: await tenure.status()) else { return }
+            guard let bytes = try? WireWriter.bytes(of: await incarnation.status()) else { return }
             await StatusMessage.send(bytes, to: socket)
         }
         let orders = HostServer.Service(at: address.orders) { [self] socket in
             await NodeOrder.serve(socket) { order in
                 switch order {
-                case .forget(let names): try await tenure.membership.forget(names)
+                case .forget(let names): try await incarnation.membership.forget(names)
                 }
             }
         }
@@ -68,12 +68,12 @@ final class Residence: Sendable {
     }
 
     /// Hosts a group, now and in every later incarnation.
-    func host(_ open: @escaping @Sendable (Tenure) async throws -> CallChannel) async throws -> CallChannel {
+    func host(_ open: @escaping @Sendable (Incarnation) async throws -> CallChannel) async throws -> CallChannel {
         while true {
-            let tenure = tenure
-            let channel = try await open(tenure)
+            let incarnation = incarnation
+            let channel = try await open(incarnation)
             let isPresent = state.withLock { state in
-                guard state.tenure === tenure else { return false }
+                guard state.incarnation === incarnation else { return false }
                 state.hosted.append(Hosted(channel: channel, open: open))
                 return true
             }
@@ -88,10 +88,10 @@ final class Residence: Sendable {
             return state.keeper
         }
         keeper?.cancel()
-        await tenure.handOver()
-        await tenure.leave()
+        await incarnation.handOver()
+        await incarnation.leave()
         await keeper?.value
-        tenure.membership.feed.end()
+        incarnation.membership.feed.end()
         hostServer.withLock { $0 }?.stop()
         await (logger.handler as? LogRelay)?.flush()
     }
@@ -99,18 +99,18 @@ final class Residence: Sendable {
     // MARK: - Coming back
 
     private func keep() async {
-        while await tenure.membership.isExcludedAtTheEnd() {
-            await tenure.leave(because: tenure.membership.ending)
+        while await incarnation.membership.isExcludedAtTheEnd() {
+            await incarnation.leave(because: incarnation.membership.ending)
             guard let next = await comeBack() else { return }
             guard await move(to: next) else { return await next.leave() }
         }
     }
 
     /// Joins again, until that succeeds; nil if the node is to leave.
-    private func comeBack() async -> Tenure? {
+    private func comeBack() async -> Incarnation? {
         while !Task.isCancelled {
             do {
-                return try await Tenure.join(configuration, feed: tenure.membership.feed, logger: logger)
+                return try await Incarnation.join(configuration, feed: incarnation.membership.feed, logger: logger)
             } catch is CancellationError {
                 return nil
             } catch {
@@ -122,14 +122,14 @@ final class Residence: Sendable {
     }
 
     /// Goes on as another incarnation; false if the node is to leave.
-    private func move(to next: Tenure) async -> Bool {
+    private func move(to next: Incarnation) async -> Bool {
         let before = state.withLock { state -> State? in
             guard !state.isLeaving else { return nil }
-            defer { state.tenure = next }
+            defer { state.incarnation = next }
             return state
         }
         guard let before else { return false }
-        before.tenure.registry.supersede(by: next.registry)
+        before.incarnation.registry.supersede(by: next.registry)
         for group in before.hosted {
             do {
                 group.channel.supersede(by: try await group.open(next))

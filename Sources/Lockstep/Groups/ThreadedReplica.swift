@@ -1,0 +1,95 @@
+import LockstepProtocol
+
+/// The poller's side of a replica that runs on a dedicated thread: it copies what is delivered, so that the senders may use that part
+/// of their rings again, and leaves the rest to the dedicated thread.
+final class ThreadedReplica: Replica {
+    private let thread: DedicatedThread
+    private let waiting = ThreadedCalls()
+    /// True if it takes everything, because the view ends.
+    private var takesAll = false
+
+    /// Makes a replica on a dedicated thread that has started.
+    init(_ thread: DedicatedThread, _ make: @escaping @Sendable () -> any MessageRunner) {
+        self.thread = thread
+        thread.host(make)
+    }
+
+    func deliver(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> Bool {
+        var hasDelivered = false
+        // The dedicated thread makes room meanwhile.
+        while var room = takesAll ? .max : thread.room() {
+            while room > 0 {
+                guard let message = try core.next() else { return hasDelivered }
+                hasDelivered = true
+                let inFlight = own.take(message)
+                if own.isCanary {
+                    // The caller waits in `own.held`.
+                    thread.command { $0?.holdResults() }
+                } else if let inFlight {
+                    waiting.append(inFlight)
+                }
+                room -= thread.put(DedicatedThread.Message(kept: KeptMessage(message), waiting: inFlight))
+            }
+        }
+        return hasDelivered
+    }
+
+    func skip(_ message: OrderedMulticast.Message, _ inFlight: InFlight?) {
+        if let inFlight { waiting.append(inFlight) }
+        thread.command { [kept = KeptMessage(message)] replica in kept.withMessage { replica?.skip($0, inFlight) } }
+    }
+
+    var isBusy: Bool { thread.isBusy() }
+
+    func waitUntilIdle() { thread.waitUntilIdle() }
+
+    func showResults() { thread.command { $0?.showResults() } }
+
+    var threadedCalls: ThreadedCalls? { waiting }
+
+    func answer(_ queries: [OutgoingQuery]) { thread.command { $0?.answer(queries) } }
+
+    func serve(_ call: MemberCall) {
+        thread.command { replica in
+            guard let replica else { return call.refuse(CallChannel.hasLeft.message) }
+            replica.serve(call)
+        }
+    }
+
+    func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { thread.inspect(body) }
+
+    func noteEnd() { takesAll = true }
+
+    func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
+        takesAll = false
+        thread.command { $0?.enter(view, replicas, at: level) }
+    }
+
+    func note(_ change: GroupView) { thread.command { $0?.note(change) } }
+
+    var hasState: Bool { true }
+
+    func takeSnapshot(_ body: @escaping @Sendable (Result<ReplicaSnapshot, any Error>) -> Void) {
+        thread.inspect { state in
+            body(
+                Result {
+                    guard let state else { throw StateInterruption.hasEnded }
+                    return try state.takeSnapshot()
+                }
+            )
+        }
+    }
+
+    func restore(from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void) {
+        thread.command { replica in done(Result { try replica?.restore(from: snapshot) }) }
+    }
+
+    func execute(_ message: KeptMessage) { thread.put(DedicatedThread.Message(kept: message, waiting: nil)) }
+
+    // The dedicated thread itself looks what there is to do, and when.
+    func setRunsEffects(_ runsEffects: Bool) { thread.command { $0?.setRunsEffects(runsEffects) } }
+
+    func stopEffects() { thread.command { $0?.stopEffects() } }
+
+    func close() { thread.end() }
+}
