@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// A package of its own, so that nobody who depends on Lockstep resolves or builds what only measures it.
+// A separate package, so that packages that depend on Lockstep do not resolve or build its benchmarks.
 
 let swiftSettings: [SwiftSetting] =
     [
@@ -13,7 +13,7 @@ let swiftSettings: [SwiftSetting] =
 let package = Package(
     name: "lockstep-benchmarks",
     dependencies: [
-        // What is measured here goes over shared memory.
+        // These benchmarks run over shared memory.
         .package(name: "lockstep", path: ".."),
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.5.0"),
     ],

@@ -64,7 +64,7 @@ int lockstep_core_claim(int core) {
     socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)length);
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return -errno;
-    // Bound is claimed. Nobody listens, so nobody can connect.
+    // Binding the address claims the core. The socket does not listen, so no process can connect.
     if (bind(fd, (struct sockaddr *)&address, size) == 0) return fd;
     int error = errno;
     close(fd);

@@ -33,10 +33,10 @@ struct verbs_library {
     const char *(*wc_status_str)(enum ibv_wc_status);
 };
 
-// Filled by lockstep_verbs_load; nobody calls anything before that has returned 0.
+// The library's functions, filled in by lockstep_verbs_load. None is called before that has returned 0.
 extern struct verbs_library verbs_library;
 
-// What a failed call says: with its number, or in errno.
+// Converts the error number of a failed call, returned or in errno, to -errno.
 static inline int verbs_error(int error) { return error > 0 ? -error : -EIO; }
 
 #endif

@@ -1,8 +1,8 @@
-/// What went wrong, what it means for the call, and how to mend it.
+/// An error that names its cause, the consequence for the call, and the fix.
 ///
 /// Errors that a replicated method throws reach the caller as they are; this type is for everything else.
 public struct LockstepError: Error, Sendable, CustomStringConvertible {
-    /// What kind of error this is. More kinds may come in later releases.
+    /// The kind of error. More kinds may come in later releases.
     public let code: Code
     /// Sentences that name the cause and the mend.
     public let message: String
@@ -17,7 +17,7 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         self.cause = cause
     }
 
-    /// What becomes of a call that was sent before this happened.
+    /// Returns the error for a call that was sent before `error` occurred.
     static func unknown(after error: LockstepError) -> LockstepError {
         LockstepError(.outcomeUnknown, "The call was sent, and then this happened: \(error.message)", cause: error)
     }
@@ -42,7 +42,7 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let incompatible = Code("incompatible")
         /// Not all the expected nodes were found in time.
         public static let joinTimedOut = Code("joinTimedOut")
-        /// What was waited for did not happen before the deadline.
+        /// The awaited event did not happen before the deadline.
         public static let timedOut = Code("timedOut")
         /// The rendezvous refused or lost this node for another reason.
         public static let rendezvousFailed = Code("rendezvousFailed")
@@ -76,10 +76,11 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         /// A query changed the state of the replica that it ran on, which differs from the others since. It is noticed
         /// in debug builds only.
         public static let queryChangedState = Code("queryChangedState")
-        /// A member that was asked, alone or with the others, did not answer in time, or cannot. What was called may have
+        /// A member that was asked, alone or with the others, did not answer in time, or cannot. The method may have
         /// run there.
         public static let noAnswer = Code("noAnswer")
-        /// What a method threw on another member, or on this one when all were asked or it alone; the message has its description.
+        /// A method threw on another member, or on this one when it was asked alone or with all others. The message
+        /// describes the method's error.
         public static let methodThrew = Code("methodThrew")
         /// Some member runs a release that does not have the method. The call was not executed.
         public static let methodUnavailable = Code("methodUnavailable")

@@ -21,7 +21,7 @@ package struct CredentialFile {
     }
 
     /// - Parameters:
-    ///   - isSecret: True if nobody but its owner may read it.
+    ///   - isSecret: True if only the file's owner may read it.
     ///   - isReplacing: False if there may be none yet.
     package func write(
         _ text: String, isSecret: Bool = false, isReplacing: Bool = false

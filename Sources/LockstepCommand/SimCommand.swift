@@ -79,7 +79,7 @@ struct SimCommand: AsyncParsableCommand {
         guard isBroken == (brokenRule != nil) else { throw ProgramExit.failure }
     }
 
-    /// What is simulated.
+    /// The part of the system to simulate.
     private enum Subject {
         case multicast(Rules)
         case cluster(Rules, ClusterFaults)
@@ -114,7 +114,7 @@ struct SimCommand: AsyncParsableCommand {
         return rules
     }
 
-    /// Nil if nobody has said which.
+    /// Returns the faults named on the command line; nil if the option is absent.
     private func clusterFaults() throws -> ClusterFaults? {
         guard let faults else { return nil }
         if faults == "all" { return .all }

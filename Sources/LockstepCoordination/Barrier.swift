@@ -8,14 +8,14 @@
 /// }
 /// ```
 ///
-/// When the last one comes, all go on, and the next generation begins. Who is let go was let go at one point of the order:
-/// all of a generation, or none.
+/// When the last party arrives, all continue, and the next generation begins. Parties are released at one position of
+/// the order: all of a generation, or none.
 public struct Barrier: Sendable {
-    /// What becomes of those who wait when one of them dies, is cancelled or gives up.
+    /// The effect on the waiting parties when one of them dies, is cancelled or gives up.
     public enum Departure: Sendable, Hashable {
         /// They get ``CoordinationError/Code/broken``, and the next generation begins: for those who count on each other.
         case breaks
-        /// They wait on, and its place is free for somebody else.
+        /// The others keep waiting, and another party may take the free place.
         case isForgotten
     }
 

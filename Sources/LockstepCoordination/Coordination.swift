@@ -1,7 +1,7 @@
 import Lockstep
 
-/// What the members of a cluster and its clients share by name, as this process takes part in it: locks, semaphores,
-/// elections, barriers.
+/// This process's access to the locks, semaphores, elections and barriers that the members of a cluster and its clients
+/// share by name.
 ///
 /// ```swift
 /// let coordination = try await node.coordination()
@@ -36,7 +36,7 @@ public final class Coordination: Sendable {
         /// ``Lockstep/Client/coordination(through:)``.
         public var replicas: Int?
 
-        /// What suits most clusters.
+        /// Creates options that suit most clusters.
         public init() {}
     }
 
@@ -74,7 +74,7 @@ public final class Coordination: Sendable {
 
     /// - Parameters:
     ///   - grace: See ``Options/grace``.
-    ///   - patience: What is held is given up after so long out of touch.
+    ///   - patience: The time out of touch after which this process gives up its holds.
     package convenience init(
         on host: some GroupHost, grace: Duration, patience: Duration, placement: ReplicaPlacement = .everyone,
         _ options: GroupOptions
@@ -102,10 +102,10 @@ public final class Coordination: Sendable {
     /// The groups behind all of it.
     package static let groups = [turns, values]
 
-    /// True if what this process holds may be somebody else's by now.
+    /// True if this process's holds may have passed to another process by now.
     package var hasLostAll: Bool { scopes.isLost }
 
-    /// True if nobody holds anything or waits, as far as this process has heard.
+    /// True if no party holds or waits for anything, as far as this process has heard.
     package var isIdle: Bool {
         get async throws { try await coordinator.reading(.local).isIdle() }
     }
@@ -132,7 +132,7 @@ public final class Coordination: Sendable {
             await asking?.value
             // The withdrawal takes its place in the order before the caller asks for anything else.
             Task.immediate { await insist { try await withdraw(ticket) } }
-            // What a call throws then says that its outcome is unknown, and that is over.
+            // A cancelled call reports an unknown outcome, which the withdrawal settles.
             throw Task.isCancelled ? CancellationError() : error
         }
     }
@@ -171,7 +171,7 @@ public final class Coordination: Sendable {
                 return false
             } catch {
                 if let forgottenAfter, coordinator.group.timeSinceLeaseExpired >= forgottenAfter {
-                    // Without a majority the group keeps sessions for as long. What is not given back ends with this one.
+                    // Without a majority the group keeps sessions for as long. Unreleased holds end with the session.
                     coordinator.group.abandonSession()
                     return false
                 }
@@ -208,7 +208,7 @@ extension Coordination: LeaveAware {
 }
 
 extension Node {
-    /// What the members of the cluster share by name. Every member asks for it once, when it starts.
+    /// Returns the coordination primitives that members share by name. Every member calls this once, when it starts.
     ///
     /// - Parameter options: They count when it is asked for the first time on this node.
     public func coordination(
@@ -222,8 +222,8 @@ extension Node {
 }
 
 extension Client {
-    /// What the members of the cluster share by name, for this client: with a lock of it, members and clients wait for
-    /// each other. The members have asked for theirs (``Lockstep/Node/coordination(_:)``).
+    /// Returns the cluster's coordination primitives for this client: members and clients wait for the same locks. The
+    /// members must have called ``Lockstep/Node/coordination(_:)``.
     ///
     /// ```swift
     /// let coordination = try await client.coordination()

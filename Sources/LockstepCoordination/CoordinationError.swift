@@ -1,8 +1,8 @@
-/// What went wrong with something that members share, and how to mend it.
+/// An error of a coordination primitive, with its remedy.
 ///
-/// What the cluster itself cannot do is a `LockstepError`, here as everywhere.
+/// A failure of the cluster itself is a `LockstepError`, here as everywhere.
 public struct CoordinationError: Error, Codable, Sendable, Hashable, CustomStringConvertible {
-    /// What kind of error this is. More kinds may come in later releases.
+    /// The kind of error. Later releases may add kinds.
     public let code: Code
     /// Sentences that name the cause and the mend.
     public let message: String
@@ -25,7 +25,7 @@ public struct CoordinationError: Error, Codable, Sendable, Hashable, CustomStrin
         public static let reentrant = Code("reentrant")
         /// The process was out of touch with the others for so long that they may have given away what it held.
         public static let lost = Code("lost")
-        /// Somebody for whom others waited at a barrier has gone.
+        /// A party that others waited for at a barrier has gone.
         public static let broken = Code("broken")
         /// Members use one name with different numbers.
         public static let differs = Code("differs")

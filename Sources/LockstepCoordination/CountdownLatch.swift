@@ -5,7 +5,7 @@ import Lockstep
 /// ```swift
 /// let latch = try coordination.countdownLatch("loaded", count: 3)
 /// try await latch.countDown()     // each of three, when it is done
-/// try await latch.wait()          // anybody
+/// try await latch.wait()          // any task
 /// ```
 public struct CountdownLatch: Sendable {
     private let coordination: Coordination
@@ -43,7 +43,7 @@ public struct CountdownLatch: Sendable {
         }
     }
 
-    /// Closes it, for everybody: it counts from the beginning, and takes no memory until then.
+    /// Closes the latch for all processes. It counts from the beginning, and takes no memory until then.
     public func reset() async throws { try await coordination.coordinator.forget(key) }
 }
 

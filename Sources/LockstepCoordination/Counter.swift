@@ -10,7 +10,7 @@ public struct Counter: Sendable {
 
     init(_ store: Store.Handle, _ name: String) { (self.store, self.name) = (store, name) }
 
-    /// Adds, or subtracts, and returns the sum, which nobody else was given for the same count.
+    /// Adds or subtracts atomically, and returns the sum right after this change.
     ///
     /// - Throws: ``CoordinationError/Code/invalid`` if the sum does not fit; or a `LockstepError`. If the outcome is
     ///   unknown, adding again may add twice.

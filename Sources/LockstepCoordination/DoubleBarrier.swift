@@ -17,8 +17,8 @@ public struct DoubleBarrier: Sendable {
 
     /// Waits until all have come, runs something, and waits until all are done with it.
     ///
-    /// Who dies before all have come leaves its place to another; who dies later, throws or is cancelled is waited for no
-    /// longer. The closure is cancelled as that of ``Lock/withLock(timeout:_:)``.
+    /// A party that dies before all have arrived frees its place; one that dies later, throws or is cancelled is no
+    /// longer awaited. The closure is cancelled like that of ``Lock/withLock(timeout:_:)``.
     ///
     /// - Parameter timeout: How long to wait for the others to come; nil for ever.
     /// - Throws: As ``Barrier/wait(timeout:)``, ``CoordinationError/Code/full`` if as many are inside already, and what the

@@ -22,7 +22,7 @@ public struct Election: Sendable {
     /// ``Lock/withLock(timeout:_:)``.
     ///
     /// - Parameters:
-    ///   - candidate: What others know the leader by.
+    ///   - candidate: The name under which other processes see this leader.
     ///   - timeout: How long to wait; nil for ever.
     ///   - body: Is given the term, which fences off former leaders.
     public func whileLeader<Value: Sendable>(
@@ -94,7 +94,7 @@ public struct Election: Sendable {
     }
 }
 
-/// Who leads, and since when.
+/// The leader of an election, and its term.
 @Wire
 public struct Leader: Codable, Sendable, Hashable {
     /// As the candidate calls itself.

@@ -1,9 +1,9 @@
 import Lockstep
 
-/// The number of somebody's turn at something: greater than that of everybody who had it before.
+/// The number of a holder's turn, greater than that of every earlier holder.
 ///
-/// Give it to whatever is changed under a lock outside of the cluster, and let that refuse a token that is less than the
-/// greatest that it has seen. Then nobody changes it whose turn is over, not even a process that was stopped in between.
+/// Pass the token to any external resource that is changed under a lock, and have the resource refuse a token below the
+/// greatest that it has seen. Then no former holder changes it, not even a process that was stopped in between.
 ///
 /// It also grows when all members have ended and a new cluster begins, if the clocks of its hosts are not behind the old ones: it is the
 /// time of the cluster's first turn, in microseconds, and the version of the update that gave this one.

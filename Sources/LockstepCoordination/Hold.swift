@@ -1,7 +1,7 @@
 /// A turn at something, until it is given back.
 ///
 /// The scoped forms, such as ``Lock/withLock(timeout:_:)``, give back by themselves, and are cancelled when the turn is
-/// lost. Here nothing tells of that but the ``token``, and nobody gives it back when the value is dropped.
+/// lost. With a `Hold`, only the ``token`` reveals the loss, and dropping the value does not release the turn.
 public struct Hold: Sendable {
     /// The number of this turn, for what it changes outside of the cluster.
     public let token: FencingToken

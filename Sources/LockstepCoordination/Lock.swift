@@ -19,7 +19,7 @@ public struct Lock: Sendable {
     /// Waits for the lock and runs something under it.
     ///
     /// The closure runs as a task of its own, which begins at once. It is cancelled with the caller, and when the lock may
-    /// be somebody else's; it should end soon then.
+    /// have passed to another holder; it should end soon then.
     ///
     /// - Parameters:
     ///   - timeout: How long to wait for the turn; nil for ever, but the update that asks ends after the node's `callTimeout`.

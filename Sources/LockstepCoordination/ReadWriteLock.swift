@@ -12,14 +12,14 @@ public struct ReadWriteLock: Sendable {
         gate = SharedGate(coordination: coordination, key: "readWriteLock/\(name)", capacity: Self.readersMax)
     }
 
-    /// Waits until nobody writes, and runs something meanwhile. See ``Lock/withLock(timeout:_:)``.
+    /// Waits until no writer holds the lock, and runs `body` as a reader. See ``Lock/withLock(timeout:_:)``.
     public func withReadLock<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value
     ) async throws -> Value {
         try await gate.during(weight: 1, isExclusive: true, within: timeout, body)
     }
 
-    /// Waits until nobody reads or writes, and runs something meanwhile. See ``Lock/withLock(timeout:_:)``.
+    /// Waits until the lock is free, and runs `body` as its writer. See ``Lock/withLock(timeout:_:)``.
     ///
     /// A task that reads cannot come to write: it ends reading first.
     public func withWriteLock<Value: Sendable>(

@@ -1,6 +1,6 @@
 /// A value, and its version.
 public struct Versioned<Value: Sendable>: Sendable {
-    /// What is there.
+    /// The stored value.
     public let value: Value
     /// Greater than that of every value before.
     public let version: UInt64

@@ -38,12 +38,12 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
         try await store.put(value.map(encoded), at: key, on: shelf, replacing: version)
     }
 
-    /// What becomes of the keys that begin so: first what there is, and then every change, in its order.
+    /// Watches the keys that begin with `prefix`: first their current values, then every change, in order.
     public func watch(prefix: String = "") -> Watch {
         Watch(store: store, shelf: shelf, prefix: prefix)
     }
 
-    /// What a watcher sees.
+    /// An event that a watcher receives.
     public enum Event: Sendable {
         /// All there is: at first, and again when so many changes have come at once that some were missed.
         case all([String: Versioned<Value>])

@@ -12,7 +12,7 @@ extension Node {
     /// compute the same for one view; but they begin a view at different moments, so that for a moment an item may be with
     /// two of them. Where that matters, take a lock.
     ///
-    /// - Parameter items: What is to be divided, the same on all members; they are told apart by their descriptions.
+    /// - Parameter items: The items to divide, equal on all members. Their descriptions identify them.
     public func shares<Item: Sendable & CustomStringConvertible>(of items: [Item]) -> AsyncStream<[Item]> {
         let views = views
         return AsyncStream { continuation in
@@ -32,7 +32,7 @@ extension Node {
     }
 }
 
-/// Who does what.
+/// The assignment of items to members.
 ///
 /// Each member draws a number for each item, and the highest has it: Thaler and Ravishankar, *A Name-Based Mapping Scheme
 /// for Rendezvous*, 1996.
@@ -42,7 +42,7 @@ enum Shares {
         members.indices.max { draw(item, members[$0]) < draw(item, members[$1]) }
     }
 
-    /// The same on all members: FNV-1a, and then the mixing of SplitMix64, since similar names must not draw alike.
+    /// Returns a hash that is equal on all members: FNV-1a, then SplitMix64's mixing to spread similar names.
     private static func draw(_ item: String, _ member: String) -> UInt64 {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in [UInt8](item.utf8) + [0] + [UInt8](member.utf8) { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }

@@ -13,7 +13,7 @@ public struct Topic<Message: Codable & Sendable>: Sendable {
 
     init(_ store: Store.Handle, _ name: String) { (self.store, self.name) = (store, name) }
 
-    /// Sends a message to everybody who subscribes now. When this returns, all members have it.
+    /// Sends a message to all current subscribers. When this returns, all members have it.
     public func publish(_ message: Message) async throws { try await store.say(try encoded(message), on: name) }
 
     /// The messages from now on: from when this is asked, not from when it is read.

@@ -104,7 +104,8 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         try await doNext(within: timeout) { item, _ in (try await body(item), nil) }
     }
 
-    /// The same. ``perform(_:returning:timeout:)`` returns the closure's result, of up to 32 KiB, if the item was added with it.
+    /// Waits for the next item and processes it. If ``perform(_:returning:timeout:)`` added the item, that call returns
+    /// the closure's result, of up to 32 KiB.
     public func withNext<Value: Codable & Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (Item) async throws -> Value
     ) async throws -> Value {
@@ -191,7 +192,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
 extension Coordination {
     /// The queue of a name, whose items are of one type on all members.
     ///
-    /// - Parameter retries: What becomes of an item that is added here and that its consumer does not do.
+    /// - Parameter retries: The policy for an item that is added here and that its consumer does not complete.
     public func queue<Item>(
         _ name: String, of type: Item.Type, retries: RetryPolicy = RetryPolicy()
     ) -> WorkQueue<Item> { WorkQueue(self, name, retries) }

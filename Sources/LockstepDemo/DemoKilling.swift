@@ -28,7 +28,7 @@ final class DemoKilling {
         tell("Processes: \(list.joined(separator: ", ")). \(view)")
         repeat {
             try fleet.wait(until: .now + Self.pause)
-            // Without whoever only looked dead, those who are left after a kill might lack the majority.
+            // Replace members that only looked dead first, or the survivors of a kill might lack a majority.
             try replace()
             try kill()
             try replace()

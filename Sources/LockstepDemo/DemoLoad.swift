@@ -59,7 +59,7 @@ struct DemoLoad {
             let start = lockstep_monotonic_ns()
             let outcome = await outcome(of: order, at: inventory)
             meter.record(outcome, nanoseconds: UInt64(lockstep_monotonic_ns() - start))
-            // What fails may fail at once and for long: then it should not fill the log.
+            // Calls may keep failing immediately; the pause keeps them from filling the log.
             if outcome == .failed { try? await Task.sleep(for: .milliseconds(100)) }
         }
     }

@@ -35,7 +35,7 @@ struct DemoMember {
                 group.addTask { try await node.run() }
                 group.addTask {
                     try await load.run()
-                    // The copy stays for the others until the parent has everybody's result.
+                    // The replica stays for the others until the parent has every member's result.
                     try await Task.sleep(for: .seconds(86_400))
                 }
                 try await group.next()

@@ -1,6 +1,6 @@
 import LockstepFleet
 
-/// What a member tells the demonstration's parent.
+/// A message from a member to the demonstration's parent.
 enum DemoMessage: MemberMessage {
     case progress(DemoProgress)
     case result(DemoResult)
@@ -32,7 +32,7 @@ struct DemoProgress: Equatable {
     var members: UInt64 = 0
 }
 
-/// What a member has at the end.
+/// A member's final state.
 struct DemoResult: Equatable {
     var view: UInt64 = 0
     var rank: UInt64 = 0

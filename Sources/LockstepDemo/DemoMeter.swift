@@ -5,7 +5,7 @@ import Synchronization
 
 /// Counts the calls of one member and times them.
 final class DemoMeter: Sendable {
-    /// What became of a call.
+    /// The outcome of a call.
     enum Outcome {
         case answered
         /// The actor threw: there was too little to ship.

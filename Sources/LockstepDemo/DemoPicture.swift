@@ -2,7 +2,7 @@ import LockstepFleet
 
 /// One picture of a live display, as lines for a terminal of some size.
 struct DemoPicture {
-    /// What the picture shows of a member.
+    /// The figures displayed for one member.
     struct Cell {
         var name: String
         var process: Int32

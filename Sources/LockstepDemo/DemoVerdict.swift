@@ -5,7 +5,7 @@ import LockstepTesting
 struct DemoVerdict {
     /// True if every member gave the same result and nothing failed.
     let isGood: Bool
-    /// What to print, the most important last.
+    /// The sentences to print, the most important last.
     let sentences: [String]
 
     /// Judges members that have ended.
@@ -18,7 +18,7 @@ struct DemoVerdict {
 }
 
 extension DemoWatch {
-    /// What is wrong with one member, each followed by what it said last.
+    /// This member's faults, followed by its last log lines.
     fileprivate var complaints: [String] {
         let faults = [obituary, silence, failures, badLeave].compactMap { $0 }
         return faults.isEmpty ? [] : faults + log.map { "    \(name): \($0)" }
@@ -58,7 +58,7 @@ struct Comparison {
             && results.allSatisfy { $0.result.updates == first.updates && $0.result.hash == first.hash }
     }
 
-    /// What the comparison says.
+    /// Returns the result of the comparison as sentences.
     func sentences(outOf members: Int) -> [String] {
         guard let first = results.first?.result else { return ["No member has a result to compare."] }
         if first.updates == 0 { return ["No update was executed."] }

@@ -2,7 +2,7 @@ import Glibc
 import LockstepFleet
 import LockstepTesting
 
-/// What the parent knows of one member.
+/// The parent's record of one member.
 struct DemoWatch {
     let name: String
     let process: ChildProcess
@@ -71,6 +71,6 @@ struct DemoWatch {
     /// Calls per second by the last report.
     var rate: Double { isOver ? 0 : rates.last ?? 0 }
 
-    /// What happened to it, if it ended early.
+    /// A sentence on how the member ended, if it ended early.
     var obituary: String? { earlyEnd.map { "\(name) (process \(process.id)) \($0)." } }
 }

@@ -46,7 +46,7 @@ final class LiveDisplay: DemoDisplay {
 }
 
 extension DemoPicture.Cell {
-    /// What is known of a member now.
+    /// Captures a member's current state.
     init(_ member: DemoWatch) {
         self.init(
             name: member.name,

@@ -10,28 +10,28 @@ package protocol Fabric: AnyObject {
     /// My memory; I alone write it.
     var region: Region { get }
 
-    /// What has arrived of a peer's region.
+    /// Returns the mirror of a peer's region, with the pushes that have arrived.
     func mirror(of peer: Peer) -> Mirror
 
-    /// Makes a range of my region visible to peers, with the values that it has now. What is pushed on one partition stays in
+    /// Makes a range of this node's region visible to peers, with its current values. Pushes on one partition stay in
     /// order.
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int)
 
     /// Rings a bell at peers, after what was pushed before on the partition: `bell` says what has changed, so that a turn there looks
     /// at that alone. Peers that sleep are woken; where pushes are visible at once, only if `isNeeded` says so, which
-    /// is asked behind a full fence and may be left out if nobody sleeps.
+    /// is called after a full fence and may be skipped if no peer sleeps.
     ///
     /// Where it costs a push, a bell does not ring for what was pushed if it was the last that rang there: the peer goes on
     /// looking (``standingBells``).
     func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool)
 
-    /// What was pushed leaves, and wakes nobody: for peers that are known to look.
+    /// Sends pending pushes without waking the peers: for peers that are known to poll.
     func flush(_ peers: PeerSet)
 
     /// Takes the bells that have rung since the last call, each at least once.
     func takeBells(_ body: (Int) -> Void)
 
-    /// What peers may have changed without another bell: for each of those whose bells cost a push, the last that it rang.
+    /// The bells whose data may change without another ring: the last bell of each peer whose bells cost a push.
     var standingBells: [Int] { get }
 
     /// Says that this thread wants the core that it runs on for itself, and returns those that threads of peers on its host
@@ -39,7 +39,7 @@ package protocol Fabric: AnyObject {
     func coresWantedByPeers(beside core: Int) -> [Int]
 
     /// Sleeps until a peer or ``FabricWaker/wake()`` wakes this node, or the deadline passes, in nanoseconds of the
-    /// monotonic clock. `hasWork` is asked once more after everybody can see that this node is about to sleep.
+    /// monotonic clock. `hasWork` is called once more after all threads can see that this node is about to sleep.
     func park(until deadline: @autoclosure () -> Int64?, unless hasWork: () -> Bool)
 
     /// True if every peer shares its memory with this node: then pushes are visible at once, and only those who sleep need
@@ -65,13 +65,13 @@ extension Fabric {
     }
 }
 
-/// What has changed, as a number below ``Bell/all`` that the nodes agree on.
+/// A number below ``Bell/all``, agreed between the nodes, that identifies the data that has changed.
 package enum Bell {
     /// Everything may have changed: look at all of it.
     package static let all = 1 << 16 - 1
 }
 
-// What follows is used for every peer at every turn, in other modules too: so it is inlined there.
+// The types below are used for every peer at every turn, in other modules too, so they are inlinable.
 
 /// A node, by its place in the fabric's tables.
 @frozen

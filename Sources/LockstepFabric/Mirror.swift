@@ -36,7 +36,7 @@ package struct Mirror: @unchecked Sendable {
         return WatchedWord(base + offset)
     }
 
-    /// Gives the memory back. Its owner alone does that, when nobody reads it any more.
+    /// Unmaps the memory. Only its owner calls this, when no thread reads it any more.
     func unmap() { lockstep_unmap(base, size) }
 
     @inlinable @inline(__always)

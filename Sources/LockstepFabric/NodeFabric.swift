@@ -3,10 +3,11 @@ import Synchronization
 
 /// A node's fabric: one region, and a link to each peer, of the kind that the peer's memory asks for.
 ///
-/// **On one host** a mirror is the peer's own memory, so a push copies nothing. Who parks publishes `parked`, then looks
-/// at everything once more, then sleeps on one word of each peer. Who pushes raises its counters, then reads `parked`, and
-/// only if a peer sleeps raises the peer's word and wakes it. Each side has a full fence between its write and its read,
-/// so that at least one of them sees the other. `docs/models/park-wake` has a model of this that is checked exhaustively.
+/// **On one host** a mirror is the peer's own memory, so a push copies nothing. A parking thread publishes `parked`,
+/// checks for work once more, then sleeps on one word of each peer. A pushing thread raises its counters, then reads
+/// `parked`, and only if a peer sleeps raises the peer's word and wakes it. Each side has a full fence between its
+/// write and its read, so that at least one of them sees the other. `docs/models/park-wake` has a model of this that is
+/// checked exhaustively.
 ///
 /// **Between hosts** a ``RemoteLink`` copies what is pushed into the peer's mirror, and wakes the thread there if it
 /// sleeps: it raises the word that all threads of the process do, behind what has arrived.
@@ -55,7 +56,7 @@ package final class NodeFabric: Fabric {
         follow()
     }
 
-    /// Lets go of a peer. Whoever still reads its memory keeps what this returns.
+    /// Disconnects a peer. A caller that still reads the peer's memory must retain the result.
     package func disconnect(_ peer: Peer) -> any PeerMemory {
         let memory = memory(of: peer)
         memories[peer.index] = nil
@@ -151,7 +152,7 @@ package final class NodeFabric: Fabric {
         }
     }
 
-    /// What was pushed leaves, and wakes nobody.
+    /// Sends pending pushes without waking the peers.
     package func flush(_ peers: PeerSet) {
         for place in remotes.value.indices where peers.contains(remotes.value[place].peer) {
             remotes.value[place].flush()

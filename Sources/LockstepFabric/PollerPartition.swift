@@ -1,5 +1,5 @@
-/// What a shard's messages travel on, the same one at all members: a number below ``PollerPartition/count``. Each poller of a node has
-/// its share of the partitions, and what is pushed on one of them stays in order.
+/// The partition that carries a shard's messages: a number below ``PollerPartition/count``, equal on all members. Each
+/// poller of a node has its share of the partitions, and pushes on one partition stay in order.
 package enum PollerPartition {
     /// A node has no more pollers, and as many as a power of two.
     package static let count = 8
@@ -13,7 +13,7 @@ struct PartitionShare: Hashable, Sendable {
     private let first: Int
     private let mask: Int
 
-    /// What a channel carries between two nodes with so many pollers.
+    /// Creates the share of a channel between two nodes that have `own` and `theirs` pollers.
     init(of channel: FabricChannel, _ own: Int, _ theirs: Int) {
         guard let poller = channel.poller else {
             (first, mask) = (0, 0)

@@ -18,7 +18,7 @@ package struct Region: @unchecked Sendable {
         self.size = size
     }
 
-    /// What I wrote last.
+    /// Returns the word that this node last wrote at an offset.
     @inlinable @inline(__always)
     package func load(_ offset: Int) -> UInt64 {
         check(offset, 8)
@@ -55,7 +55,7 @@ package struct Region: @unchecked Sendable {
         lockstep_store_words(base + offset, source, bytes.count / 8)
     }
 
-    /// Bytes for whoever has claimed them to write, until a later counter vouches for them.
+    /// Returns bytes that the holder of their claim may write, until a later counter vouches for them.
     package func bytes(_ range: Range<Int>) -> UnsafeMutableRawBufferPointer {
         check(range.lowerBound, range.count)
         return UnsafeMutableRawBufferPointer(start: base + range.lowerBound, count: range.count)

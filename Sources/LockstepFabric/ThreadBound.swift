@@ -21,13 +21,13 @@ package final class ThreadBound<Value: ~Copyable> {
         _modify { yield &place.value }
     }
 
-    /// The value for somebody who knows that its owner lives on: to keep that for each access would take longer than many of
-    /// them do.
+    /// Access to the value for code that knows that its owner stays alive. Retaining the owner each time would take
+    /// longer than many of the accesses do.
     @usableFromInline
     package struct Place {
         @usableFromInline let pointer: UnsafeMutablePointer<Value>
         #if DEBUG
-            /// Below zero while somebody changes it, and otherwise how many read it.
+            /// The number of reads in progress; negative during a modification.
             private let accesses = UnsafeMutablePointer<Int>.allocate(capacity: 1)
         #endif
 

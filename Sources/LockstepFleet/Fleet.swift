@@ -151,9 +151,9 @@ package final class Fleet {
         return longestPause
     }
 
-    /// Stops all of them for a time, and waits until they are at work again.
+    /// Stops all members for a time, and waits until they are at work again.
     ///
-    /// - Throws: A sentence if a view has changed: nobody has missed anything.
+    /// - Throws: A sentence if a view has changed, although no member has missed anything.
     package func freeze(for time: Duration) throws {
         let before = members.map { $0.view?.number }
         for member in members { member.process.stop() }
@@ -163,7 +163,7 @@ package final class Fleet {
         try wait(for: "The first results after all were stopped") { fleet in
             fleet.members.allSatisfy { $0.longestPause >= half }
         }
-        // Whoever suspects somebody does so by now.
+        // Any suspicion of a member arises within this time.
         try wait(until: .now + .milliseconds(300))
         guard members.map({ $0.view?.number }) == before else {
             throw ProgramFailure("All were stopped, and then the view changed.\(whereabouts)")
@@ -219,7 +219,7 @@ package final class Fleet {
         try wait(for: "The end of \(ending.map(\.name).joined(separator: ", "))") { $0.ending.isEmpty }
     }
 
-    /// Waits until all that run are in one view, with nobody else, and get results there.
+    /// Waits until exactly the running members form one view, and get results in it.
     package func settle() throws {
         try wait(for: "A view of those that are left, all of them at work,") { $0.isSettled }
         for index in members.indices { members[index].allowedEnds = [] }

@@ -1,4 +1,4 @@
-/// What was noted of all callers of a fleet.
+/// The record of the updates of all callers of a fleet.
 struct FleetAccount: Codable {
     private(set) var callers: [UInt64: Entry] = [:]
     /// Updates that ran though they had run before.

@@ -1,4 +1,4 @@
-/// What a client of a fleet does with something that all members share.
+/// A call of a fleet's client to a coordination primitive.
 package struct FleetCall: Hashable {
     package enum Part: UInt64, CaseIterable {
         case lock, readWriteLock, semaphore, office, barrier, doubleBarrier, latch, counter, register, map, queue, topic
@@ -46,7 +46,7 @@ package struct FleetCall: Hashable {
     }
 }
 
-/// What a call is answered.
+/// The answer to a call.
 package struct FleetAnswer: Hashable {
     /// A token, a generation, a sum, what is there or was told, or the version that was put; 0 if none was.
     package var output: UInt64 = 0

@@ -11,7 +11,7 @@ package final class FleetClient: Sendable {
     /// One of a member, which no other of its clients has the number of.
     package init(id: UInt64) { self.id = id }
 
-    /// A number that nobody else in the whole fleet draws.
+    /// Returns a number that is unique in the whole fleet.
     package func unique() -> UInt64 { UInt64(getpid()) << 40 | id << 32 | calls.add(1, ordering: .relaxed).newValue }
 
     /// Tells that a call is made; returns its number.
@@ -21,12 +21,12 @@ package final class FleetClient: Sendable {
         return number
     }
 
-    /// Tells what a call was answered. What is to be heard is told one after the other.
+    /// Reports an answer to a call. A call that listens reports each item that it receives, in order.
     package func end(_ number: UInt64, _ answer: FleetAnswer = FleetAnswer()) {
         Terminal.writeLine(FleetMessage.answer(number, answer, time: UInt64(lockstep_monotonic_ns())).line)
     }
 
-    /// Makes a call. If it throws, nobody knows whether it took effect.
+    /// Makes a call. If it throws, the call may or may not have taken effect.
     @discardableResult
     package func tell(_ call: FleetCall, _ body: () async throws -> FleetAnswer) async throws -> FleetAnswer {
         let number = begin(call)

@@ -1,7 +1,7 @@
 import Glibc
 import LockstepTesting
 
-/// What the clients of a fleet called and were answered, whichever members they were at.
+/// The calls and answers of a fleet's clients, across all members.
 struct FleetHistory {
     private var calls: [Thing: [FleetRecord]] = [:]
     /// How many calls were made.
@@ -19,7 +19,7 @@ struct FleetHistory {
         }
     }
 
-    /// What one member told.
+    /// The calls that one member reported.
     struct Member {
         /// By number, of which the upper half is the client.
         private var calls: [UInt64: FleetRecord] = [:]
@@ -61,7 +61,7 @@ struct FleetHistory {
 
     // MARK: - What is wrong
 
-    /// What is wrong with it, nil if nothing is: one sentence, and calls that do not go together.
+    /// The history's violation, as one sentence and the conflicting calls; nil if there is none.
     var flaw: String? {
         for (thing, records) in calls.sorted(by: { $0.key < $1.key }) {
             do {
@@ -95,7 +95,7 @@ struct FleetHistory {
                 of: records.compactMap(\.ofValue), against: VersionedModel(), partitionedBy: \.key)
             try FleetNews(records).check()
         case .queue:
-            // When everybody is done, nothing is left.
+            // When all clients are done, the queue is empty.
             let operations = records.compactMap(\.ofItem)
             let misses = Set(operations.map(\.input.item)).map { item in
                 HistoryOperation(ItemModel.Input(.miss, item), UInt64(0), at: .max ... .max)

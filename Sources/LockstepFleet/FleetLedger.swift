@@ -58,7 +58,7 @@ distributed actor FleetLedger {
     @Query
     distributed func finished() -> [String] { finishers }
 
-    /// What was noted of all callers.
+    /// Returns the record of all callers.
     @Query
     distributed func account() -> FleetAccount { noted }
 }

@@ -1,4 +1,4 @@
-/// What was told to those who met at one barrier or double barrier.
+/// The answers to the clients that met at one barrier or double barrier.
 struct FleetMeetings {
     private let records: [FleetRecord]
     private let parties: Int
@@ -20,7 +20,7 @@ struct FleetMeetings {
     func checkGenerations() throws(FleetFlaw) {
         let meetings = meetings
         try checkOrder(of: meetings)
-        // Somebody who died or gave up may have been let go too, and is then the only one who does not know.
+        // A client that died or gave up may have been released too, without learning of it.
         let unknown = records.filter { $0.ended == nil }.map(\.began)
         var missing = 0
         for meeting in meetings.sorted(by: { $0.firstTold < $1.firstTold }) {
@@ -63,15 +63,15 @@ struct FleetMeetings {
 
     // MARK: - Double barriers
 
-    /// Somebody who has been inside.
+    /// One client's stay inside a double barrier.
     private struct Visit {
         let entered: UInt64
         /// When it was done inside, and when it was let go.
         let (done, left): (UInt64, UInt64)
     }
 
-    /// Checks that nobody entered before all were there, that no more were inside than fit, and that nobody left before all
-    /// were done who are known to have left.
+    /// Checks that no client entered before all had arrived, that no more were inside than fit, and that none left
+    /// before all clients known to have left were done.
     func checkPresence() throws(FleetFlaw) {
         let arrivals = records.filter { $0.call.action == .arrive }
         let visits = visits

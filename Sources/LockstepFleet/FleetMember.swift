@@ -1,6 +1,6 @@
 import LockstepTesting
 
-/// What the parent knows of one member of its fleet.
+/// The parent's record of one member of its fleet.
 package struct FleetMember {
     package let name: String
     /// Where it listens if the fleet is over TCP.
@@ -12,11 +12,11 @@ package struct FleetMember {
     package private(set) var reading: FleetReading?
     /// The last view that it has told.
     package private(set) var view: FleetView?
-    /// What its replica has, as it says at the end.
+    /// The final state of the member's replica, as the member reports it.
     package private(set) var replica: FleetVerdict.Replica
     package private(set) var hasEnded = false
     private(set) var effects = FleetEffects()
-    /// What its clients did with what all share.
+    /// The coordination calls of the member's clients.
     private(set) var history = FleetHistory.Member()
     /// The last lines that are no messages.
     package private(set) var log: [String] = []

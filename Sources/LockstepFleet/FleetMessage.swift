@@ -1,4 +1,4 @@
-/// What a member of a fleet tells its parent.
+/// A message from a member of a fleet to its parent.
 package enum FleetMessage: MemberMessage {
     /// Its callers begin, and it writes down how far they get.
     case begins(descriptor: UInt64)
@@ -71,7 +71,7 @@ package struct FleetUpdate: Hashable {
     package var sequence: UInt64
 }
 
-/// What a member's replica has at the end.
+/// The final state of a member's replica.
 package struct FleetEnd: Equatable {
     package var hash: UInt64 = 0
     package var repeated: UInt64 = 0

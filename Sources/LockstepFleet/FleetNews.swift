@@ -1,5 +1,5 @@
-/// What was published on a topic or put into a map, as those tell who have heard it: the same for all, in one order, and
-/// without gaps.
+/// The publications on a topic or puts into a map, as listeners report them. All listeners must see the same items, in
+/// one order, without gaps.
 struct FleetNews {
     private let published: [UInt64: FleetRecord]
     private let heard: [FleetRecord]
@@ -48,7 +48,7 @@ struct FleetNews {
             }
             (latest, version) = (max(latest, saying.began), answer.version)
         }
-        // What was said behind its first word and before its last one.
+        // A listener must have every item published after it began and before the last item that it received.
         guard let last = hearing.answers.last.flatMap({ published[$0.answer.output] }) else { return }
         for (number, saying) in published where saying.began >= hearing.began && !known.contains(number) {
             guard let ended = saying.ended, ended < last.began else { continue }

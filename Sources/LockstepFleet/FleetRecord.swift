@@ -9,9 +9,9 @@ struct FleetRecord {
     /// One, if the caller has it; of what is to be heard, any number.
     var answers: [(answer: FleetAnswer, time: UInt64)] = []
 
-    /// What may have happened besides, though nobody called it.
+    /// Returns the operations that may have followed from this call, though no client called them.
     ///
-    /// - Parameter isOut: True if the others have gone on without this client, so that what it had was taken from it.
+    /// - Parameter isOut: True if the cluster has continued without this client, and released everything it held.
     func consequences(isOut: Bool) -> [FleetRecord] {
         switch call.action {
         case .acquire where isOut: [unanswered(.release, call.argument)]
@@ -32,7 +32,7 @@ struct FleetRecord {
 
     // MARK: - As operations of models
 
-    /// When it was answered; nil if nobody knows what became of it.
+    /// The time of the call's answer; nil if its outcome is unknown.
     var ended: UInt64? { answers.first.map { max(began, $0.time) } }
 
     private func operation<Input, Output>(
@@ -84,7 +84,7 @@ struct FleetRecord {
     var ofItem: HistoryOperation<ItemModel.Input, UInt64>? {
         switch call.action {
         case .offer: operation(ItemModel.Input(.add, call.argument), \.output)
-        // What was taken is told by the answer. Without one, nobody has seen anything of it.
+        // The answer names the item taken. Without an answer, no client has seen the item.
         case .take: answers.first.map { operation(ItemModel.Input(.take(client), $0.answer.output), \.output) }
         case .finish: operation(ItemModel.Input(.finish(client), call.argument), \.output)
         case .giveBack: operation(ItemModel.Input(.giveBack(client), call.argument), \.output)
@@ -93,7 +93,7 @@ struct FleetRecord {
     }
 }
 
-/// What the clients of a fleet cannot have seen.
+/// An observation of a fleet's clients that no correct run can produce.
 struct FleetFlaw: Error, CustomStringConvertible {
     let description: String
 

@@ -36,7 +36,7 @@ package struct FleetSheet: Sendable {
         _ = try memory.allocate(Self.size - SharedMemoryRegion.firstAllocation)
     }
 
-    /// What the parent finds the memory by.
+    /// The file descriptor through which the parent finds the memory.
     package var descriptor: Int32 { memory.descriptor }
 
     /// Notes that a caller has the result of an update. All callers of a member are on one thread.

@@ -12,11 +12,11 @@ package struct FleetVerdict {
     package let isEqual: Bool
     /// Calls of what all share that were checked.
     package let checked: UInt64
-    /// What was wrong with those, if anything was.
+    /// The violation found in the coordination calls, if any.
     package let flaw: String?
     private let hashes: [String]
 
-    /// What one replica has at the end.
+    /// The final state of one replica.
     package struct Replica {
         package var name: String
         /// The last update of each caller that it ran.
@@ -26,13 +26,12 @@ package struct FleetVerdict {
         package var end = FleetEnd()
     }
 
-    /// Judges replicas by what the callers know, those that are no more among them: the last update of each whose
-    /// result it has.
+    /// Checks replicas against the last acknowledged update of each caller, including callers that have ended.
     ///
     /// - Parameters:
-    ///   - told: What the callers were told that the last of their updates came to.
+    ///   - told: The results that the callers received for their last updates.
     ///   - wrongAnswers: How many queries had answers that cannot be.
-    ///   - effectFlaw: What was wrong with the effects, if anything was.
+    ///   - effectFlaw: The violation found in the effects, if any.
     init(
         _ replicas: [Replica], acknowledged callers: [(caller: UInt64, sequence: UInt64)],
         told: [FleetUpdate: UInt64] = [:], wrongAnswers: UInt64 = 0, effectFlaw: String? = nil,

@@ -129,7 +129,7 @@ package struct FleetWorker {
         }
     }
 
-    /// Waits until nobody calls any more.
+    /// Waits until all members have stopped calling.
     private func finish(_ ledger: FleetLedger.Handle, _ node: Node) async throws {
         try await ledger.finish(configuration.name)
         var finished: [String] = []
@@ -155,7 +155,7 @@ package struct FleetWorker {
     }
 }
 
-/// What members of a fleet do beside their updates, and tell as it comes.
+/// Work that members of a fleet do beside their updates, and report as it happens.
 package protocol FleetActivity: Sendable {
     /// Calls until ``stop()``, or until this member is out.
     func run() async throws

@@ -1,6 +1,6 @@
 import SwiftSyntax
 
-/// What the macro has read of an actor, and from which it writes the members.
+/// An actor as the macro has parsed it, from which the members are generated.
 struct ActorDescription {
     /// The name as spelled, perhaps in backticks.
     let name: String

@@ -1,6 +1,6 @@
 import SwiftSyntax
 
-// What an actor says of its level, and of those before.
+// Reads an actor's declarations about its level and earlier levels.
 extension ActorReader {
     /// Checks that the actor's own level can be read.
     mutating func checkLevel() {

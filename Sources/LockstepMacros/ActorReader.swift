@@ -3,7 +3,7 @@ import SwiftSyntax
 
 /// Reads the members of an actor and says what is wrong with them.
 ///
-/// What is wrong is left out of the description, so that nobody sees errors in the code made from it as well.
+/// Invalid members are left out of the description, so that the generated code causes no further errors.
 struct ActorReader {
     private(set) var actor: ActorDescription
     private(set) var diagnostics: [Diagnostic] = []
@@ -29,7 +29,7 @@ struct ActorReader {
         let token: TokenSyntax
     }
 
-    /// What one list of members holds.
+    /// The declarations in one member list.
     struct Members {
         var methods: [Conditional<MethodDescription>] = []
         var properties: [Conditional<PropertyDescription>] = []

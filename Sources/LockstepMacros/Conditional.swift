@@ -18,7 +18,7 @@ indirect enum Conditional<Element> {
         }
     }
 
-    /// What `code` makes of each element, inside the same conditions.
+    /// Returns the lines that `code` generates for each element, inside the same conditions.
     func lines(_ code: (Element) -> [String]) -> [String] {
         switch self {
         case .element(let element): code(element)

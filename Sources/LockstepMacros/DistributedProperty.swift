@@ -24,7 +24,7 @@ struct DistributedProperty {
         (self.variable, self.name, self.type) = (variable, name, type)
     }
 
-    /// What keeps it from being replicated, of what the compiler allows.
+    /// The mistake that prevents replicating the property, although the compiler accepts it.
     var mistake: Mistake? {
         if let async = getter?.effectSpecifiers?.asyncSpecifier { return .asynchronous(async) }
         if let opaque = type.opaqueType { return .opaque(opaque) }

@@ -25,10 +25,10 @@ struct ForeignName {
         self.call = call?.calledExpression.id == outer.as(ExprSyntax.self)?.id ? call : nil
     }
 
-    /// What is wrong with the name in the code of an update.
+    /// The mistake of using the name in an update, if any.
     var mistake: Mistake? { concurrencyMistake ?? clockMistake ?? chanceMistake ?? machineMistake }
 
-    /// What is wrong with it even in a query.
+    /// The mistake of using the name that applies even in a query, if any.
     var concurrencyMistake: Mistake? {
         switch name {
         case "Task": isTaskOfTheLanguage ? .concurrent(token) : nil

@@ -34,7 +34,7 @@ extension MethodDescription {
     /// A method of the same parameters that encodes them for something.
     ///
     /// - Parameters:
-    ///   - summary: What stands before a method that says nothing of itself.
+    ///   - summary: The doc comment for a method that has none.
     func encoding(
         for receiver: String, effects: String, returning result: String?, summary: String, attributes: [String] = []
     ) -> String {
@@ -66,7 +66,7 @@ extension MethodDescription {
         return "func \(name)(\(list.joined(separator: ", ")))"
     }
 
-    /// Who waits stays where it is: to go elsewhere for each call takes longer than the call does.
+    /// Keeps an async call on the caller's executor: a hop for each call takes longer than the call does.
     private func isolation(_ effects: String) -> String { effects.hasPrefix("async") ? "nonisolated(nonsending) " : "" }
 
     private func encode(for receiver: String) -> String {

@@ -13,8 +13,8 @@ extension AttributeSyntax {
         return literal.flatMap { Int($0.filter { $0 != "_" }) }
     }
 
-    /// What is wrong with the level, if it has to be read and is not `least` or more. The compiler itself refuses a literal
-    /// of another kind.
+    /// Returns a mistake if the level cannot be read or is below `least`. The compiler itself refuses a literal of
+    /// another kind.
     func levelMistake(from least: Int) -> Mistake? {
         if let level { return level >= least ? nil : .levelUnknown(self, from: least) }
         return spelledLevel?.isLiteralOfOtherKind == true ? nil : .levelUnknown(self, from: least)

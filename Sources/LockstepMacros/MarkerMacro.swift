@@ -4,7 +4,7 @@ import SwiftSyntaxMacros
 
 /// A mark that `ReplicatedMacro` reads: by itself it only checks where it stands.
 protocol MarkerMacro: PeerMacro {
-    /// What is wrong with a mark; `isReplicated` says whether it stands right inside a replicated actor.
+    /// Returns the mistake in a mark, if any. `isReplicated` is true directly inside a replicated actor.
     static func mistake(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool) -> Mistake?
 }
 

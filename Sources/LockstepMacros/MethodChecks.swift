@@ -1,7 +1,7 @@
 import SwiftSyntax
 
 extension FunctionDeclSyntax {
-    /// What keeps a distributed method from being replicated, of what the compiler allows.
+    /// The mistake that prevents replicating a distributed method, although the compiler accepts it.
     var mistake: Mistake? {
         if let async = signature.effectSpecifiers?.asyncSpecifier { return .asynchronous(async) }
         if let clause = genericParameterClause { return .generic(clause) }

@@ -90,7 +90,7 @@ struct MethodDescription {
         access = variable.modifiers.accessInHandle
     }
 
-    /// What calls of a method do.
+    /// The way in which calls of a method run.
     enum Kind: String {
         /// Marked `@Direct`: it runs at the member that is called.
         case direct

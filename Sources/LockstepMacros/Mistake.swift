@@ -8,7 +8,7 @@ struct Mistake {
     let message: Message
     var fixIt: FixIt?
 
-    /// What the compiler prints.
+    /// The text that the compiler prints.
     struct Message: DiagnosticMessage, FixItMessage {
         let name: String
         let message: String

@@ -1,6 +1,6 @@
 import SwiftSyntax
 
-/// What the names in the code of an actor stand for, as far as declarations tell.
+/// The meanings of the names in an actor's code, as far as declarations show them.
 struct NamesInScope {
     /// The members of the actor, of which those are given that are unordered.
     private(set) var members: [String: UnorderedValue?] = [:]

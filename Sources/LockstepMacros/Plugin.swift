@@ -22,7 +22,7 @@
         }
     }
 
-    /// What the compiler may ask for in vain.
+    /// A request of the compiler that the plugin cannot fulfill.
     enum PluginError: Error {
         case noMacro(String)
         case loadsNoLibraries

@@ -39,7 +39,7 @@ extension ReplicatedMacro: ExtensionMacro {
         conformingTo protocols: [TypeSyntax],
         in context: some MacroExpansionContext
     ) throws -> [ExtensionDeclSyntax] {
-        // What is wrong has been said by the member macro.
+        // The member macro has already reported any mistakes.
         guard let actor = ActorDeclSyntax.distributed(declaration), !protocols.isEmpty,
             !node.isRepeated(in: actor.attributes, context)
         else { return [] }

@@ -1,5 +1,5 @@
 extension ActorDescription {
-    /// What makes of equal replicas equal numbers.
+    /// The source of `hashState(into:)`, which gives equal replicas equal hashes.
     var hashStateMember: String {
         let body = properties.flatMap { property in property.lines(\.hashing) }
         return """
@@ -8,7 +8,7 @@ extension ActorDescription {
             """
     }
 
-    /// What makes a snapshot of a replica.
+    /// The source of `writeState(to:)`, which writes a replica's snapshot.
     var writeStateMember: String {
         let written = properties.flatMap { property in
             property.lines { ["writer.write(self.\($0.name), named: \($0.label))"] }
@@ -20,7 +20,7 @@ extension ActorDescription {
             """
     }
 
-    /// What makes a replica of a snapshot. Nothing is assigned before everything is read.
+    /// The source of the method that restores a snapshot. It reads all properties before it assigns any.
     var readStateMember: String {
         let level = ["try reader.check(level: \(level))"]
         let migrated = migrations.flatMap { migration in migration.lines { [$0.running] } }

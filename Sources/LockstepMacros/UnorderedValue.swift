@@ -4,7 +4,7 @@ import SwiftSyntax
 enum UnorderedValue {
     case set, dictionary, keys, values
 
-    /// What a type says, as far as spelling tells.
+    /// Classifies a type by its spelling.
     init?(_ type: TypeSyntax) {
         if type.is(DictionaryTypeSyntax.self) {
             self = .dictionary
@@ -24,7 +24,7 @@ enum UnorderedValue {
         }
     }
 
-    /// What a member without arguments gives.
+    /// Returns the unordered value that a member without arguments yields, if any.
     func member(_ name: String) -> UnorderedValue? {
         switch (self, name) {
         case (.dictionary, "keys"): .keys
@@ -34,7 +34,7 @@ enum UnorderedValue {
         }
     }
 
-    /// What a method gives.
+    /// Returns the unordered value that a method yields, if any.
     func method(_ name: String) -> UnorderedValue? {
         switch self {
         case .set where Self.setsOfSets.contains(name): .set
@@ -62,7 +62,7 @@ enum UnorderedValue {
     ]
     /// Those whose result has the elements of the original, in its order.
     static let transformations: Set = ["compactMap", "flatMap", "map"]
-    /// What may be done with elements in any order.
+    /// The members whose results do not depend on the order of the elements.
     static let harmlessMembers: Set = ["allSatisfy", "contains", "count", "isEmpty", "max", "min", "sorted"]
 
     /// The methods of sets that take sequences in any order.

@@ -68,7 +68,7 @@ extension Mistake {
         return mistake.mended("sort it", [(last, last.text + sorting)])
     }
 
-    /// The same in the initial state; nil of what does no harm there.
+    /// This mistake as reported for the initial state; nil if it is harmless there.
     var inInitialState: Mistake? {
         guard ["clock", "draw", "hash", "randomness", "uuid"].contains(message.name) else { return nil }
         return Mistake(
@@ -76,7 +76,7 @@ extension Mistake {
             "'\(node.trimmedDescription)' makes the initial state of the replicas differ; set this with an update")
     }
 
-    /// The same in a migration, which has no context to go by.
+    /// This mistake as reported for a migration, which has no context to use.
     var inMigration: Mistake {
         guard inInitialState != nil else { return self }
         return Mistake(

@@ -81,7 +81,7 @@ struct UpdateReader {
         mistakes += visitor.mistakes.map(\.inMigration)
     }
 
-    /// Static and nonisolated members do not touch the state; whoever calls them has them from outside, too.
+    /// Returns false for static and nonisolated members: they do not touch the state, and are callable from outside.
     private func runsOnReplicas(_ modifiers: DeclModifierListSyntax) -> Bool {
         !modifiers.isStatic && !modifiers.contains("nonisolated")
     }

@@ -22,7 +22,7 @@ final class UpdateVisitor: SyntaxVisitor {
     override func visit(_ node: FunctionCallExprSyntax) -> SyntaxVisitorContinueKind {
         if let root = node.calledExpression.root, let mistake = mistake(in: root) {
             mistakes.append(mistake)
-            // What its arguments do, such as `await`, is no second mistake.
+            // Code in the call's arguments, such as `await`, is not reported as a second mistake.
             return .skipChildren
         }
         if runsOnOne {

@@ -1,4 +1,4 @@
-/// What marks the counters and records of one view, so that nobody reads an old one as new.
+/// The tag on the counters and records of one view, so that no reader mistakes an old one for new.
 package struct ViewTag: Hashable, Sendable {
     /// Never 0, so that zeroed memory has no tag. Views that are 65,535 apart share one.
     let bits: UInt64
@@ -7,7 +7,7 @@ package struct ViewTag: Hashable, Sendable {
 
     package init(view number: UInt64) { bits = number % 65_535 + 1 }
 
-    /// The same, for those who take every word.
+    /// This tag with checking turned off, so that every word counts.
     var unchecked: ViewTag {
         var tag = self
         tag.isChecked = false

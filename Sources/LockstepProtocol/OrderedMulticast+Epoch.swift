@@ -7,7 +7,7 @@ extension OrderedMulticast {
         case running
         /// Nothing is sent or received any more.
         case wedged
-        /// What may be delivered is decided.
+        /// The position at which delivery ends is decided.
         case trimmed
     }
 
@@ -71,7 +71,7 @@ extension OrderedMulticast {
         }
     }
 
-    /// Everything below is here, stable or not: what anybody has delivered is among it.
+    /// The position below which all messages are here, stable or not. They include all that any member has delivered.
     package var received: UInt64 { line.received }
 
     /// Everything below has been delivered here.

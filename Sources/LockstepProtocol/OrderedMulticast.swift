@@ -19,7 +19,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     private let keepsOrder: Bool
     let tag: ViewTag
     let delivery: DeliveryOrder
-    /// How many rounds an idle sender keeps ahead of those in use, so that nobody waits for its nulls.
+    /// The number of rounds that an idle sender keeps ahead of those in use, so that no member waits for its nulls.
     private let nullWindow: UInt64
     /// A view that delivers up to here has to end.
     private let positionMax: UInt64
@@ -30,9 +30,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// Unused if this node does not send.
     private var writer: RingWriter
     var sources: [Source]
-    /// True if rounds were filled that nobody has looked into.
+    /// True if rounds were filled that this member has not examined yet.
     private(set) var hasMoreFilled = false
-    /// What this node's line holds, and what of it has been pushed.
+    /// The values of this node's counter row: the current ones, and those last pushed.
     var line = Counters()
     private var published = Counters()
     /// The member that runs each message before the others; nil if there is none.
@@ -147,7 +147,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// A message to be delivered.
     ///
-    /// `@unchecked Sendable`: it points into a copy, or into the memory of its sender, which nobody writes until it is released.
+    /// `@unchecked Sendable`: it points into a copy, or into its sender's memory, which is not written until released.
     @usableFromInline
     package struct Message: @unchecked Sendable {
         /// The sender's place among the members of the shard.
@@ -231,7 +231,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         return true
     }
 
-    /// The same for a claim that others have overtaken: its headers take space of their own.
+    /// Sends the messages of a claim that others have overtaken. Its headers take space of their own.
     package mutating func sendLate(_ commit: Commit, from claims: inout RingClaims) {
         writer.writeLate(commit.claim, round: line.sent, claims: &claims)
         speak(commit.claim.count)
@@ -243,7 +243,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         hasSpokenThisTurn = true
     }
 
-    /// What those who claim have to be told: which space is free again.
+    /// Returns the progress to report to ``RingClaims``: the space that is free again.
     package mutating func takeProgress() -> RingProgress {
         guard let sendingPlace else { return RingProgress() }
         let released =
@@ -268,7 +268,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         return false
     }
 
-    /// The same until all of them have pushed.
+    /// Polls up to `looks` times, until all other members have pushed since ``observe()``.
     package func awaitNews(looks: Int) {
         for _ in 0..<looks where others.allSatisfy(\.hasNews) { break }
     }
@@ -427,13 +427,13 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             }
         }
         (cursor, paddedBelow) = (run.cursor, run.paddedBelow)
-        // What came before damage is handed over; the next look finds the same.
+        // Messages before a damaged record are handed over; the next scan finds the damage again.
         if run.isDamaged { hasMoreFilled = true }
         if count < countMax, !run.isDamaged { try rest() }
         return count
     }
 
-    /// What ``take(upTo:_:)`` goes by while it takes.
+    /// The working state of ``take(upTo:_:)``.
     private struct Run {
         /// How many senders there are.
         let places: UInt64
@@ -468,9 +468,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             return true
         }
 
-        /// Takes the next rounds of all senders that speak in them, of one sender after the other, as long as each has its
-        /// message at hand: then nobody need look for each message whose turn it is. Returns how many messages those are; none
-        /// if only one sender speaks.
+        /// Takes the next rounds of all senders with messages in them, sender by sender, while each has its message at
+        /// hand. That saves finding the next sender for each message. Returns the number of messages taken; 0 if only
+        /// one sender has messages.
         @inline(__always)
         mutating func takeRounds(
             from sources: UnsafeMutableBufferPointer<Source>, upTo countMax: Int, at first: Int,
@@ -559,7 +559,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         return isNews ? .news : .progress
     }
 
-    /// What was pushed after a turn.
+    /// The kind of data pushed after a turn.
     package enum Publication: Sendable {
         case nothing
         /// Peers that sleep wait for it if ``OrderedMulticast/completesStability()`` says so.
@@ -568,10 +568,10 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         case news
     }
 
-    /// To be asked after a push, and a full fence: true if something is stable now that nobody was woken for.
+    /// Returns true if messages have become stable that no peer was woken for. Call it after a push and a full fence.
     ///
-    /// Where a push is visible at once, the last member to receive a message sees in all lines that it is stable. So
-    /// the others need not wake anybody.
+    /// Where a push is visible at once, the last member to receive a message sees in all counter rows that it is
+    /// stable. So the other members need not wake any peer.
     package mutating func completesStability() -> Bool {
         let now = least(CounterRow.received, own: line.received)
         guard now > announced else { return false }
@@ -687,7 +687,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// True if so much has been released that senders may wait for it: then another turn is due.
     package var owesRelease: Bool { releasedBytes > releasedBytesMax && line.released != published.released }
 
-    /// What a word of another member's line counts in this view; 0 as long as it is of another.
+    /// Returns the count in a word of another member's counter row; 0 while the word belongs to another view.
     @inline(__always)
     func count(_ word: UInt64) -> UInt64 { Counter.unpack(word, tag) ?? 0 }
 }

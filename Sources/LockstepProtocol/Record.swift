@@ -39,7 +39,7 @@ package enum Record {
         return (length &+ unit &- 1) & ~(unit &- 1)
     }
 
-    /// What a record takes beside its payloads.
+    /// Returns the bytes that a record takes besides its payloads.
     @inline(__always)
     static func overhead(payload length: Int) -> Int { length < longMin ? headerSize : cacheLine }
 

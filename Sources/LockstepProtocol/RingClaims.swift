@@ -1,6 +1,6 @@
-/// Room in a ring for messages of one length, one behind the other, that somebody may write.
+/// Space in a ring, reserved for writing consecutive messages of one length.
 ///
-/// Whoever holds a claim writes the payloads and nothing else, and then commits it or abandons it.
+/// The holder of a claim writes only the payloads, and then commits or abandons the claim.
 package struct Claim: Hashable, Sendable {
     /// In bytes claimed since the ring began; where that is in the ring is its remainder.
     let start: UInt64
@@ -53,7 +53,7 @@ package struct Claim: Hashable, Sendable {
     }
 }
 
-/// What became of a claim.
+/// The outcome of a claim: committed or abandoned.
 package struct Commit: Sendable {
     package let claim: Claim
     package let isAbandoned: Bool
@@ -62,7 +62,7 @@ package struct Commit: Sendable {
     package var messages: Int { isAbandoned ? 0 : claim.count }
 }
 
-/// Who may write where in a sender's ring.
+/// The allocator of space in a sender's ring.
 ///
 /// Any task claims space, under a lock that the owner of this value keeps; rounds are given later, by the poller, in
 /// the order of the commits. Every byte that is claimed is committed or abandoned in the end, padding too. For each
@@ -153,7 +153,7 @@ package struct RingClaims {
     }
 }
 
-/// What the poller has to tell those who claim.
+/// The progress that the poller reports to the tasks that claim space.
 package struct RingProgress: Sendable, Equatable {
     package var settledMessages = 0
     package var freedBelow: UInt64 = 0

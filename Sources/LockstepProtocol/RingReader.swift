@@ -7,15 +7,15 @@ struct RingReader {
     private let tag: ViewTag
     /// The place of the next header.
     private var head = 0
-    /// The bytes of the ring that may be free since somebody asked.
+    /// The bytes of the ring that may have become free since the last ``takePassedBytes()``.
     private var passedBytes = 0
-    /// What has not been taken of the record at hand: a counter has vouched for all of it.
+    /// The number of messages not yet taken from the current record. A counter has vouched for all of them.
     private(set) var left = 0
     private var round: UInt64 = 0
     private var payload = 0
     private var length = 0
     private var stride = 0
-    /// What the record takes beside its payloads: it is passed with the first of them.
+    /// The bytes that the record takes besides its payloads. They are passed with the first payload.
     private var overhead = 0
     /// The rounds below it vouch for all padding that was stepped over.
     private(set) var paddedBelow: UInt64 = 0
@@ -30,7 +30,7 @@ struct RingReader {
     @inline(__always)
     mutating func nextRound(below sent: UInt64) throws(ProtocolError) -> UInt64? {
         if left > 0 { return round }
-        // What comes next has no earlier round. Its sender may be about to write there, so nobody looks for nothing.
+        // The next record has no earlier round. Its sender may be about to write there, so avoid a needless read.
         return round < sent ? try readHeader(below: sent) : nil
     }
 
@@ -48,7 +48,7 @@ struct RingReader {
                 step(header.step)
                 return round
             }
-            // A ring of nothing but padding is none that anybody wrote.
+            // No sender writes a ring of nothing but padding.
             paddings &+= header.step
             guard paddings <= ring.count else { throw .corruptRecord(offset: ring.lowerBound + head, word: 0) }
             step(header.step)

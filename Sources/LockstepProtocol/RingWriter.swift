@@ -6,7 +6,7 @@ import LockstepFabric
 /// Space is claimed in one order and committed in another. Headers are written in the order of commits, each behind
 /// the last: claims in between that are still open are **passed**, with a header that makes readers step over them.
 /// A claim that commits after it was passed is **late**: a header of its own, behind everything claimed, points to
-/// it. So readers never look back, an open claim delays nobody, and its space is not used again before it ends.
+/// it. So readers never look back, an open claim delays no other, and its space is not used again before it ends.
 struct RingWriter {
     private let region: Region
     private let ring: Range<Int>
@@ -72,7 +72,7 @@ struct RingWriter {
         return true
     }
 
-    /// The same as ``mark(_:)``, unless there is so little that it can wait for the next one.
+    /// Calls ``mark(_:)``, unless so few bytes are unmarked that they can wait for the next mark.
     @inline(__always)
     private mutating func markMuch(_ round: UInt64) {
         if spokenBelow - markedBelow >= UInt64(ring.count / 64) { mark(round) }
@@ -98,7 +98,7 @@ struct RingWriter {
                 Record.describe(.late, claim.payloadSize, number: start), round, at: ring.lowerBound + place(written))
             written += UInt64(Record.headerSize)
             spokenBelow = written
-            // The same: with it readers count everything before it.
+            // Readers count all bytes before a late header with its message.
             mark(round)
             // Whole words travel.
             lateUnpublished.append(payload.lowerBound..<payload.lowerBound + claim.stride)
@@ -208,7 +208,7 @@ struct RingWriter {
         }
     }
 
-    /// What those who claim have to know, once.
+    /// Returns the progress to report to ``RingClaims``. Each settled message is reported once.
     mutating func takeProgress() -> RingProgress {
         defer { settledMessages = 0 }
         let freed = gaps.first.map { min($0.start, releasedBelow) } ?? releasedBelow

@@ -43,14 +43,14 @@ package struct Rules: OptionSet, Sendable {
     package static let transfer = Rules(rawValue: 1 << 17)
     /// Without a majority, deliver and acknowledge nothing.
     package static let stop = Rules(rawValue: 1 << 18)
-    /// Leave nobody of the majority that was heard to a minority: survivors are more than half of a view.
+    /// Never reduce the majority that was heard to a minority: survivors are more than half of a view.
     package static let quorum = Rules(rawValue: 1 << 19)
     /// End a view whose channels have broken, because something that was pushed may be lost.
     package static let channel = Rules(rawValue: 1 << 20)
 
-    /// Leave nobody out before what was granted to it is over.
+    /// Leave no member out before the grants to it have expired.
     package static let grant = Rules(rawValue: 1 << 21)
-    /// Answer a query only when everything is here that it has to see, and it is certain that nobody has gone on.
+    /// Answer a query only when all updates that it must see are here, and it is certain that no member has gone on.
     package static let query = Rules(rawValue: 1 << 22)
 
     /// Begin no view without a member that has the state, as long as one may live.

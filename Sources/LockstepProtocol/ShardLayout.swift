@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// Who is in a shard in one view, and where each member keeps its line and ring in its own region.
+/// The members of a shard in one view, and where each keeps its counter row and ring in its own region.
 package struct ShardLayout: Sendable {
     package struct Member: Sendable {
         package let peer: Peer
@@ -36,7 +36,7 @@ package struct ShardLayout: Sendable {
         senders = members.indices.filter { !members[$0].ring.isEmpty }
     }
 
-    /// Everybody but this node.
+    /// All members of the shard except this node.
     package var others: PeerSet {
         PeerSet(members.indices.filter { $0 != me }.map { members[$0].peer })
     }

@@ -1,4 +1,4 @@
-/// What is delivered was sent, and its bytes are those that were sent.
+/// Checks that every delivered message was sent, with the same bytes.
 package struct IntegrityChecker: DeliveryChecker {
     package init() {}
 

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// What an earlier view, or nothing sensible at all, left in the memory that a view starts in.
+/// Fills the memory that a view starts in with an earlier view's leftovers, or with garbage.
 ///
 /// Words are put together here by hand, not by the protocol, so that a mistake there cannot hide here.
 package struct LeftoverWriter {

@@ -1,7 +1,7 @@
 import Glibc
 import LockstepTesting
 
-/// What the members of one group have sent: the truth that deliveries are compared with.
+/// The messages that the members of one group have sent: the reference for checking deliveries.
 package struct MessageLedger {
     private struct Entry {
         let payload: [UInt8]

@@ -1,6 +1,6 @@
 import LockstepProtocol
 
-/// What happens in one simulation: who is there, what is sent, and what goes wrong. Drawn from the seed.
+/// The nodes, messages and faults of one simulation, drawn from the seed.
 package struct Scenario: Sendable {
     package struct Group: Sendable {
         /// The nodes of the members, in rank order.
@@ -51,7 +51,7 @@ package struct Scenario: Sendable {
         package static let calm = Pace(turn: 5, step: 0, deliveriesMax: .max)
     }
 
-    /// What is in the memory before the start.
+    /// The contents of the memory before the start.
     package enum Leftovers: String, CaseIterable, Sendable {
         case zeroes, lastView, garbage
     }

@@ -3,7 +3,7 @@ import LockstepProtocol
 import LockstepTesting
 
 extension Scenario {
-    /// Draws a scenario. What it leaves of the generator belongs to the run.
+    /// Draws a scenario. The run continues with the generator's remaining state.
     package static func draw(_ random: inout SeededRandom) -> Scenario {
         let nodeCount = random.pick(1...7)
         var ends = Array(repeating: 0, count: nodeCount)

@@ -3,14 +3,14 @@ import LockstepFabric
 /// A fabric of one simulated node: memory of its own, and a private copy of each peer's.
 ///
 /// It keeps the promise of ``Fabric`` and breaks everything that the promise leaves open: a push is late, and
-/// its words become visible in any order; or, on a coherent network, at once. Parking is a state: who is parked gets
-/// no turn until somebody wakes it, so that a lost wake-up shows as a node that never goes on.
+/// its words become visible in any order; or, on a coherent network, at once. Parking is a state: a parked node gets no
+/// turn until it is woken, so that a lost wake-up shows as a node that never continues.
 package final class SimulatedFabric: Fabric {
     package let me: Peer
     package let memory: SimulatedMemory
     private let network: SimulatedNetwork
     private let copies: [SimulatedMemory]
-    /// Runs when somebody wakes this node while it is parked.
+    /// Runs when this node is woken while it is parked.
     package var onWake: () -> Void = {}
     /// True while this node sleeps, or is about to.
     private(set) package var isParked = false

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// What is known of one group from outside: what was sent, what was delivered, and whether that is right.
+/// An outside observer of one group, which records and checks its sends and deliveries.
 package final class SimulatedGroup {
     package let number: Int
     package let scenario: Scenario.Group
@@ -49,7 +49,7 @@ package final class SimulatedGroup {
         return delivery
     }
 
-    /// Checks that nothing is missing in the end, and nobody waits for room any more.
+    /// Checks that in the end no message is missing, and no program still waits for room.
     package func finish(isDone: Bool) throws(Violation) {
         try completeness.finish(sent: ledger.sentCounts)
         if !isDone { throw Violation(.completeness, "A program still waits for room in its ring.") }

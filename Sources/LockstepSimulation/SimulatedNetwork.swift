@@ -7,9 +7,9 @@ package final class SimulatedNetwork {
     package let random: SharedRandom
     /// How late pushes arrive.
     package var delays: Delays
-    /// If nobody is woken any more, to see that a lost wake-up is noticed.
+    /// True if all wake-ups are dropped, to see that a lost wake-up is noticed.
     package var losesWakes = false
-    /// True if a push is visible to everybody at once, as in shared memory.
+    /// True if a push is visible to all nodes at once, as in shared memory.
     package let isCoherent: Bool
     private var fabrics: [SimulatedFabric] = []
     /// When the last push arrives, by sender and receiver.

@@ -86,7 +86,7 @@ package final class SimulatedWorld {
     }
 }
 
-/// What happened in a simulation, line by line, if anybody wants to know.
+/// The events of a simulation, line by line, if tracing is on.
 package final class SimulationTrace {
     private(set) package var lines: [String] = []
     private let isOn: Bool

@@ -11,7 +11,7 @@ package struct Simulation {
     private let isTraced: Bool
     private let losesWakes: Bool
 
-    /// What came of it.
+    /// The result of a run.
     package struct Result: Sendable {
         package let seed: UInt64
         package let scenario: Scenario

@@ -7,14 +7,14 @@ package struct SimulationCampaign: Sendable {
     private let seeds: Range<UInt64>
     private let runOne: @Sendable (UInt64) -> Outcome
 
-    /// What came of one seed.
+    /// The result of one seed.
     package struct Outcome: Sendable {
         package let violation: Violation?
         package let deliveryCount: Int
         package let eventCount: Int
     }
 
-    /// What came of a campaign.
+    /// The results of a campaign.
     package struct Summary: Sendable {
         /// How many seeds were run.
         package var runCount = 0

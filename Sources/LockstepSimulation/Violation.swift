@@ -1,6 +1,6 @@
 /// A promise that was broken: which, by whom, and with which message.
 package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
-    /// What the ordered multicast promises, and with it the membership.
+    /// A guarantee of the ordered multicast or the membership.
     package enum Property: String, CaseIterable, Sendable {
         case totalOrder = "total order"
         case senderOrder = "sender order"
@@ -37,7 +37,7 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { "\(property.rawValue) is violated: \(sentence)" }
 
-    /// The same, of one group among several.
+    /// Returns this violation, attributed to one group among several.
     func inGroup(_ number: Int) -> Violation { Violation(property, "In group \(number): \(sentence)") }
 }
 

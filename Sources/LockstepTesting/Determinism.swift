@@ -1,8 +1,8 @@
 import Lockstep
 
-/// What ``checkDeterminism(of:_:)`` has found.
+/// A difference between replicas that ``checkDeterminism(of:_:)`` has found.
 public struct DeterminismError: Error, CustomStringConvertible {
-    /// What differs, and since when.
+    /// The difference, and when it first appeared.
     public let description: String
 }
 

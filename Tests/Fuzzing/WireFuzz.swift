@@ -1,4 +1,4 @@
-// What libFuzzer runs; `scripts/fuzz` compiles it together with Sources/Lockstep/Encoding.
+// The libFuzzer target; `scripts/fuzz` compiles it together with Sources/Lockstep/Encoding.
 
 /// Reads the bytes as several types. Whatever they are, nothing may crash, and what is read must survive.
 @_cdecl("LLVMFuzzerTestOneInput")
@@ -21,7 +21,7 @@ public func fuzzOneInput(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// What is read is written so that it reads and writes the same again.
+/// Checks that a decoded value encodes to bytes that survive another round trip unchanged.
 private func read<T: Codable>(_ type: T.Type, _ bytes: UnsafeRawBufferPointer) {
     guard let value = decode(type, bytes) else { return }
     let written = encode(value)

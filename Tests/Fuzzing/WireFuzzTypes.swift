@@ -123,7 +123,7 @@ indirect enum Move: WireCodable {
     }
 }
 
-/// The same cases without it.
+/// The cases of `Move`, encoded through `Codable` alone.
 indirect enum PlainMove: Codable {
     case stay
     case step(by: Int?, Bool)

@@ -109,7 +109,7 @@ func processState(_ process: pid_t) -> Character? { processStatus(process).first
 /// The process that has started a process; nil if there is none of that number.
 func processParent(_ process: pid_t) -> pid_t? { processStatus(process).dropFirst().first.flatMap { pid_t($0) } }
 
-/// What the kernel says of a process, from its state on.
+/// Returns the fields of a process's `stat` file, from its state on.
 private func processStatus(_ process: pid_t) -> [Substring] {
     guard let file = fopen("/proc/\(process)/stat", "r") else { return [] }
     defer { fclose(file) }

@@ -153,7 +153,7 @@ struct ClientTests {
         }
     }
 
-    /// Nobody closes its session: it ends because nothing is heard any more.
+    /// The client's session is never closed: it ends because the client falls silent.
     @Test func isFreeSomeTimeAfterTheClientWasKilled() async throws {
         async let end: Void = withTaskExecutorPreference(OwnThreads()) { await expectToBeKilled() }
         let node = try await Node.join(NodeConfiguration(cluster: "holder-\(getpid())", name: "a", expecting: 1))
@@ -178,7 +178,7 @@ struct ClientTests {
         }
     }
 
-    /// Without a word of the cluster, a client must take what it held for lost, though nobody tells it.
+    /// A client that hears nothing from the cluster must consider its holds lost, without being told.
     @Test func isLostWithoutTheCluster() async throws {
         try await withCoordinations(of: 1) { _, nodes in
             let client = try await connect(to: nodes[0], sessionTimeout: .seconds(2), callTimeout: .seconds(1))

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("What a member holds that is cut off", .timeLimit(.minutes(2)))
 struct CutOffTests {
-    /// Nobody else may have what a silent member holds before that has given it up.
+    /// No other member may get a silent member's hold before that member has given it up.
     @Test func isGivenUpBeforeOthersHaveIt() async throws {
         try await withCoordinations(of: 1) { _, nodes in
             let scopes = Scopes(patience: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
@@ -23,7 +23,7 @@ struct CutOffTests {
         }
     }
 
-    /// Who is stopped sees nothing of that, and ends what it was at when it goes on.
+    /// A stopped process does not see its lease expire, and finishes its closure when it resumes.
     @Test func isNotBelievedToHaveKeptItIfNobodyCouldWatch() async throws {
         let time = Shared(Duration.zero)
         let scopes = Scopes(patience: .seconds(3600)) { time.withLock { $0 } }

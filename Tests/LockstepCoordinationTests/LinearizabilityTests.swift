@@ -48,7 +48,7 @@ struct HistoryTests {
                 return 0
             }
         } dying: { client in
-            // What it holds then is taken from it, once and at any time.
+            // A dying client's hold is released, once and at any time.
             history.expect(.release(client))
         }
         #expect(history.operations.count > 300)

@@ -177,7 +177,7 @@ struct ProgramTests {
             }
             #expect(Glibc.kill(stopped, SIGKILL) == 0)
             while nodes[0].membership.view.members.count > 2 { try await pause() }
-            // What was under way comes before it.
+            // Calls that were in flight are ordered before these updates.
             for account in accounts { _ = try await account.add(0) }
             var count = outcomes.count { $0 == nil }
             for case let error? in outcomes where error.code == .outcomeUnknown {

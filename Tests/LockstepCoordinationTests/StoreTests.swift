@@ -199,7 +199,7 @@ struct WorkQueueTests {
         }
     }
 
-    /// What others will be given is not done, though the closure has returned.
+    /// An item that will go to another consumer is not done, though the closure has returned.
     @Test func sayThatAnItemIsNotDoneOnWhoIsOut() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let queues = coordinations.map { $0.queue("jobs", of: String.self) }

@@ -5,9 +5,9 @@ import Testing
 
 @testable import LockstepCoordination
 
-/// Runs a test on nodes that share by name.
+/// Runs a test on nodes that use coordination.
 ///
-/// - Parameter isOneHost: False if the nodes are as far apart as those of different hosts: then nobody knows for certain who is dead.
+/// - Parameter isOneHost: False if the nodes act as on different hosts, where no node is certain that another is dead.
 func withCoordinations(
     of count: Int, _ options: Coordination.Options = Coordination.Options(), isOneHost: Bool = true,
     _ body: ([Coordination], [Node]) async throws -> Void
@@ -26,7 +26,7 @@ func withCoordinations(
     }
 }
 
-/// What these nodes share, all of them at once, since each waits for the others.
+/// Opens coordination on all these nodes concurrently, since each waits for the others.
 func coordinations(
     of nodes: [Node], _ options: Coordination.Options = Coordination.Options()
 ) async throws -> [Coordination] {
@@ -90,7 +90,7 @@ func holders(of key: String, _ coordination: Coordination, are count: Int) async
     try await coordination.coordinator.group.wait { $0.standing(at: key).holders == count }
 }
 
-/// Waits until nobody holds or waits for anything, and expects the same state everywhere.
+/// Waits until nothing is held or awaited, and expects the same state everywhere.
 func nothingIsLeft(_ coordinations: [Coordination]) async throws {
     var hashes: Set<UInt64> = []
     for coordination in coordinations {

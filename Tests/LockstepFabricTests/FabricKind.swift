@@ -23,7 +23,7 @@ enum FabricKind: CaseIterable, Sendable {
     case copied
     case tcp
     #if TLS
-        /// The same with TLS, as between hosts by default.
+        /// TCP with TLS, the default between hosts.
         case tls
     #endif
     /// Two RDMA devices of this host, where there are as many.
@@ -69,7 +69,7 @@ enum FabricKind: CaseIterable, Sendable {
 final class CopiedMemory: RemoteMemory {
     private let memory: MirrorMemory
     private let owner: SharedMemoryRegion
-    /// What the owner of this memory has of the node that reads it.
+    /// The copy in the other direction: the reading node's memory, as this memory's owner sees it.
     private let opposite = Mutex<CopiedMemory?>(nil)
     private let openChannels = Mutex<Set<FabricChannel>>([])
 
@@ -175,7 +175,7 @@ extension TCPMemory {
     }
 }
 
-/// What stands between the bytes of a connection and its two ends.
+/// The layer between the bytes of a connection and its two ends.
 private struct StreamEnds: Sendable {
     var isPlain = true
     var prepareCalled: @Sendable (any Channel) throws -> Void = { _ in }

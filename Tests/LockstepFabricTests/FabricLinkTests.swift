@@ -63,11 +63,11 @@ struct FabricLinkTests {
         push(4)
         push(3)
         #expect(bells(of: looker) == [3, 4, 3] && looker.standingBells == [3])
-        // What was pushed without a bell just before another rings is looked at as well.
+        // A push without a doorbell, just before another doorbell rings, is checked as well.
         push(3)
         push(4)
         #expect(bells(of: looker) == [3, 4] && looker.standingBells == [4])
-        // Nobody goes on looking at everything.
+        // The reader does not keep polling `Bell.all`.
         for _ in 0..<2 { push(Bell.all) }
         #expect(bells(of: looker) == [4, Bell.all, Bell.all] && looker.standingBells.isEmpty)
         for _ in 0..<20 { for bell in [5, 6] { push(bell) } }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import LockstepFabric
 
-/// What every fabric promises. A lost wake-up shows as a test that never ends; the limit ends it.
+/// The guarantees of every fabric. A lost wake-up shows as a test that hangs until the time limit.
 @Suite("The promise of a fabric", .timeLimit(.minutes(2)))
 struct FabricPromiseTests {
     @Test("Two pushes become visible in order", arguments: FabricKind.allCases)
@@ -94,7 +94,7 @@ struct FabricPromiseTests {
         _ = second.disconnect(Peer(0))
         let before = mirror.loadAcquiring(pair.offset)
         for _ in 0..<100 { raise(on: first, at: pair.offset) }
-        // What would come, would come before the answer on the other channel.
+        // If these pushes arrived at all, they would arrive before the answer on the other channel.
         let (firstMember, secondMember) = (pair.fabric(0, .membership), pair.fabric(1, .membership))
         let flag = try pair.regions[0].allocate(8)
         raise(on: firstMember, at: flag)

@@ -57,7 +57,7 @@ func onThread<Result: Sendable>(_ body: @escaping @Sendable () -> Result) async 
     }
 }
 
-/// What this process holds, by the names that the kernel shows.
+/// The resources of this process, by the names that the kernel shows.
 enum OwnProcess {
     static func descriptorCount(naming name: String) -> Int {
         let folder = "/proc/self/fd"

@@ -23,7 +23,7 @@ struct Example: Sendable, CustomTestStringConvertible {
     /// All examples, in the order of the articles.
     static let all = ((try? articles.get()) ?? []).flatMap { $0.blocks.map(Example.init) }
 
-    /// What the compiler says of each article, by name: one file with all of its examples.
+    /// The compiler's report for each article, by name. An article's examples are compiled as one file.
     static let reports = Result {
         try Dictionary(uniqueKeysWithValues: articles.get().map { ($0.name, try report(of: $0)) })
     }

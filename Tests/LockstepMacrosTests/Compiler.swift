@@ -13,13 +13,13 @@ struct Compiler {
             .deletingLastPathComponent().deletingLastPathComponent()
     }
 
-    /// What the compiler says when it compares its diagnostics with the `expected-` comments in some files.
+    /// Returns the compiler's report from comparing its diagnostics with the `expected-` comments in `files`.
     func verify(_ files: [URL]) throws -> Report {
-        // The compiler's own error for a variadic parameter has a nodeLocal in no file.
+        // The compiler's own error for a variadic parameter has a companion in no file.
         try check(files, ["-verify", "-verify-ignore-unknown"])
     }
 
-    /// What the compiler says of some files.
+    /// Returns the compiler's report for `files`.
     func check(_ files: [URL], _ more: [String] = []) throws -> Report {
         let process = Process()
         let output = Pipe()
@@ -63,7 +63,7 @@ struct Compiler {
     }
 }
 
-/// What the compiler said.
+/// The result of a compiler run.
 struct Report {
     let text: String
     let succeeded: Bool

@@ -3,7 +3,7 @@ import Foundation
 import Lockstep
 import Synchronization
 
-// What looks like a source of differences and is none: it is enough that this compiles.
+// Code that looks nondeterministic but is not. The test is that it compiles.
 
 /// A user's type that has the name of a library's.
 struct Ticket: Codable, Sendable {

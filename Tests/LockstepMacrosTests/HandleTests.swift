@@ -1,7 +1,7 @@
 import Lockstep
 import Testing
 
-/// What another module could write too, or it would not compile.
+/// Uses only API that another module could use too; otherwise this would not compile.
 @inlinable
 public func open(_ shop: Shop.Handle) async throws {
     _ = (shop.group, Shop.schema, Shop.Handle.init)

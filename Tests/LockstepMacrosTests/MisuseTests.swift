@@ -16,7 +16,7 @@ struct Misuse: Sendable, CustomTestStringConvertible {
     /// Misuses whose error comes from the macro's code, which `-verify` does not look for in the file.
     static let elsewhere = files(in: "Fixtures/Elsewhere")
 
-    /// What does not exist: the macro's code has to name it again, and the compiler reports each place.
+    /// Misuses of a name that does not exist: the macro's code repeats the name, and the compiler reports each place.
     static let repeated = files(in: "Fixtures/Repeated")
 
     private static func files(in folder: String) -> [Misuse] {
@@ -36,7 +36,7 @@ struct Misuse: Sendable, CustomTestStringConvertible {
         return ("/\(file.lastPathComponent):\(number):", ": error: \(message)")
     }
 
-    /// What the compiler said of all of them, which it reads in one run.
+    /// The compiler's report for the misuses, which it reads in one run.
     static let report = Result { try Compiler().verify((all + tables).map(\.file)) }
 }
 

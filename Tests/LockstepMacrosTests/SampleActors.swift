@@ -63,7 +63,7 @@ distributed actor Awkward {
 /// An actor for other modules.
 @Replicated
 public distributed actor Shop {
-    /// The same for others.
+    /// A method that other modules can call.
     public distributed func open() {}
 
     distributed func close() {}

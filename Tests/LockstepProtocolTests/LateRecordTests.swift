@@ -103,7 +103,7 @@ struct LateRecordTests {
             try shard.settle()
             try #require(count < 1000, "the ring must become full")
         }
-        // Everybody has read everything, and there is no room all the same.
+        // Every member has read every message, yet the ring has no room.
         #expect(sender.delivered.count == count)
         #expect(sender.memory.region.mirror.bytes(payload).elementsEqual(bytes))
         sender.claims.commit(claim)
@@ -142,7 +142,7 @@ struct LateRecordTests {
         sender.claims.abandon(claim)
         try shard.settle()
         #expect(sender.takeProgress().freedBelow == 0)
-        // What the others have released they say with the message after that.
+        // The other members report the space that they have released one message later.
         for byte in 1...2 as ClosedRange<UInt8> {
             #expect(sender.post(byte))
             try shard.settle()

@@ -206,8 +206,8 @@ struct RingOrderTests {
         #expect(longest?.count ?? 0 > 0)
     }
 
-    // Readers count what lies before a message with that message. If little follows, nobody tells the sender of more, and it
-    // would wait for room for ever.
+    // Readers count the padding before a message with that message. If little follows, they report no further progress,
+    // and the sender would wait for room for ever.
 
     @Test("frees the padding before several messages with the first of them")
     func paddingBeforeSeveral() throws {

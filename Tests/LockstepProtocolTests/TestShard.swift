@@ -20,7 +20,7 @@ final class TestMember {
     private(set) var delivered: [Delivered] = []
     /// How many messages it takes at once, nil for one by one.
     private let batchMax: Int?
-    /// What the last turn has published.
+    /// The publication of the last turn.
     private(set) var publication = OrderedMulticast.Publication.nothing
 
     init(memory: SimulatedMemory, ring: Range<Int>, core: consuming OrderedMulticast, batchMax: Int?) {
@@ -160,7 +160,7 @@ struct TestShard {
 
     subscript(place: Int) -> TestMember { members[place] }
 
-    /// Turns of all members until nobody has anything to do.
+    /// Runs turns of all members until none has work left.
     func settle() throws {
         for _ in 0..<10_000 {
             let hasWorked = try members.map { try $0.turn() }

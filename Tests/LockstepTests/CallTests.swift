@@ -115,7 +115,7 @@ struct CallTests {
                 )
             }
             for (place, call) in calls.enumerated() { #expect(try await call.value == place + 1) }
-            // The outcome stays, for whoever asks.
+            // The outcome remains available for later reads.
             #expect(calls[9].isDone)
             #expect(try await calls[9].value == 10)
             #expect(try await ledgers[1].balance(of: "x") == 300)
@@ -179,7 +179,7 @@ struct PendingReplyTests {
         await #expect(throws: CancellationError.self) { try await tasks[0].value }
         let error = await #expect(throws: LockstepError.self) { try await tasks[1].value }
         #expect(error?.code == .outcomeUnknown)
-        // What comes later is dropped.
+        // A late result is dropped.
         query.succeed(7)
         await #expect(throws: CancellationError.self) { try await query.value(as: Int.self) }
     }

@@ -20,7 +20,7 @@ distributed actor Memory {
         return values[name, default: []].count
     }
 
-    /// What is local must not decide.
+    /// Lets local state decide replicated state, which an update must not do.
     distributed func leak() { draws = hits }
 }
 

@@ -2,7 +2,7 @@ import Lockstep
 import LockstepTesting
 import Testing
 
-/// A ring of 4,096 bytes holds nine messages of 400 bytes until somebody releases one.
+/// A ring of 4,096 bytes holds nine messages of 400 bytes until one is released.
 @Suite("A ring that is full", .timeLimit(.minutes(2)))
 struct FullRingTests {
     private static let room = 9

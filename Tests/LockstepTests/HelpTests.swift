@@ -32,7 +32,7 @@ struct HelpTests {
         }
     }
 
-    /// What it waits for goes past the queue, but not past what it has put there before, nor past other tasks' queries.
+    /// An awaited call bypasses the queue, but overtakes neither its task's queued calls nor other tasks' queries.
     @Test(arguments: [true, false])
     func keepsItsOrderWithWhatItOnlyBegan(isOnPoller: Bool) async throws {
         let rounds = 200
@@ -130,7 +130,7 @@ struct HelpTests {
                         }
                     }
                 }
-                // Nobody else hosts it.
+                // No other node hosts this group.
                 let lonely = try await node.hostRaw("lonely") { Tape() }
                 let error = await #expect(throws: LockstepError.self) { try await lonely.send(byteCount: 1) { _ in } }
                 #expect(error?.code == .groupNotActive)

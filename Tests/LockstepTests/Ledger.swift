@@ -7,7 +7,7 @@ struct Overdrawn: Error, Codable, Equatable {
     let missing: Int
 }
 
-/// What breaks while it is encoded.
+/// A value whose encoding fails.
 struct Unencodable: Codable, Sendable {
     struct Broken: Error {}
 
@@ -16,7 +16,7 @@ struct Unencodable: Codable, Sendable {
     func encode(to encoder: any Encoder) throws { throw Broken() }
 }
 
-/// What encodes well and cannot be decoded.
+/// A value that can be encoded but not decoded.
 struct Undecodable: Codable, Sendable {
     struct Broken: Error {}
 
@@ -83,7 +83,7 @@ distributed actor Ledger {
     }
 }
 
-/// The same group name with other methods.
+/// An actor for the group name of `Ledger`, with different methods.
 @Replicated
 distributed actor OtherLedger {
     private var total = 0

@@ -34,7 +34,7 @@ private let metrics: TestMetrics = {
     return metrics
 }()
 
-/// What every replica of this process saw.
+/// The requests that the replicas of this process saw.
 private let seen = Mutex<[String]>([])
 
 private func noteRequest() { seen.withLock { $0.append(ServiceContext.current?[RequestKey.self] ?? "none") } }
@@ -114,7 +114,7 @@ struct ObservabilityTests {
                 (count: try await traced.count(2), request: try await traced.request())
             }
             #expect(known == (3, "request 18"))
-            // What is too long to travel stays behind, and the call goes on.
+            // A context that is too long to send is dropped, and the call proceeds.
             context[RequestKey.self] = String(repeating: "x", count: 5000)
             let long = try await ServiceContext.withValue(context) {
                 (count: try await traced.count(3), request: try await traced.request())

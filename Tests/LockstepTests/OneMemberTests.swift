@@ -14,7 +14,7 @@ private func hold(_ latch: String) { Latch.named(latch).pass() }
 @Replicated
 distributed actor Clerk {
     private var count = 0
-    /// What this member alone was told.
+    /// The notes sent to this member alone.
     @Local private var notes: [String] = []
 
     distributed func add(_ more: Int) -> Int {
@@ -202,7 +202,7 @@ struct OneMemberTests {
             #expect(await code { try await clerks[0].on(late).stay(at: #function) } == .outcomeUnknown)
             #expect(await code { _ = try await clerks[0].reading(.local).on(late).total() } == .noAnswer)
             Latch.named(#function).open()
-            // What was given up has run, or was refused because nobody waits for it any more.
+            // An abandoned call has run, or was refused because its caller no longer waits.
             try await clerks[1].group.wait { $0.read() == [#function] }
         }
     }

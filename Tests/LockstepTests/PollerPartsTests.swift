@@ -4,7 +4,7 @@ import Testing
 
 @Suite("A watch for slow members")
 struct LagWatchTests {
-    /// What each member has received, at a time, and who is behind then: the place, by how much, for how long.
+    /// Each member's received count at a time, and the members that lag then: the place, by how much, for how long.
     private typealias Step = (received: [UInt64], now: Int64, lags: [[Int64]])
 
     @Test func knowsWhoIsBehindAndSinceWhen() {
@@ -13,7 +13,7 @@ struct LagWatchTests {
             // One is ahead.
             ([5, 0, 0], 20, [[1, 5, 0], [2, 5, 0]]),
             ([5, 5, 0], 30, [[2, 5, 10]]),
-            // Who does not move lacks what it lacked, however much there is to come.
+            // A member that makes no progress has lagged since the same time, however much more arrives.
             ([9, 9, 0], 50, [[2, 9, 30]]),
             ([9, 9, 4], 60, [[2, 5, 40]]),
             // It has what it lacked first, and lacks more: from now on.

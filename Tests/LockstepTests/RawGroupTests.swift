@@ -26,7 +26,7 @@ struct RawGroupTests {
         }
     }
 
-    /// What each task sent is in its order.
+    /// Expects each task's messages in the order in which it sent them.
     private func expectOrderOfTasks(_ messages: [[UInt8]]) {
         var next: [[UInt8]: UInt8] = [:]
         for message in messages {

@@ -34,10 +34,10 @@ extension RawGroup<Tape> {
         try await post(byteCount: byteCount) { $0.storeBytes(of: UInt32(number), as: UInt32.self) }
     }
 
-    /// What this member has received so far.
+    /// Returns the entries that this member has received so far.
     func entries() async throws -> [Tape.Entry] { try await read { $0.entries } }
 
-    /// What it has received when these are at least so many.
+    /// Waits until this member has received at least `count` entries, and returns them.
     func entries(atLeast count: Int) async throws -> [Tape.Entry] {
         while try await read({ $0.entries.count }) < count { await Task.yield() }
         return try await entries()
@@ -116,7 +116,7 @@ final class Count: Sendable {
     func raise() { count.add(1, ordering: .acquiringAndReleasing) }
 }
 
-/// Holds a thread until somebody opens it.
+/// A gate that blocks a thread until it is opened.
 private final class Gate: Sendable {
     private let condition = NSCondition()
     private let held = Atomic(false)

@@ -89,7 +89,7 @@ struct Measures {
                 perMessage: try await withTaskExecutorPreference(nodes[0].executor) {
                     try await updateEach(tally)
                 }, threshold: 1.5),
-            // Who resumes a task that runs elsewhere allocates what hands it over to the language's threads, twice.
+            // Resuming a task that runs elsewhere takes two allocations, to hand it over to Swift's threads.
             MeasureResult(
                 name: "a typed update, from a task", perMessage: try await updateEach(tally), threshold: 3.5),
         ]

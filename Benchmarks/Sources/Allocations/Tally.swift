@@ -11,7 +11,7 @@ struct Tally: RawReceiver {
     }
 }
 
-/// The same with a typed update, which goes through encoding, the actor and a result.
+/// A tally with a typed update, which goes through encoding, the actor and a result.
 @Replicated
 distributed actor TypedTally {
     private var sum = 0

@@ -1,6 +1,6 @@
 import Lockstep
 
-/// What a replicated call does with its arguments: encode, decode, and run a method by its number.
+/// The steps of a replicated call: encode the arguments, decode them, and run a method by its number.
 struct Call {
     static let method: UInt32 = 0x1234_5678
 
@@ -29,7 +29,7 @@ struct Call {
     }
 }
 
-/// What is called.
+/// The target of the measured calls.
 final class Counter {
     private(set) var sum = 0
 

@@ -46,7 +46,7 @@ enum EncodingCommand {
 
     // MARK: - Rows
 
-    /// What only knows that a value is `Codable`.
+    /// Measures the encodings that rely only on a value's `Codable` conformance.
     private static func others<T: Codable>(_ value: T) throws -> [(encoding: String, cost: Cost)] {
         [
             ("wire, only `Codable`", try Encodings.codable(value)), ("JSON", try Encodings.json([value])),

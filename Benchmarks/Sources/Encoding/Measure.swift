@@ -29,6 +29,6 @@ private enum Round {
     static let length = Duration.milliseconds(20)
 }
 
-/// Keeps a value that nobody needs.
+/// Keeps an otherwise unused value.
 @inline(never)
 func keep<T>(_ value: T) {}

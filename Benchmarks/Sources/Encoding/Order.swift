@@ -33,7 +33,7 @@ struct Place: Codable, Sendable {
     var bin: Int
 }
 
-/// The same fields, for which the encoding has nothing but `Codable`.
+/// The fields of `Order`, encoded through `Codable` alone.
 struct PlainOrder: Codable, Sendable {
     var id = Order.sample.id
     var quantity = Order.sample.quantity

@@ -8,7 +8,7 @@ struct Case: Hashable {
     let senders: Senders
     let size: Int
 
-    /// What `--only` looks at.
+    /// The name that `--only` matches.
     var name: String { "\(members)/\(senders)/\(size)" }
 
     /// One word, a usual update, and then up to what fills a good part of a ring.

@@ -19,7 +19,7 @@ enum ChildProcess {
         }
     }
 
-    /// What a program prints; it is ended when its time is over. What it has to say besides goes to standard error.
+    /// Returns a program's output, ending the program after `seconds`. Its diagnostics go to standard error.
     static func output(of command: [String], seconds: Double) throws -> String {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
@@ -40,7 +40,7 @@ enum ChildProcess {
     }
 }
 
-/// What happens meanwhile, on standard error.
+/// Progress messages, written to standard error.
 enum Progress {
     static func show(_ line: String) { FileHandle.standardError.write(Data("\(line)\n".utf8)) }
 }

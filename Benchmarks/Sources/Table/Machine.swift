@@ -1,6 +1,6 @@
 import Foundation
 
-/// What the numbers were measured on.
+/// The machine on which the numbers were measured.
 enum Machine {
     /// Cores, processor and kernel.
     static var text: String { "\(cores) of \(model), Linux \(kernel)" }

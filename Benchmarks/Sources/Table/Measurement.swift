@@ -1,4 +1,4 @@
-/// What `lockstep perf multicast --json` prints, as far as the table needs it.
+/// The fields that the table needs from the output of `lockstep perf multicast --json`.
 struct Measurement: Decodable {
     struct Latency: Decodable {
         let p50: Double
@@ -8,20 +8,20 @@ struct Measurement: Decodable {
     let messagesPerSecond: Double
     let bytesPerSecond: Double
     let cpuNanosecondsPerMessage: Double
-    /// What the memory behind the ring allows: filling and reading the same bytes without any protocol.
+    /// The rate that the ring's memory allows: filling and reading the same bytes without any protocol.
     let ringLimitMessagesPerSecond: Double?
     /// How long the kernel takes to wake a sleeping process on this machine: no latency of sleepers is below it.
     let wakeLimitNanoseconds: Double?
     let latencyNanoseconds: Latency?
 }
 
-/// What `mpi/broadcast.c` prints.
+/// The output of `mpi/broadcast.c`.
 struct Broadcast: Decodable {
     let messagesPerSecond: Double
     let bytesPerSecond: Double
 }
 
-/// What became of a run.
+/// The outcome of a run.
 enum Outcome<Value> {
     case done(Value)
     case failed(String)

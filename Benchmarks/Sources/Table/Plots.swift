@@ -1,6 +1,6 @@
 import Foundation
 
-/// The pictures of a table. What was not measured is not drawn, and a picture of nothing is not made.
+/// The plots of a table. Missing measurements and empty plots are omitted.
 enum Plots {
     static func all(of rows: [Row]) -> [Plot] { [throughput(rows), latency(rows)].compactMap(\.self) }
 

@@ -2,7 +2,7 @@
 struct Report {
     let rows: [Row]
     let runner: Runner
-    /// What the user typed.
+    /// The command line that the user typed.
     let command: String
 
     private static let heading = [

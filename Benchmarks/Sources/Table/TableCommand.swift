@@ -61,7 +61,7 @@ struct TableCommand: ParsableCommand {
         (quick ? Case.few : Case.all).filter { one in only.map { one.name.contains($0) } ?? true }
     }
 
-    /// What the user typed: the first argument is the script's own.
+    /// The command line that the user typed, without the first argument, which is the script's own.
     private var command: String {
         (["Benchmarks/run"] + CommandLine.arguments.dropFirst(2)).joined(separator: " ")
     }

@@ -1,4 +1,4 @@
-// What Swift cannot import from Linux: system calls without a wrapper, variadic calls, macros and libraries
+// The parts of Linux that Swift cannot import: system calls without a wrapper, variadic calls, macros and libraries
 // that may be absent. Every function returns 0 (or a value) on success and -errno on failure.
 #ifndef CLOCKSTEP_H
 #define CLOCKSTEP_H

@@ -27,13 +27,13 @@ int lockstep_core_pin(int core);
 int lockstep_core_current(void);
 
 // Claims a core: a descriptor that holds the claim until it is closed, also by the end of the process, whatever
-// ends it. -EADDRINUSE: somebody else holds it.
+// ends it. -EADDRINUSE: the core is already claimed.
 //
 // The claim is an abstract address, and those belong to a network namespace: two containers may both claim one core.
 // Each then sees that the kernel interrupts it for the other.
 int lockstep_core_claim(int core);
 
-// How often the kernel has taken the core from the calling thread for somebody else.
+// Returns how often the kernel has preempted the calling thread.
 int64_t lockstep_involuntary_switches(void);
 
 // For how long in all the calling thread was ready to run while others had its core. -errno: the kernel does not tell.

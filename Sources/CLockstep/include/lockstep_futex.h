@@ -12,7 +12,7 @@
 int lockstep_futex_wait_any(const uint32_t *const *words, const uint32_t *expected, uint32_t count,
                             int64_t deadline_ns);
 
-// Wakes everybody who waits on the word, in any process.
+// Wakes all threads that wait on the word, in any process.
 void lockstep_futex_wake(uint32_t *word);
 
 // 0 if the kernel can wait on several words, -ENOSYS if it cannot, -EPERM if a filter of system calls forbids it.

@@ -35,7 +35,7 @@ static inline size_t lockstep_life_word_offset(size_t peer) {
     return offsetof(struct lockstep_life, entries[0].word) + peer * sizeof(((struct lockstep_life *)0)->entries[0]);
 }
 
-// What a word says.
+// Returns the state that a life word encodes.
 enum lockstep_life_state lockstep_life_state(uint32_t word);
 
 // The thread that holds a word, by its number in the process namespace that it lives in. 0: none does.

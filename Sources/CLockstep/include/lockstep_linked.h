@@ -1,8 +1,8 @@
 #ifndef LOCKSTEP_LINKED_H
 #define LOCKSTEP_LINKED_H
 
-// Objects of modules that a program may be linked without, retained by nobody; null without the module. So `Lockstep` uses
-// them and does not wait for them when it is compiled.
+// Unretained objects of optional modules; null if the program is linked without the module. They let `Lockstep` use
+// those modules without waiting for them to compile.
 
 // The connections between hosts, of `LockstepNetwork`.
 const void *lockstep_linked_network(void);

@@ -4,14 +4,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
-// Creates anonymous shared memory of a fixed size, maps it for writing, and then seals it, so that nobody else
-// can map it for writing, shrink it or grow it. Nothing is left of it when the last holder is gone.
+// Creates anonymous shared memory of a fixed size, maps it for writing, and then seals it, so that no other process can
+// map it for writing, shrink it or grow it. The memory is freed when its last holder is gone.
 int lockstep_region_create(const char *name, size_t size, int *descriptor, void **base);
 
 // Backs a part of the region with memory now, so that running out of it is an error here and not a signal later.
 int lockstep_region_reserve(int descriptor, size_t offset, size_t size);
 
-// Maps somebody's region for reading. -EPERM: it is not sealed; -EINVAL: it is not of that size.
+// Maps a peer's region for reading. -EPERM: it is not sealed; -EINVAL: it is not of that size.
 int lockstep_mirror_map(int descriptor, size_t size, const void **base);
 
 // Maps zeroed memory of this process alone, which takes room only where it is written.
@@ -20,8 +20,8 @@ int lockstep_memory_map(size_t size, void **base);
 // Copies words to an aligned place, each whole: who reads one there gets all of it, or all of what was there before.
 void lockstep_store_words(void *to, const void *from, size_t words);
 
-// Asks for the cache line of an address, which is about to be written: who wrote or read it last gives it up now, and not
-// when somebody waits for that.
+// Prefetches the cache line of an address for writing: the core that last used the line gives it up now, and not while
+// the write waits for it.
 static inline void lockstep_fetch_to_write(void *address) {
 #if defined(__x86_64__)
     // The compiler would fetch it for reading, unless it may assume a newer processor. Older ones ignore this.

@@ -8,7 +8,7 @@
 // Nanoseconds of CLOCK_MONOTONIC.
 int64_t lockstep_monotonic_ns(void);
 
-// The same, as of the last tick of the kernel: a few milliseconds old at most, and cheaper.
+// Nanoseconds of CLOCK_MONOTONIC at the kernel's last tick: a few milliseconds old at most, and cheaper to read.
 int64_t lockstep_monotonic_coarse_ns(void);
 
 // The clock that people set, in nanoseconds since the beginning of 1970.
@@ -29,7 +29,7 @@ bool lockstep_turn_is_over(uint32_t calls);
 // Makes the kernel end this process when the given parent is gone. -ESRCH: it is gone already.
 int lockstep_die_with_parent(pid_t parent);
 
-// What numbers of processes and threads mean to this process: those of another namespace mean something else. 0: not known.
+// Identifies this process's PID namespace, the only one in which its process and thread IDs are valid. 0: not known.
 uint64_t lockstep_process_namespace(void);
 
 // The state of a thread, with the letter that /proc gives it: 'R' runs, or waits for a processor alone; 'D' waits

@@ -8,12 +8,12 @@
 // The most descriptors that travel with one message: fewer than the kernel's SCM_MAX_FD.
 #define LOCKSTEP_DESCRIPTORS_MAX 64
 
-// Listens at an abstract address: a name that is in no file system and is free again once nobody listens.
-// -EADDRINUSE: somebody else does.
+// Listens at an abstract address: a name that is in no file system and is free again once its listener closes.
+// -EADDRINUSE: another socket listens there.
 int lockstep_listen(const char *name, size_t length);
 
-// Connects to such an address; it never blocks. -ECONNREFUSED: nobody listens; -EAGAIN: the listener's queue is
-// full.
+// Connects to an abstract address without blocking. -ECONNREFUSED: there is no listener; -EAGAIN: the listener's queue
+// is full.
 int lockstep_connect(const char *name, size_t length);
 
 // Takes a connection. -EAGAIN: none is waiting.

@@ -1,5 +1,5 @@
-// What a method gets whose arguments or result are not `Codable`: the compiler has its own error for the method, and what is
-// generated from it must not add others.
+// Overloads for a method whose arguments or result are not `Codable`. The compiler reports its own error for the
+// method, and the generated code must not add others.
 
 extension CallArguments {
     /// Always throws, for an argument that cannot be encoded.

@@ -33,7 +33,7 @@ public final class LockstepSystem: DistributedActorSystem {
     private let isOfReplica: Bool
     /// Full names of methods by the language's name for a target, which is costly to take apart.
     private let methods = Mutex<[String: String]>([:])
-    /// What the call that runs goes by. Only the replica's thread looks at it.
+    /// The context and effects of the running call. Only the replica's thread accesses them.
     private nonisolated(unsafe) let running: ThreadBound<Running>
 
     private struct Running {
@@ -71,7 +71,7 @@ public final class LockstepSystem: DistributedActorSystem {
 
     // MARK: - The call that runs
 
-    /// What an update or a query of this system's replica goes by. The actor's own `context` is this.
+    /// The context of the update or query that this system's replica runs; the actor's own `context`.
     public var context: UpdateContext {
         get {
             checkInside()
@@ -137,7 +137,7 @@ public final class LockstepSystem: DistributedActorSystem {
     /// The number of the last update.
     var version: UInt64 { running.value.context.version }
 
-    /// What updates have left, and what others have had run here.
+    /// Gives `body` the effects that updates have left, and the record of calls that others have run here.
     func withEffects<Result>(_ body: (inout Effects) throws -> Result) rethrows -> Result {
         try body(&running.value.effects)
     }

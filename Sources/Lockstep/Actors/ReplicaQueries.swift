@@ -1,6 +1,6 @@
 /// The queries of an actor as a condition asks them, of this node's replica and at one moment. ``Replicated(level:)`` makes it.
 ///
-/// It is good as long as the condition runs, and stops the program after that: nobody gets hold of the replica.
+/// The value is valid while the condition runs. Later use stops the program, so the replica cannot escape.
 public protocol ReplicaQueries {
     /// The actor that is asked.
     associatedtype Replica: ReplicatedActor

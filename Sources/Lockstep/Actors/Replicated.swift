@@ -58,8 +58,8 @@ public macro Replicated(level: Int = 1) = #externalMacro(module: "LockstepMacros
 
 /// Marks a `distributed func` of a replicated actor that changes nothing.
 ///
-/// A query is answered by one replica. It is linearizable: it sees every update whose result anybody had before
-/// the query began.
+/// A query is answered by one replica. It is linearizable: it sees every update whose result any caller had before the
+/// query began.
 @attached(peer)
 public macro Query() = #externalMacro(module: "LockstepMacros", type: "QueryMacro")
 
@@ -90,8 +90,8 @@ public macro Direct() = #externalMacro(module: "LockstepMacros", type: "DirectMa
 
 /// Marks a stored property of a replicated actor that each replica has for itself: a cache, a counter for logs.
 ///
-/// It is no part of the state that must be equal, nor of snapshots, and need not be `Codable`. What an update
-/// returns or stores elsewhere must not depend on it.
+/// The property is no part of the state that must be equal, nor of snapshots, and need not be `Codable`. Values that an
+/// update returns or stores elsewhere must not depend on it.
 ///
 /// ```swift
 /// private var prices: [String: Int] = [:]
@@ -111,7 +111,8 @@ public macro Local() = #externalMacro(module: "LockstepMacros", type: "LocalMacr
 /// distributed func dispatch(_ quantity: Int, of item: String) { pieces[item, default: 0] -= quantity }
 /// ```
 ///
-/// What is renamed again keeps its first name here. The fields of a struct are renamed by its `CodingKeys`.
+/// A declaration that is renamed again keeps its first name here. The fields of a struct are renamed by its
+/// `CodingKeys`.
 @attached(peer)
 public macro Renamed(from oldName: String) = #externalMacro(module: "LockstepMacros", type: "RenamedMacro")
 
@@ -143,7 +144,7 @@ public macro Since(_ level: Int) = #externalMacro(module: "LockstepMacros", type
 @attached(peer)
 public macro Migration(to level: Int) = #externalMacro(module: "LockstepMacros", type: "MigrationMacro")
 
-/// What ``Replicated(level:)`` makes of an actor. Do not conform to it by hand.
+/// The conformance that ``Replicated(level:)`` adds to an actor. Do not conform to it by hand.
 public protocol ReplicatedActor: DistributedActor, Sendable
 where ActorSystem == LockstepSystem {
     /// The typed way to call a group of this actor.
@@ -155,10 +156,10 @@ where ActorSystem == LockstepSystem {
     /// The queries of the actor, as conditions ask this node's replica: see ``Group/wait(timeout:until:)``.
     associatedtype Queries: ReplicaQueries where Queries.Replica == Self
 
-    /// What updates publish for ``Group/changes``: a type of this name in the actor, such as an enumeration.
+    /// The values that updates publish for ``Group/changes``: a type of this name in the actor, such as an enumeration.
     associatedtype Change: Codable & Sendable = Never
 
-    /// What updates leave to be done outside: a type of this name in the actor, such as an enumeration.
+    /// The external work that updates request: a type of this name in the actor, such as an enumeration.
     associatedtype Effect: Codable & Sendable = Never
 
     /// The methods, and how they are called by number.
@@ -183,7 +184,7 @@ where ActorSystem == LockstepSystem {
     /// A property that the snapshot lacks keeps its value, one that the actor lacks is passed over, and a `let`
     /// must have the value that it has here. Observers of properties run.
     ///
-    /// What a replica of an earlier level has saved is migrated first (``Migration(to:)``).
+    /// A snapshot saved at an earlier level is migrated first (``Migration(to:)``).
     ///
     /// - Throws: ``LockstepError/Code/decodingFailed``, which names the property or the migration, or says that the
     ///   snapshot is of a newer level. Then nothing has changed.

@@ -3,7 +3,7 @@ public struct SavedState: Sendable {
     private let snapshot: [UInt8]
     /// Where the value of each property stands.
     private let fields: [String: Range<Int>]
-    /// What has been put in the place of properties, encoded.
+    /// The encoded values that replace properties, by name.
     private var written: [String: [UInt8]] = [:]
 
     /// Makes a state without properties.
@@ -28,7 +28,7 @@ public struct SavedState: Sendable {
 
     /// Puts a value in the place of a property, which need not be there yet and may have been of another type.
     ///
-    /// - Throws: What the type throws when it is encoded.
+    /// - Throws: Any error from encoding the value.
     public mutating func write(_ value: some Encodable, named name: String) throws {
         var writer = WireWriter()
         try writer.write(value)

@@ -1,4 +1,4 @@
-// What a property gets that is not `Codable & Sendable`: one error for all the places where it is used.
+// Overloads for a property that is not `Codable & Sendable`: one error for all the places where it is used.
 
 extension StateHasher {
     /// Refuses a property that cannot be replicated.

@@ -12,7 +12,7 @@ public struct StateReader: Sendable {
 
     private enum Source: Sendable {
         case saved(SavedState)
-        /// What is not here yet.
+        /// A state that is still arriving.
         case stream(StateStream)
     }
 

@@ -1,7 +1,7 @@
 /// Collects the state of a replica for a snapshot: the names of its properties and their values.
 ///
-/// It takes the values as they are, which copies nothing, and leaves it to others to encode them: so a snapshot of much
-/// state keeps nobody waiting.
+/// The writer takes the values without copying or encoding them. They are encoded later, so a snapshot of a large state
+/// delays no call.
 public struct StateWriter: ~Copyable, Sendable {
     private var fields: [CapturedState.Field] = []
 

@@ -1,4 +1,4 @@
-/// What an update goes by instead of clocks, random numbers and identifiers of its own: it is equal on every replica.
+/// The time, random numbers and identifiers that an update uses instead of its own: equal on every replica.
 ///
 /// A replicated actor has it as `context`, inside its updates and queries only.
 ///
@@ -18,7 +18,7 @@ public struct UpdateContext: Sendable {
     public var random = UpdateRandom(seed: 0)
     /// The session of the client that called; nil if a member did.
     public internal(set) var client: SessionKey?
-    /// Who called; for a client, the member that it called through.
+    /// The member that made the call; for a client, the member that it called through.
     public var caller: View.Member { callers[callerPlace] }
     /// The level of the group: the least of its replicas' releases (``Replicated(level:)``). It never falls, and it rises
     /// between two updates, the same two on every replica.
@@ -30,7 +30,7 @@ public struct UpdateContext: Sendable {
     private var callerPlace = 0
     /// Different for groups of different names.
     private let groupSeed: UInt64
-    /// The same, and different in each view.
+    /// A seed that differs for each group name and each view.
     private var viewSeed: UInt64
 
     init(view: View, group: GroupID) {

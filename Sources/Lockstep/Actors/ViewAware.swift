@@ -20,10 +20,10 @@
 public protocol ViewAware: ReplicatedActor {
     /// The group goes on with other replicas than before, or with the same in another view.
     ///
-    /// It is an update of its own, which nobody sends: it runs on every replica that has the state, behind every update
-    /// of the view before and before any of the new one. So it may change what updates change, and leave effects. Its
-    /// `context` has the time at which the change was proposed, a ``UpdateContext/version`` of its own, and the first
-    /// replica as caller. A replica that is new gets a state in which it has run already.
+    /// The call is an update of its own, which no member sends: it runs on every replica that has the state, behind
+    /// every update of the view before and before any of the new one. So it may change what updates change, and leave
+    /// effects. Its `context` has the time at which the change was proposed, a ``UpdateContext/version`` of its own,
+    /// and the first replica as caller. A replica that is new gets a state in which it has run already.
     ///
     /// It runs from the second view of a group on, and in those views only in which every replica's release has it.
     func viewChanged(_ view: GroupView)
@@ -35,7 +35,8 @@ public struct GroupView: Sendable, Hashable {
     public let number: UInt64
     /// The replicas, in rank order.
     public let replicas: [View.Member]
-    /// How they differ from those of the last view in which the group was active. Who joins is about to get the state.
+    /// The change of replicas since the last view in which the group was active. Joining replicas are about to get the
+    /// state.
     public let change: View.Change
 
     /// Those that were replicas and are none any more, for whatever reason, in the order of their ranks.

@@ -1,4 +1,4 @@
-/// What one member says when all members are asked.
+/// One member's answer to a call to all members.
 ///
 /// ```swift
 /// for answer in try await inventory.all.quantity(of: "bolt") {
@@ -6,7 +6,7 @@
 /// }
 /// ```
 public struct Answer<Value> {
-    /// Who says it.
+    /// The member that the answer belongs to.
     public let member: View.Member
     /// The result of the member's replica, or why there is none.
     ///
@@ -37,21 +37,21 @@ public struct Answer<Value> {
 
 extension Answer: Sendable where Value: Sendable {}
 
-/// What one member says, and who it is.
+/// A member and its encoded answer.
 typealias MemberAnswer = (member: View.Member, answer: EncodedAnswer)
 
 /// An encoded result, or why there is none.
 typealias EncodedAnswer = Result<[UInt8], LockstepError>
 
 extension EncodedAnswer {
-    /// What stands before the encoded result, or before a text.
+    /// The tag that precedes the encoded result or the error text.
     private enum Kind: UInt8 {
         case result
         case thrown
         case none
     }
 
-    /// What a method returned, with what it takes to encode it.
+    /// Creates an answer from a closure that encodes a method's result.
     init(_ encode: (inout WireWriter) throws -> Void) {
         var writer = WireWriter()
         do {
@@ -63,7 +63,7 @@ extension EncodedAnswer {
         }
     }
 
-    /// What a method threw, or why it did not run.
+    /// Creates an answer from the error that a method threw, or that kept it from running.
     init(failure error: any Error) {
         self =
             switch error {

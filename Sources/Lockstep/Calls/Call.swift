@@ -6,7 +6,7 @@
 /// for call in calls { total += try await call.value }
 /// ```
 ///
-/// Who does not ask for the result need not keep it.
+/// A caller that does not need the result may discard the call.
 public struct Call<Value>: Sendable {
     @usableFromInline let reply: PendingReply
     private let way: Way
@@ -37,7 +37,7 @@ extension Call where Value: Sendable {
     /// Cancelling a task that waits here ends the call for all who wait for it, with
     /// ``LockstepError/Code/outcomeUnknown``; it may be executed all the same.
     ///
-    /// - Throws: What the method throws, or a ``LockstepError``.
+    /// - Throws: The method's error, or a ``LockstepError``.
     @inlinable
     public nonisolated(nonsending) var value: Value {
         get async throws {
@@ -68,7 +68,7 @@ struct SentCall: Sendable {
     let queue: SendQueue
 }
 
-/// What became of a member's call that was to be sent at once.
+/// The result of trying to send a member's call at once.
 @usableFromInline
 enum SendAttempt {
     case sent(SentCall)

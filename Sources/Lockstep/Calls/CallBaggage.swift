@@ -1,6 +1,6 @@
 import Instrumentation
 
-/// What travels with a call for those who trace it: whatever the process's instrument takes from the caller's context.
+/// The tracing data sent with a call: the values that the process's instrument takes from the caller's context.
 enum CallBaggage {
     /// Longer ones stay behind.
     static let sizeMax = Int(UInt16.max)

@@ -46,7 +46,7 @@ extension CallChannel {
         return AskedMembers(question: question, reply: reply, deadline: deadline)
     }
 
-    /// What the members say, by rank, with an error for who does not in time.
+    /// Returns the members' answers in rank order, with an error for each member that does not answer in time.
     nonisolated(nonsending) func answers(to asked: AskedMembers) async throws -> [MemberAnswer] {
         let questions = queue.questions
         let alarm = Task {
@@ -77,8 +77,8 @@ extension Group {
     ///
     /// The methods of the handle's `all` call this. A query runs at one point of the order on all of them.
     ///
-    /// - Throws: ``LockstepError`` if nothing was sent, or `CancellationError`. What goes wrong on a member is in its
-    ///   answer.
+    /// - Throws: ``LockstepError`` if nothing was sent, or `CancellationError`. A failure on a member is reported in
+    ///   that member's answer.
     public nonisolated(nonsending) func askAll<Value: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [Answer<Value>] {

@@ -92,14 +92,13 @@ extension Group {
 /// }
 /// ```
 ///
-/// What goes wrong is a ``LockstepError``. The method did not run there if its code is
-/// ``LockstepError/Code/notReplica``, because the member has no replica in the present view,
-/// ``LockstepError/Code/notExecuted``, or another that says so. It may have run if that is
-/// ``LockstepError/Code/outcomeUnknown`` or ``LockstepError/Code/noAnswer``. What it threw comes as
-/// ``LockstepError/Code/methodThrew``, with its description.
+/// A failed call throws a ``LockstepError``. The method did not run if the code is ``LockstepError/Code/notReplica``
+/// (the member has no replica in the present view), ``LockstepError/Code/notExecuted``, or another that says so. It may
+/// have run if the code is ``LockstepError/Code/outcomeUnknown`` or ``LockstepError/Code/noAnswer``. The method's own
+/// error arrives as ``LockstepError/Code/methodThrew``, with its description.
 public struct GroupMember<Replica: ReplicatedActor>: Sendable {
     private let group: Group<Replica>
-    /// Who is called.
+    /// The member that receives the calls.
     public let member: View.Member
 
     init(_ group: Group<Replica>, _ member: View.Member) { (self.group, self.member) = (group, member) }

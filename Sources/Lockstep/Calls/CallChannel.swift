@@ -181,7 +181,7 @@ final class CallChannel: Sendable {
         return reply
     }
 
-    /// Lets somebody look at the state, and returns when they have.
+    /// Lets a waiter check the state, and returns after its first check.
     func look(_ waiter: StateWaiter, _ consistency: Consistency, deadline: Int64) async throws {
         let reply = PendingReply(onCancel: .ends)
         queue.ask(OutgoingQuery(content: .wait(waiter), way: consistency.way, deadline: deadline, reply: reply))

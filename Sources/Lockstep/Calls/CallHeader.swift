@@ -1,7 +1,7 @@
 import CLockstep
 import LockstepProtocol
 
-/// What comes before the arguments in the message of a call, and before what the other kinds of message say.
+/// The header that precedes the arguments of a call, or the content of any other kind of message.
 ///
 /// | bytes | what |
 /// | --- | --- |
@@ -25,7 +25,7 @@ struct CallHeader {
     let baggageSize: Int
     private let stampOrQuestion: Int64
 
-    /// What a message is.
+    /// The kind of a message.
     enum Kind: UInt8 {
         /// An update, from a task.
         case call = 0
@@ -35,13 +35,13 @@ struct CallHeader {
         case askedUpdate = 2
         /// A query that every member answers.
         case askedQuery = 3
-        /// What a member says to the one that asked.
+        /// A member's answer to the member that asked.
         case answer = 4
         /// An update that one of another group has left.
         case forwarded = 5
         /// A timer is due.
         case timer = 6
-        /// What an update has left is done.
+        /// An effect of an update is done.
         case done = 7
         /// An update of a client, which may come more than once.
         case clientCall = 8
@@ -103,12 +103,12 @@ struct CallHeader {
         return UInt64(littleEndian: payload.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 
-    /// What stands behind the header.
+    /// Returns the baggage, which follows the header.
     func baggage(in payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: payload[Self.size..<Self.size + baggageSize])
     }
 
-    /// What stands behind all that.
+    /// Returns the arguments, which follow the header, the baggage and any question number.
     @inline(__always)
     func arguments(in payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: payload[argumentsOffset...])

@@ -1,14 +1,14 @@
-/// What a query may miss, in exchange for its speed.
+/// The trade-off between the updates that a query may miss and its speed.
 ///
 /// ```swift
 /// let exact = try await inventory.quantity(of: "bolt")
 /// let quick = try await inventory.reading(.local).quantity(of: "bolt")
 /// ```
 public enum Consistency: Sendable, Hashable {
-    /// The query sees every update whose result anybody had before it began, whatever clocks and networks do. It takes
-    /// one round with all members, which all queries that wait share.
+    /// The query sees every update whose result any caller had before it began, whatever clocks and networks do. It
+    /// takes one round with all members, which all waiting queries share.
     case linearizable
-    /// The same without a round, as long as the other members have promised not to go on without this one.
+    /// The query is linearizable without a round, while the other members have promised not to go on without this one.
     ///
     /// It relies on clocks: that they do not stop, and that none goes a tenth faster than another. Virtual machines that
     /// are suspended may break that, and then a query may miss updates. While there is no such promise, as for a
@@ -22,9 +22,10 @@ public enum Consistency: Sendable, Hashable {
 enum QueryWay: Sendable {
     /// A message without payload marks its place in the order of the shard.
     case marked
-    /// What this member has received is waited for. That alone does not show that the others have not gone on.
+    /// The query waits for the delivery of all messages that this member has received. That alone does not show that
+    /// the other members have not gone on without it.
     case settled
-    /// The same, and the member must hold a lease then.
+    /// Like `settled`, and the member must hold a lease when the query is answered.
     case leased
     /// It sees what is there.
     case local

@@ -7,9 +7,9 @@ struct MemberCall: Sendable {
     let group: GroupID
     /// The caller's view: it runs in this one or in a later one.
     let view: UInt64
-    /// What a query has to see. A direct method sees what is there.
+    /// The consistency of a query. A direct method sees the state as it is.
     let way: QueryWay
-    /// When nobody waits for it any more, on the monotonic clock.
+    /// The time at which the caller stops waiting, on the monotonic clock.
     let deadline: Int64
     /// A message as ``CallHeader`` has it, of the kind that one asked for an answer sends.
     let payload: [UInt8]
@@ -20,7 +20,7 @@ struct MemberCall: Sendable {
     func refuse(_ reason: String) { reply(.refused(reason)) }
 }
 
-/// What comes back of a call to one member.
+/// The reply to a call to one member.
 enum MemberReply: Sendable {
     /// It ran, or its method did not take it.
     case answered(EncodedAnswer)

@@ -11,7 +11,7 @@ final class MemberCalls: Sendable {
     fileprivate static let onTheirWayMax = 32
 
     private let pollers: Pollers
-    /// Begins anywhere, so that nobody takes the answer to another node's question.
+    /// The question counter. It starts at random, so that no node takes the answer to another node's question.
     private let asked = Atomic<UInt64>(randomNumber() / 2)
     /// When the first poller looks next who has waited too long.
     private let alarm = Atomic<Int64>(.max)
@@ -143,7 +143,7 @@ final class MemberCalls: Sendable {
 
     // MARK: - Hearing
 
-    /// What the mesh brings; what no correct node sends is passed over.
+    /// Handles a message from the mesh; ignores any that no correct node would send.
     func take(_ kind: UInt16, _ bytes: [UInt8], from node: UInt64) {
         switch kind {
         case MemberCallBytes.kind:
@@ -178,7 +178,7 @@ final class MemberCalls: Sendable {
 
     // MARK: - Deadlines
 
-    /// When somebody has waited long enough, nil if nobody waits.
+    /// The time of the next check for expired calls; nil if no call waits.
     var deadline: Int64? {
         let alarm = alarm.load(ordering: .relaxed)
         return alarm == .max ? nil : alarm
@@ -215,7 +215,7 @@ final class MemberCalls: Sendable {
     /// This node is a member.
     func begin(over mesh: any MeshPort) { state.withLock { $0.mesh = mesh } }
 
-    /// These are the members of the next view: nobody waits for others any longer.
+    /// Sets the members of the next view, and fails the calls to all other nodes.
     func keep(only members: Set<UInt64>) {
         let gone = state.withLock { state in
             state.members = members
@@ -231,7 +231,7 @@ final class MemberCalls: Sendable {
         }
     }
 
-    /// What was on its way over a connection is lost.
+    /// Fails the open calls to a node whose connection has broken.
     func noteDisconnected(_ node: UInt64) {
         let lost = state.withLock { state in
             if state.members.contains(node) { state.lost.insert(node) }
@@ -280,7 +280,7 @@ extension MemberCalls.State {
         return (call, question, mesh)
     }
 
-    /// Nobody waits for a call any more. It keeps its place until it is answered, if it was sent.
+    /// Gives up a call whose caller no longer waits. A call that was sent keeps its slot until it is answered.
     fileprivate mutating func giveUp(_ question: UInt64) -> MemberCalls.OpenCall? {
         guard let call = open[question] else { return nil }
         if !call.isSent {

@@ -1,8 +1,8 @@
 import Synchronization
 
-/// A call whose outcome somebody waits for, or is about to. The first outcome counts; later ones are dropped.
+/// A call whose outcome a task waits for, or is about to. The first outcome counts; later ones are dropped.
 ///
-/// The outcome may come before anybody waits: then the task goes on without having been suspended.
+/// If the outcome arrives before the task waits, the task goes on without being suspended.
 ///
 /// `@unchecked Sendable`: the outcome is written once, under the lock, before `isDone` says so, and is only read after.
 /// So the language need not check at run time that accesses do not overlap, and that would take longer than they do.
@@ -13,9 +13,9 @@ final class PendingReply: @unchecked Sendable {
     @exclusivity(unchecked) private(set) var isShared: Bool
     private let waiters = Mutex(Waiters())
     private let cancellation: Cancellation
-    /// What it is known by once it has been sent. Written before anybody can answer.
+    /// The identity of the call's message once it is sent. Written before any thread can answer.
     @exclusivity(unchecked) var id: MessageID?
-    /// When whoever waits for a message of it gives up. Written before it is sent.
+    /// The time at which the caller stops waiting for the message. Written before the message is sent.
     @exclusivity(unchecked) var deadline = Int64.max
     @exclusivity(unchecked) @usableFromInline private(set) var error: (any Error)?
     @exclusivity(unchecked) @usableFromInline private(set) var result = ReplySlot()
@@ -42,7 +42,7 @@ final class PendingReply: @unchecked Sendable {
         }
     }
 
-    /// What becomes of a task that waits and is cancelled.
+    /// The behaviour of a waiting task when it is cancelled.
     enum Cancellation {
         /// It stops waiting; what it sent may be executed all the same.
         case leavesUnknown
@@ -58,14 +58,14 @@ final class PendingReply: @unchecked Sendable {
 
     /// Others may hear of it from now on.
     func share() {
-        // Who knows of it already may be reading this.
+        // If the reply is already shared, other threads may be reading the flag.
         if !isShared { isShared = true }
     }
 
-    /// True if nobody need wait any more.
+    /// True if the call has an outcome.
     @inlinable var isAnswered: Bool { isDone.load(ordering: .acquiring) }
 
-    /// Makes it as new, if it has an outcome that nobody will ask for again.
+    /// Resets the reply for reuse. It must have an outcome that no task will read again.
     func renew() {
         (id, error, result, isShared) = (nil, nil, ReplySlot(), false)
         isDone.store(false, ordering: .relaxed)

@@ -5,10 +5,10 @@ final class Questions: Sendable {
     private let state = Mutex(State())
 
     private struct State {
-        /// Begins anywhere, so that nobody takes the answer to another node's question.
+        /// The question counter. It starts at random, so that no node takes the answer to another node's question.
         var askedEver = randomNumber() / 2
         var open: [UInt64: Question] = [:]
-        /// Who answers in the present view, by rank, and the places of those who cannot.
+        /// The members asked in the present view, in rank order, and the indices of those that cannot answer.
         var members: [View.Member] = []
         var silent: [Int] = []
 
@@ -31,7 +31,7 @@ final class Questions: Sendable {
             answers = Array(repeating: nil, count: members.count)
         }
 
-        /// Answers the caller if nobody is missing.
+        /// Answers the caller if no member's answer is missing.
         func finishIfComplete() -> Bool {
             let answers = zip(members, answers).compactMap { member, answer in answer.map { MemberAnswer(member, $0) } }
             guard answers.count == members.count else { return false }
@@ -67,7 +67,7 @@ final class Questions: Sendable {
         }
     }
 
-    /// Nobody is waited for any more.
+    /// Ends a question, with `error` for each member that has not answered.
     func finish(_ number: UInt64, because error: LockstepError) {
         change(number) { question in question.answers = question.answers.map { $0 ?? .failure(error) } }
     }

@@ -1,13 +1,13 @@
 // How the calls of a handle are made.
 extension ReplicatedHandle {
-    /// The same group, whose queries are answered with another consistency.
+    /// Returns a handle to this group whose queries are answered with the given consistency.
     public func reading(_ consistency: Consistency) -> Self {
         var group = group
         group.consistency = consistency
         return Self(group)
     }
 
-    /// The same group, whose calls may take so long, in place of ``NodeConfiguration/callTimeout`` or
+    /// Returns a handle to this group whose calls use `timeout` in place of ``NodeConfiguration/callTimeout`` or
     /// ``ClientConfiguration/callTimeout``.
     ///
     /// ```swift

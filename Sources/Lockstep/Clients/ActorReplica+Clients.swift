@@ -1,7 +1,7 @@
 import CLockstep
 import Logging
 
-// What clients have a group do, as its order has it.
+// Runs the requests of clients in the group's order.
 extension ActorReplica {
     /// Runs an update of a client, unless it has run before, or notes what happens to a session.
     func executeOfClient(

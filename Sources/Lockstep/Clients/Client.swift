@@ -13,7 +13,7 @@ import Logging
 /// When its member dies the client goes on with another one, and every update runs once: the replicas know which of a
 /// client's updates have run, and what they came to.
 public final class Client: Sendable {
-    /// What the client was connected with.
+    /// The configuration that the client connected with.
     public let configuration: ClientConfiguration
     private let core: ClientCore
 
@@ -40,7 +40,7 @@ public final class Client: Sendable {
         return try await Client(through: try ClientCore(configuration, logger: LogRelay.relaying(to: logger)))
     }
 
-    /// Who is in the cluster, by rank, as far as the client has heard.
+    /// The members of the cluster in rank order, as last reported to the client.
     public var members: [View.Member] { core.orders.members }
 
     /// Opens a session with a group, and returns the handle to call it: the one that members have.
@@ -82,19 +82,19 @@ public final class Client: Sendable {
     }
 }
 
-/// The thread of a client, as long as anybody has the client or a handle of it.
+/// The thread of a client, which runs while the client or one of its handles is referenced.
 final class ClientCore: Sendable {
     let configuration: ClientConfiguration
     let orders: ClientOrders
 
-    /// - Parameter orders: Taken by a loop that somebody else runs.
+    /// - Parameter orders: The orders for a loop that is run elsewhere.
     init(_ configuration: ClientConfiguration, _ orders: ClientOrders) {
         (self.configuration, self.orders) = (configuration, orders)
     }
 
     convenience init(_ configuration: ClientConfiguration, logger: Logger) throws {
         let identity = NodeIdentity(cluster: configuration.cluster, name: configuration.name)
-        // Who stays on this host needs no certificate.
+        // A client that stays on this host needs no certificate.
         let caller =
             configuration.seeds.isEmpty
             ? try? StreamCaller(.plaintext, of: identity, logger: logger)

@@ -18,7 +18,7 @@ final class ClientCall: @unchecked Sendable {
     }
 
     let content: Content
-    /// What travels with it for those who trace it.
+    /// The tracing data sent with the call.
     let baggage = CallBaggage.current(upTo: ClientLimit.baggageBytesMax)
     let reply: PendingReply
     let deadline: Int64
@@ -28,9 +28,9 @@ final class ClientCall: @unchecked Sendable {
     var number: UInt64 = 0
     /// When it was sent last.
     var sentAt: Int64 = 0
-    /// True if it may have run, though nobody has said so.
+    /// True if the call may have run, though no member has confirmed it.
     var mayHaveRun = false
-    /// What members have said, if all are asked.
+    /// The members' answers, for a call to all members.
     var answers: [MemberAnswer] = []
     /// Members that cannot do it.
     var avoided: Set<UInt64> = []
@@ -129,7 +129,7 @@ final class ClientSession: @unchecked Sendable {
     }
 }
 
-/// What the tasks of a client tell its thread.
+/// The orders that a client's tasks give its thread.
 final class ClientOrders: Sendable {
     enum Order: Sendable {
         case submit(ClientCall)

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// What a group publishes, as it comes to a client: each change once, through whichever members.
+/// A group's published changes as a client receives them: each once, through whichever members.
 final class ClientChanges: Sendable {
     let feed: ChangeFeed
     private let decode: @Sendable ([UInt8]) throws -> any Sendable

@@ -3,7 +3,7 @@ import Synchronization
 
 /// The way from any task of a client to a group.
 final class ClientChannel: Sendable {
-    /// Whoever begins more updates without waiting for them waits for the first.
+    /// The limit of unanswered updates; a caller that reaches it suspends until the oldest is answered.
     private static let begunMax = 256
 
     let core: ClientCore
@@ -27,10 +27,10 @@ final class ClientChannel: Sendable {
         session = ClientSession(group, policy, schema: bytes, changes: ClientChanges(changes, decode: decode))
     }
 
-    // Nobody has the handle any more.
+    // Closes the session when the last handle is released.
     deinit { submit(.close, PendingReply(), deadline: core.configuration.callTimeout.deadline) }
 
-    /// Who is in the cluster.
+    /// The members of the cluster.
     var members: [View.Member] { core.orders.members }
 
     func open() async throws {
@@ -146,7 +146,7 @@ final class ClientChannel: Sendable {
 
     // MARK: - Changes
 
-    /// What the group publishes from now on, or behind a version.
+    /// Returns the feed of changes that the group publishes from now on, or after `version`.
     func watch(after version: UInt64? = nil) -> ChangeFeed {
         let begins = isWatching.withLock { isWatching in
             defer { isWatching = true }

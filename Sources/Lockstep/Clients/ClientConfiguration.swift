@@ -1,4 +1,4 @@
-/// What a client needs to know to find its cluster.
+/// The settings that a client needs to find its cluster.
 ///
 /// ```swift
 /// var configuration = ClientConfiguration(cluster: "warehouse")
@@ -9,13 +9,13 @@ public struct ClientConfiguration: Sendable, Hashable {
     public var cluster: String
     /// The client's name, for logs, and for its certificate: clients need not have different ones.
     public var name = "client"
-    /// What all nodes of the cluster know, and its clients.
+    /// The key shared by all nodes and clients of the cluster.
     public var key = ClusterKey.ofThisUser
     /// Members on other hosts: any of them, by where they listen. From one that it reaches, the client learns of the others.
     /// Members of this host that share memory are found by the cluster's name.
     public var seeds: [NodeAddress] = []
-    /// What protects connections to other hosts; the same as the nodes have in ``NodeConfiguration/fabric``. With TLS, the
-    /// client shows a certificate for ``name`` as a node does.
+    /// The protection of connections to other hosts; the same as the nodes have in ``NodeConfiguration/fabric``. With
+    /// TLS, the client shows a certificate for ``name`` as a node does.
     public var security = FabricChoice.Security.tls()
     /// How long ``Client/connect(_:logger:)`` looks for a member.
     public var connectTimeout: Duration = .seconds(30)

@@ -13,7 +13,7 @@ final class ClientConnection {
     /// When the other side was last heard.
     private(set) var heardAt = lockstep_monotonic_ns()
 
-    /// What has come.
+    /// The result of an attempt to receive.
     enum Arrival {
         case nothing
         case message(ClientMessage)
@@ -33,7 +33,7 @@ final class ClientConnection {
     /// True once the other side has proved that it knows the cluster's key.
     var isProven: Bool { handshake.isProven }
 
-    /// What the other side has not had room for.
+    /// The number of bytes that wait until the peer has room.
     var waitingBytes: Int { outbox.byteCount }
 
     var polled: pollfd { socket?.polled(forRoom: outbox.wantsRoom) ?? pollfd(reading: -1) }

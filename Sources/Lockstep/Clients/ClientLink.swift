@@ -23,7 +23,7 @@ final class ClientLink {
     private var askedAt: Int64 = 0
     /// When something was last asked for.
     private var usedAt: Int64
-    /// What the member has not answered, by number.
+    /// The calls that the member has not answered, by number.
     private(set) var calls: [UInt64: ClientCall] = [:]
 
     init(_ place: ClientPlace, _ connection: ClientConnection) {

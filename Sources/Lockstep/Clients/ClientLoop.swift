@@ -18,12 +18,12 @@ final class ClientLoop {
     private var map: ClientMap
     /// One for each place.
     private var links: [ClientLink] = []
-    /// What waits to be sent, in order.
+    /// The calls that wait to be sent, in order.
     private var waiting: [ClientCall] = []
     private var callsEver: UInt64 = 0
     /// The sessions that are open.
     private var sessions: [ClientSession] = []
-    /// What somebody has to mend before a member and this client can speak.
+    /// A problem that must be fixed before this client can talk to a member.
     private var flaw: LockstepError?
     private var closing: (replies: [PendingReply], deadline: Int64)?
 
@@ -61,7 +61,7 @@ final class ClientLoop {
         return false
     }
 
-    /// True if nobody waits for anything.
+    /// True if no call waits to be sent or answered.
     private var isSilent: Bool {
         waiting.isEmpty && links.allSatisfy { $0.calls.values.allSatisfy(\.reply.isAnswered) }
     }
@@ -124,7 +124,7 @@ final class ClientLoop {
         call.reply.fail(isUnknown ? LockstepError.unknown(after: error) : error)
     }
 
-    /// Nobody waits for the outcome any more.
+    /// Records that the call's outcome is no longer awaited.
     private func settle(_ call: ClientCall) {
         if let sequence = call.sequence { call.session?.settle(sequence) }
         guard case .keep = call.content, let session = call.session else { return }
@@ -238,7 +238,7 @@ final class ClientLoop {
                 name: member.name, rank: member.rank, isOnThisHost: map.isOnThisHost(member),
                 distance: map.place(of: member).flatMap { link(at: $0)?.distance })
         }
-        // Who is called by name need not be whom the policy would choose.
+        // A member that is called by name need not be one that the policy would choose.
         let policy = call.target != nil ? .first : session.policy
         for place in policy.order(candidates, turn: session.turn) {
             switch reach(able[place]) {
@@ -280,7 +280,7 @@ final class ClientLoop {
         return open(to: place) ? .connecting : .unreachable
     }
 
-    /// Looks for anybody, as long as there is nobody.
+    /// Tries to connect to any member while no link is ready.
     private func explore() {
         let attemptsMax = 3
         guard links.allSatisfy({ !$0.isReady }) else { return }
@@ -319,7 +319,7 @@ final class ClientLoop {
 
     /// Ends the connections that nothing is asked for over, but for one: a member has room for so many clients.
     private func leaveIdle() {
-        // Who compares distances keeps what it has measured.
+        // A policy that compares distances needs the links' measurements.
         guard links.count > 1, !sessions.contains(where: \.policy.comparesDistances) else { return }
         let time = now() - 3 * silence
         for link in links where links.count > 1 && link.isIdle(since: time) {
@@ -479,7 +479,7 @@ final class ClientLoop {
             if call.renews { session.note(heard: call.sentAt) }
             switch call.content {
             case .open(let nonce):
-                // Nobody may want it any more: then it ends by itself.
+                // If the caller no longer waits, the session expires by itself.
                 guard !call.reply.isAnswered else { return }
                 session.key = SessionKey(opened: answer.version, nonce: nonce)
                 session.toldAt = now()
@@ -545,7 +545,7 @@ final class ClientLoop {
         }
         for call in waiting {
             deadlines.append(call.deadline)
-            // Somebody may be reached then.
+            // A member may be reachable by then.
             deadlines.append(max(call.retryAt, present + ClientMap.pauseMin))
         }
         let interval = configuration.sessionTimeout.nanoseconds / 3
@@ -598,7 +598,7 @@ extension ClientCall {
     /// True if it does no harm that it may have come to a member before: the replicas know updates again.
     fileprivate var mayBeSentAgain: Bool { target == nil && question?.isQuery != false }
 
-    /// What a member is asked for.
+    /// Returns the request that is sent to a member for this call.
     fileprivate func request(_ session: ClientSession, _ configuration: ClientConfiguration) -> ClientRequest {
         let patience = max(0, deadline - now())
         switch content {

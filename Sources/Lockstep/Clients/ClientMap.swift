@@ -1,8 +1,8 @@
 import LockstepFabric
 
-/// What a client knows of the members, and of the ways to them.
+/// The members that a client knows, and how to reach them.
 struct ClientMap {
-    /// Between two attempts to reach somebody, at first and later.
+    /// The first and the longest pause between two attempts to reach a member.
     static let pauseMin: Int64 = 50_000_000
     private static let pauseMax: Int64 = 2_000_000_000
 
@@ -39,7 +39,7 @@ struct ClientMap {
         return true
     }
 
-    /// Nobody is connected any more: the cluster may have begun anew.
+    /// Forgets the view number when no member is connected: the cluster may have restarted.
     mutating func forget() { view = 0 }
 
     func isOnThisHost(_ member: View.Member) -> Bool {
@@ -61,7 +61,7 @@ struct ClientMap {
         localNames = Set(ClientAddress.all(in: cluster).map(\.node))
     }
 
-    /// Wherever somebody may be.
+    /// Returns every address at which a member may listen.
     mutating func leads() -> [ClientPlace] {
         lookAround()
         let local = localNames.sorted().map { ClientPlace.local(ClientAddress(cluster: cluster, node: $0)) }

@@ -6,18 +6,18 @@ enum ClientMessage: Hashable, Sendable {
     case hello(cluster: String, name: String)
     /// The member does not serve the client, and ends the connection.
     case reject(sentence: String)
-    /// Who is in the cluster, and which of them speaks; at the beginning, and at each view.
+    /// The members of the cluster, and which of them sends this message; sent at the start and for each view.
     case members(view: UInt64, speaker: UInt64, [MeshNode])
     /// Something that the member is to do and to answer.
     case request(UInt64, ClientRequest)
-    /// What it came to.
+    /// The outcome of a request.
     case answer(UInt64, ClientAnswer)
     /// The member has not done it, or cannot tell.
     case refusal(UInt64, code: String, sentence: String)
-    /// What the replica of one member has said, if all were asked; when all have, an empty answer follows.
+    /// One replica's answer to a call to all members. An empty answer follows the last one.
     case said(UInt64, rank: Int, MeshNode, ClientOutcome)
-    /// What an update has published, for the session that watches its group; nil if some of this version and of those before
-    /// it is missing.
+    /// A change that an update has published, for the session that watches its group; nil if changes of this or earlier
+    /// versions are missing.
     case change(SessionKey, version: UInt64, [UInt8]?)
     /// Whether the other side is there.
     case ping
@@ -68,7 +68,7 @@ enum ClientRequest: Hashable, Sendable {
     }
 }
 
-/// What bounds clients.
+/// The limits that apply to clients.
 enum ClientLimit {
     /// The bytes of a client's arguments, of a result, and of what is published.
     static let valueBytesMax = 1 << 24
@@ -78,7 +78,7 @@ enum ClientLimit {
     static let waitingBytesMax = 2 * messageBytesMax
     /// The bytes that travel with a call for those who trace it; more stay behind.
     static let baggageBytesMax = 4096
-    /// What one connection may have unanswered; clients keep below it.
+    /// The limit of unanswered requests on one connection; clients keep below it.
     static let requestsMax = 256
     /// The sessions by which one connection may watch groups.
     static let watchesMax = 1024
@@ -86,6 +86,6 @@ enum ClientLimit {
     static let connectionsMax = 1024
     /// How long a client may say nothing, in nanoseconds.
     static let silenceNanoseconds: Int64 = 60_000_000_000
-    /// What waits for a client that does not read, before it is told of no more changes.
+    /// The bytes that may wait for a client that does not read, before it is sent no more changes.
     static let changesBytesMax = 1 << 18
 }

@@ -1,4 +1,4 @@
-/// What an update of a client came to, as the replicas keep it and as it travels.
+/// The outcome of a client's update, as the replicas keep and send it.
 enum ClientOutcome: Codable, Sendable, Hashable {
     /// It returned this, encoded.
     case result([UInt8])
@@ -9,7 +9,7 @@ enum ClientOutcome: Codable, Sendable, Hashable {
 
     private static let messageBytesMax = 2_000
 
-    /// What a replica says.
+    /// Converts a replica's answer.
     init(_ answer: EncodedAnswer) {
         switch answer {
         case .success(let bytes) where bytes.count > ClientLimit.valueBytesMax:
@@ -24,13 +24,13 @@ enum ClientOutcome: Codable, Sendable, Hashable {
                 self = .threw(thrown, message: message)
                 return
             }
-            // What kept the method from running has a code of its own.
+            // An error that kept the method from running has a code of its own.
             let code = (error.cause as? LockstepError)?.code ?? error.code
             self = .failed(code: code.description, message: message)
         }
     }
 
-    /// What comes instead of a result that the replicas have no room to keep.
+    /// The outcome that replaces a result that the replicas have no room to keep.
     static let notKept = ClientOutcome.failed(
         code: LockstepError.Code.noAnswer.description,
         message: "The update has run, and the replicas had no room to keep its result until it was asked for again.")
@@ -55,7 +55,7 @@ enum ClientOutcome: Codable, Sendable, Hashable {
 
     /// The result, encoded.
     ///
-    /// - Throws: What the method threw, if that is known here, or a ``LockstepError``.
+    /// - Throws: The method's error, if that is known here, or a ``LockstepError``.
     var value: [UInt8] {
         get throws {
             do {
@@ -97,7 +97,7 @@ struct ThrownError: Codable, Sendable, Hashable {
     }
 }
 
-/// What a member says to its client of something that went through the order.
+/// A member's answer to a client's request, with its place in the group's order.
 struct ClientAnswer: Sendable, Hashable {
     /// The version of the group there; 0 if it went through no order.
     let version: UInt64

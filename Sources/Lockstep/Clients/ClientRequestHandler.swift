@@ -94,7 +94,7 @@ struct ClientRequestHandler: Sendable {
         Task {
             do {
                 let answers = try await channel.answers(to: asked)
-                // Who is out of the cluster did not wait for the others.
+                // A member that is out of the cluster did not wait for the others.
                 if let refusal = channel.queue.refusal { throw LockstepError.unknown(after: refusal) }
                 for (member, answer) in answers {
                     reply(.said(number, rank: member.rank, MeshNode(member), ClientOutcome(answer)))
@@ -125,7 +125,7 @@ struct ClientRequestHandler: Sendable {
 }
 
 extension ClientMessage {
-    /// What tells a client that something was not done, or cannot be known.
+    /// Returns the message that tells a client that its request was not run, or that the outcome is unknown.
     static func refusal(_ number: UInt64, because error: any Error) -> ClientMessage {
         let error = error as? LockstepError ?? LockstepError(.notExecuted, "The member did not run it: \(error)")
         return .refusal(number, code: error.code.description, sentence: error.message)

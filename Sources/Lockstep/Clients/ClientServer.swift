@@ -60,10 +60,10 @@ struct ClientListener {
     let address: String?
 }
 
-/// What the rest of the process tells the thread that serves clients.
+/// The orders that the rest of the process gives the thread that serves clients.
 final class ClientServerOrders: Sendable {
     enum Order: Sendable {
-        /// What a request of a client came to.
+        /// The reply to a client's request.
         case reply(to: UInt64, ClientMessage)
         /// There may be news for a client that watches a group by a session.
         case news(SessionKey, for: UInt64, PendingReply)
@@ -99,7 +99,7 @@ final class ClientGuest {
     let silentUntil: Int64
     var isKnown = false
     var unanswered = 0
-    /// What it asks of a group is begun one after the other.
+    /// One queue for each group, so that the client's requests to it begin in order.
     var ways: [GroupID: AsyncStream<Job>.Continuation] = [:]
     /// One for each session; there may be several with one group.
     var watches: [ClientWatch] = []

@@ -2,8 +2,8 @@ import CLockstep
 import Glibc
 import Logging
 
-/// The thread of a ``ClientServer``: a loop that sleeps until somebody says something. What it does then takes no longer
-/// with many clients than with few.
+/// The thread of a ``ClientServer``: a loop that sleeps until a message or an order arrives. Handling one takes no
+/// longer with many clients than with few.
 final class ClientServerLoop {
     private let handler: ClientRequestHandler
     private let cluster: String
@@ -14,7 +14,7 @@ final class ClientServerLoop {
     private let ready: ReadySet
     private var guests: [UInt64: ClientGuest] = [:]
     private var guestsEver: UInt64
-    /// Nobody is to be left before that.
+    /// No client's connection expires before this time.
     private var nextExpiry = Int64.max
     private var hasEnded = false
     private var rejections: RejectionLog
@@ -91,7 +91,7 @@ final class ClientServerLoop {
         }
     }
 
-    /// Who only holds the door open goes first.
+    /// Closes a connection if there are too many, preferring one whose client has not introduced itself.
     private func makeRoom() {
         guard guests.count > ClientLimit.connectionsMax else { return }
         let strangers = guests.values.filter { !$0.isKnown }
@@ -132,7 +132,7 @@ final class ClientServerLoop {
     // MARK: - Hearing
 
     private func receive(from guest: ClientGuest) {
-        // A bounded number, so that nobody keeps the others waiting.
+        // A bounded number, so that no client keeps the others waiting.
         let messagesMax = 64
         for _ in 0..<messagesMax where guests[guest.number] != nil {
             switch guest.connection.receive() {
@@ -188,7 +188,7 @@ final class ClientServerLoop {
         }
         guest.unanswered += 1
         do {
-            // So that nobody has more ways than there are groups.
+            // Looked up first, so that no client has more queues than there are groups.
             let channel = try handler.registry.channel(to: request.group)
             if case .watch(_, let session, let version) = request {
                 try watch(channel, for: session, after: version, guest)
@@ -255,7 +255,7 @@ final class ClientServerLoop {
         say(message, to: guest)
     }
 
-    /// Who does not read, so that too much waits, is left.
+    /// Sends a message, or closes the connection if the client has left too much unread.
     private func say(_ message: ClientMessage, to guest: ClientGuest) {
         guard guest.connection.send(message) else { return close(guest) }
         watch(guest)

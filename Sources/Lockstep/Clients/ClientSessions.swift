@@ -3,9 +3,10 @@ import HeapModule
 /// The sessions of clients with a group, and what their last updates came to: state of the replica, equal on all of them
 /// but for which ends this node has proposed.
 ///
-/// An update that comes again, through whichever member, is answered with what it came to. A session ends when nothing was
-/// heard of its client for as long as it lasts; after that none of its updates runs any more. The member that measures this does so
-/// by its monotonic clock, which nobody sets, and names what it has heard last: if the client was heard since, the session goes on.
+/// A repeated update, through whichever member, is answered with its stored outcome. A session ends when its client is
+/// silent for the session's timeout; after that none of its updates runs. The member that measures this uses its
+/// monotonic clock, which cannot be set, and names the last contact: if the client was heard since, the session goes
+/// on.
 struct ClientSessions {
     /// More are refused.
     static let countMax = 4096
@@ -21,7 +22,8 @@ struct ClientSessions {
         let timeout: Int64
         /// How often its client was heard.
         var heard: UInt64 = 0
-        /// When it was last, on the monotonic clock here: no part of the state. Who is given the state begins anew.
+        /// When the client was last heard, on this node's monotonic clock: no part of the state. A replica that
+        /// receives the state measures anew.
         var heardAt = now()
         /// The client has the outcomes below this.
         var settled: UInt64 = 0
@@ -48,7 +50,7 @@ struct ClientSessions {
         }
     }
 
-    /// What becomes of an update that has come.
+    /// The decision on an incoming update.
     enum Admission: Equatable {
         /// It has not run yet.
         case runs

@@ -1,9 +1,9 @@
-/// What a group publishes, on its way to a client that has a session with it.
+/// Forwards a group's published changes to a client that has a session with it.
 final class ClientWatch {
     private let feed: ChangeFeed
     private let type: any ReplicatedActor.Type
     let session: SessionKey
-    /// What the client has of it, though perhaps from a member that was ahead of this one.
+    /// The version that the client already has, perhaps from a member that was ahead of this one.
     private let known: UInt64
     private var position: ChangeFeed.Position
     /// Answered when there may be something to tell; nil if there may be already.
@@ -51,7 +51,7 @@ final class ClientWatch {
 }
 
 extension ReplicatedActor {
-    /// What an update has published, encoded; nil if it cannot be sent: then it is as if it were missed.
+    /// Encodes a published change. Returns nil if it cannot be sent; it then counts as missed.
     fileprivate static func bytes(ofChange change: any Sendable) -> [UInt8]? {
         guard let change = change as? Change, let bytes = try? WireWriter.bytes(of: change) else { return nil }
         return bytes.count <= ClientLimit.valueBytesMax ? bytes : nil

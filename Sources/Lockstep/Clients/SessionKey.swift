@@ -57,7 +57,7 @@ struct ClientCallID: Sendable, Hashable {
     }
 }
 
-/// What happens to a session, in the order of its group.
+/// An event of a session, in the order of its group.
 enum SessionRecord: Codable, Sendable {
     /// A client opens one, which ends when nothing is heard for so many nanoseconds.
     case open(nonce: UInt64, timeout: Int64)

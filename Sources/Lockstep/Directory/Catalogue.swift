@@ -14,8 +14,8 @@ struct CatalogueCopy: Sendable {
 
 /// The groups of a cluster, as a group itself: the first of every view, at a place that all members know.
 ///
-/// What it keeps is ``CatalogueState``. An update in its total order means that every member agrees who was first, and
-/// from when on a group is active.
+/// Its state is a ``CatalogueState``. Its updates are totally ordered, so all members agree on which member was first,
+/// and from when on a group is active.
 final class Catalogue: Replica, ReplicaState {
     static let group = GroupID("lockstep.catalogue")
     static let shard = 0
@@ -69,7 +69,7 @@ final class Catalogue: Replica, ReplicaState {
 
     func restore(from snapshot: ReplicaSnapshot) throws { take(try Self.read(snapshot), with: snapshot) }
 
-    /// What has not come yet is waited for elsewhere.
+    /// Restores the catalogue, reading the snapshot on another thread because parts of it may not have arrived yet.
     func restore(from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void) {
         // It is touched on the poller only.
         nonisolated(unsafe) let catalogue = self

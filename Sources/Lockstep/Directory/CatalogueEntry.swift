@@ -5,7 +5,7 @@ import LockstepProtocol
 struct CatalogueEntry: Codable, Sendable {
     /// The number that all members know the shard by.
     let bell: Int
-    /// What its messages travel on.
+    /// The poller partition that carries the group's messages.
     let partition: Int
     let plan: PlacementPlan
     /// True if a replica that comes later has to be given a state.
@@ -13,14 +13,14 @@ struct CatalogueEntry: Codable, Sendable {
     /// By incarnation.
     private(set) var hosts: [UInt64: Host] = [:]
     private(set) var stage = Stage.waiting
-    /// What everybody supports who hosts it; it never falls, since the state may have been changed by what is of this
-    /// level.
+    /// The level that all members hosting the group support. It never falls, since code of this level may have changed
+    /// the state.
     private(set) var level = 1
     /// Its replicas in the last view in which it was active, by incarnation; none if it has not been.
     private(set) var former: Set<UInt64> = []
     /// Why calls wait though the group is active, for people.
     private(set) var suspension: String?
-    /// What will suspend it in the next view, for people.
+    /// The reason that will suspend the group in the next view, as readable text.
     private(set) var objection: String?
     /// The replica that runs each update before the others in this view; nil if all run it at once.
     private var canary: UInt64?
@@ -35,8 +35,7 @@ struct CatalogueEntry: Codable, Sendable {
         /// Every member that was known to have the state is gone, and others were being given it: one of them may have all of it.
         /// The group rests until each has said so, or has gone too.
         case searching
-        /// Every member that had the state is gone. The group does not begin anew by itself: that would be a loss that
-        /// nobody sees.
+        /// Every member that had the state is gone. The group does not begin anew by itself: that would hide the loss.
         case lost
     }
 
@@ -122,7 +121,7 @@ struct CatalogueEntry: Codable, Sendable {
             "the members that had its state are gone, and others have yet to say whether they were given all of it"
     }
 
-    /// What a member's function gave.
+    /// Records the result of a member's placement function.
     mutating func note(_ answer: PlacementPoll.Answer, of node: UInt64, to question: UInt64, in view: View) {
         poll.note(answer, of: node, to: question)
         let members = view.members.filter { hosts[$0.incarnation] != nil }
@@ -264,7 +263,8 @@ struct CatalogueEntry: Codable, Sendable {
     /// True if a member has to say whether it was given all of the state.
     func asks(_ node: UInt64) -> Bool { stage == .searching && hosts[node]?.standing == .restoring }
 
-    /// Who can give a replica of a level the state: it cannot read what a newer release writes, if there is a choice.
+    /// Returns the members that can give the state to a replica of `level`. Members of a newer release, whose state it
+    /// cannot read, are left out if there is a choice.
     func sources(among members: [View.Member], for level: Int) -> [View.Member] {
         let whole = members.filter { hosts[$0.incarnation]?.standing == .whole }
         let readable = whole.filter { hosts[$0.incarnation].map { $0.schema.level <= level } ?? false }
@@ -291,7 +291,7 @@ struct CatalogueEntry: Codable, Sendable {
     /// True if a member is known to be about to leave.
     func isLeaving(_ node: UInt64) -> Bool { hosts[node]?.isLeaving == true }
 
-    /// What a member has to ask its function, with the number of the question; nil if it has, or need not.
+    /// Returns the input for a member's placement function, with the question's number; nil if no answer is due.
     func question(for node: UInt64, in view: View) -> (number: UInt64, request: PlacementContext)? {
         guard plan.isCustom, stage == .waiting || stage == .active, hosts[node] != nil,
             let number = poll.question(for: node)

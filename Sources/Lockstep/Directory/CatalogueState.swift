@@ -1,8 +1,8 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// What all members know about the groups of a cluster: who hosts what, with which methods, where its line and ring
-/// lie, and who has the state. It changes by ordered updates and at each view, so it is equal at all members.
+/// The groups of a cluster: which members host each, with which methods, where its counter row and ring lie, and which
+/// members have the state. It changes by ordered updates and at each view, so it is equal at all members.
 struct CatalogueState: Codable, Sendable {
     /// The members' reports at a change of views have room for so many.
     static let groupsMax = 10_000
@@ -112,7 +112,7 @@ struct CatalogueState: Codable, Sendable {
     /// Why the calls of an active group wait, for people; nil if they do not.
     func suspension(of group: GroupID) -> String? { groups[group.name]?.suspension }
 
-    /// What this node has to ask its own placement of a group, with the number of the question.
+    /// Returns the input for this node's placement function of a group, with the question's number.
     func placementQuestion(of group: GroupID, in view: View) -> (number: UInt64, request: PlacementContext)? {
         groups[group.name]?.question(for: view.me.incarnation, in: view)
     }
@@ -123,7 +123,7 @@ struct CatalogueState: Codable, Sendable {
     /// True if all members know that this node is about to leave.
     func isLeaving(_ view: View) -> Bool { groups.values.contains { $0.isLeaving(view.me.incarnation) } }
 
-    /// How a group is laid out, nil if nobody hosts it.
+    /// Returns the placement of a group; nil if no member hosts it.
     func placement(of group: GroupID, in view: View) -> GroupStatus.Placement? {
         guard let entry = groups[group.name] else { return nil }
         func names(_ standing: CatalogueEntry.Standing) -> [String] {
@@ -191,7 +191,7 @@ struct CatalogueState: Codable, Sendable {
 struct GroupPart {
     /// The number that all members know its shard by.
     let bell: Int
-    /// What its messages travel on.
+    /// The poller partition that carries the group's messages.
     let partition: Int
     let layout: ShardLayout
     /// True if this node copies each message before it is delivered, and checks the copy.
@@ -199,14 +199,14 @@ struct GroupPart {
     /// The replicas, in the order of the layout.
     let members: [View.Member]
     let missingMethods: MissingMethods
-    /// What every replica supports: equal on all of them from the view's first update to its last.
+    /// The level that every replica supports: equal on all of them from the view's first update to its last.
     let level: Int
     /// False if this node has to be given the state.
     let isWhole: Bool
-    /// Who has the state.
+    /// The members that have the state.
     let sources: [View.Member]
-    /// What the replicas that have the state are told when the view begins; nil if the group begins with it, or if not
-    /// all of them would know what to do.
+    /// The change reported to the replicas that have the state when the view begins; nil if the group begins with this
+    /// view, or if not all of them could handle it.
     let change: GroupView?
     /// The replica that runs each update before the others, nil if there is none.
     let canary: Canary?

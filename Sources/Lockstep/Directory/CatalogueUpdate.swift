@@ -1,4 +1,4 @@
-/// What changes the catalogue, in its total order.
+/// An update of the catalogue, applied in its total order.
 enum CatalogueUpdate: Codable, Sendable {
     /// The sender hosts a group.
     case host(Registration)
@@ -29,10 +29,10 @@ struct Registration: Codable, Sendable {
     let group: String
     let schema: ActorSchema
     let plan: PlacementPlan
-    /// False if whoever comes later need not be given anything.
+    /// False if a replica that joins later needs no state.
     let hasState: Bool
     let place: ShardPlace
-    /// What the group's messages travel on, which gives it its poller.
+    /// The poller partition that carries the group's messages and determines its poller.
     let partition: Int
     /// True if the member would run updates behind, or as, the group's canary.
     let usesCanary: Bool

@@ -1,7 +1,7 @@
 import LockstepFabric
 import Logging
 
-// What updates have left to be done, as the replica's group orders it.
+// Runs the effects that updates have left, in the group's order.
 
 extension ActorReplica {
     /// Runs a call of another group or a timer, or takes note that something is done.
@@ -60,7 +60,7 @@ extension ActorReplica {
         actor.effectFailed(failure)
     }
 
-    /// Runs a call for whose result nobody waits; returns what it throws.
+    /// Runs a call whose result is not awaited, and returns its error, if any.
     private func run(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, on actor: isolated Actor
     ) -> (any Error)? {

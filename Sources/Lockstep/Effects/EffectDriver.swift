@@ -3,8 +3,8 @@ import LockstepFabric
 
 /// Sees to it that what the updates of a group have left is done, on the one member that does it.
 ///
-/// It lives on the poller's thread. What it does is repeated by whoever comes after it, so that it keeps nothing that
-/// the replicas do not have.
+/// The driver lives on the poller's thread. The member that takes over repeats its work, so it keeps nothing that the
+/// replicas do not have.
 final class EffectDriver {
     private let queue: SendQueue
     private let worker: EffectWorker
@@ -78,7 +78,7 @@ final class EffectDriver {
     private func begin(_ ready: [(EffectID.Place, Outbox.Entry)]) {
         for (place, entry) in ready {
             let worker = worker
-            // What is outside may block its thread, which must not be the poller's.
+            // An external effect may block its thread, which must not be the poller's.
             begun[place] = Task(executorPreference: entry.target == nil ? globalConcurrentExecutor : tasks) {
                 await worker.work(on: entry, at: place)
             }

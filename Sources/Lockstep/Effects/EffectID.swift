@@ -1,7 +1,6 @@
-/// What an update has left to be done later, wherever one speaks of it: a timer, a call of another group, or an effect
-/// outside.
+/// The identifier of work that an update has left for later: a timer, a call of another group, or an external effect.
 ///
-/// No other effect of the cluster has it. Whoever gets an effect twice knows it by that.
+/// The identifier is unique in the cluster, so a receiver can use it to detect an effect that arrives twice.
 public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
     /// The group whose update left it.
     public let group: GroupID
@@ -30,7 +29,7 @@ public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
 
 /// A call of another group or an effect outside that will not be done any more, and why.
 public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// What was left to be done.
+    /// The identifier of the call or effect that failed.
     public let id: EffectID
     /// The error in words, at most 512 bytes of them.
     public let reason: String

@@ -1,6 +1,6 @@
 import CLockstep
 
-// What the members of a group say of its effects, in the group's order.
+// The messages about a group's effects that its members send in the group's order.
 
 extension CallArguments {
     /// Begins a call that an update of another group has left.
@@ -37,7 +37,7 @@ extension CallArguments {
     }
 }
 
-/// What has become of something in an outbox.
+/// The outcome of an outbox entry.
 struct DoneEffect: Codable, Sendable {
     let place: EffectID.Place
     /// Why it was not done, or what the target threw; nil if all went well.
@@ -45,12 +45,12 @@ struct DoneEffect: Codable, Sendable {
 }
 
 extension CallHeader {
-    /// What the arguments of a timer's message, or of one about something that is done, say.
+    /// Decodes the arguments of a message about a timer or a completed effect.
     func content<Value: Codable & Sendable>(of payload: UnsafeRawBufferPointer) throws -> Value {
         try WireReader.value(in: arguments(in: payload))
     }
 
-    /// Who left a forwarded call.
+    /// Returns the identifier of the effect that a forwarded call comes from.
     func origin(of payload: UnsafeRawBufferPointer) throws -> EffectID {
         try WireReader.value(in: baggage(in: payload))
     }

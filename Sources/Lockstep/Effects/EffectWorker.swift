@@ -78,7 +78,7 @@ extension LockstepError {
     }
 }
 
-/// What the other group's replica says of a forwarded call that has failed.
+/// The error that the target group's replica reports for a failed forwarded call.
 struct ForwardedFailure: Error, CustomStringConvertible {
     let description: String
 }

@@ -1,5 +1,4 @@
-/// What a replica keeps beside the actor's properties, for what updates leave to be done and for clients: a part of its
-/// state.
+/// The part of a replica's state beside the actor's properties: the effects of updates and the sessions of clients.
 struct Effects {
     var timers = Timers()
     var outbox = Outbox()

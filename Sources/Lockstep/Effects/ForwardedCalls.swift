@@ -3,7 +3,7 @@
 /// The calls of one group come in the order of their places, the next one when the one before is done. So the last
 /// one tells a call that comes again from a new one.
 struct ForwardedCalls {
-    /// What became of a call of another group.
+    /// The outcome of a call from another group.
     struct Outcome: Codable, Sendable {
         let place: EffectID.Place
         /// Why it failed. The words of an error may differ from replica to replica.
@@ -16,8 +16,8 @@ struct ForwardedCalls {
 
     init() { last = [:] }
 
-    /// What became of a call, nil if it has not run. If a later one has run, it is that one's: then the source knows
-    /// about this one, and nobody waits for it.
+    /// Returns a call's outcome, or nil if it has not run. If a later call has run, returns that one's outcome: the
+    /// source group then knows about this call and no longer waits for it.
     func outcome(of call: EffectID) -> Outcome? {
         guard let last = last[call.group.name], last.place >= call.place else { return nil }
         return last

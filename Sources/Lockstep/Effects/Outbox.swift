@@ -1,6 +1,6 @@
 import DequeModule
 
-/// What updates have left to be done beyond their group: state of the replica, equal on all of them.
+/// The work that updates have left outside their group: state of the replica, equal on all of them.
 struct Outbox {
     /// A call of another group, or an effect outside.
     struct Entry: Codable, Sendable {
@@ -57,7 +57,7 @@ struct Outbox {
         return true
     }
 
-    /// What may be begun now and is not.
+    /// Returns the entries that may begin now and have not begun.
     mutating func takeReady(unless isBegun: (EffectID.Place) -> Bool) -> [(EffectID.Place, Entry)] {
         hasNews = false
         return queues.flatMap { target, places in

@@ -26,8 +26,8 @@ extension ReplicatedActor {
     /// try call(ledger).post(amount)
     /// ```
     ///
-    /// Nobody waits for the result. If it throws there, ``effectFailed(_:)`` is called here. Only an update may leave
-    /// something.
+    /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here. Only an update may
+    /// leave a call.
     public func call<Target: ReplicatedActor>(_ group: GroupReference<Target>) -> Target.Deferred {
         Target.Deferred(Outlet(actorSystem, group))
     }

@@ -3,8 +3,7 @@ import HeapModule
 
 /// The timers of a replica: state, equal on all of them, but for which of them this node has proposed.
 ///
-/// The member that proposes them measures their delays by its monotonic clock, so that nobody who sets a clock lets them run early
-/// or late.
+/// The proposing member measures delays by its monotonic clock, so setting a clock makes no timer run early or late.
 struct Timers {
     /// A call of the group's own actor, to come.
     struct Timer: Codable, Sendable {

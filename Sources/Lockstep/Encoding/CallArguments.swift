@@ -18,7 +18,7 @@ public struct CallArguments: Sendable {
     /// True if everything stands in the memory that was lent.
     package var fitsInLentMemory: Bool { !room.hasGrown }
 
-    /// The same in memory of their own, to be kept for longer than what was lent.
+    /// The arguments in memory of their own, so that they can outlive the lent memory.
     var kept: CallArguments {
         guard fitsInLentMemory else { return self }
         var kept = CallArguments()
@@ -39,7 +39,7 @@ public struct CallArguments: Sendable {
         withWriter { writer in other.withBytes { writer.writeRaw($0) } }
     }
 
-    /// Appends arguments that somebody else has encoded.
+    /// Appends arguments that are already encoded.
     mutating func add(encodedBytes bytes: [UInt8]) {
         withWriter { writer in bytes.withUnsafeBytes { writer.writeRaw($0) } }
     }

@@ -38,7 +38,7 @@ public struct StateHasher: Sendable {
         combine(named: name) { try $0.write(value) }
     }
 
-    /// The same for a value that somebody else writes.
+    /// Adds a property whose value `write` encodes.
     @inline(__always)
     mutating func combine(named name: String, _ write: (inout WireWriter) throws -> Void) {
         guard !isFull else { return }

@@ -23,7 +23,7 @@ final class TreeStore {
     /// Notes that an element or a field follows.
     func spendOne() throws { try writer.spend(1) }
 
-    /// What was written. It must be used before anything else is written.
+    /// The bytes written so far, valid until the next write.
     var bytes: UnsafeRawBufferPointer { writer.room.filled }
 }
 
@@ -33,7 +33,7 @@ enum TreeSlot {
     case node(TreeNode)
 }
 
-/// What one encoder fills. Containers that are asked for twice share it, as `Codable` demands.
+/// The node that one encoder fills. Containers that are asked for twice share it, as `Codable` demands.
 final class TreeNode {
     enum Kind {
         case undecided, single, array, map

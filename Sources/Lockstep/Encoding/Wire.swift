@@ -100,7 +100,7 @@ extension WireWriter {
 
     /// Writes the elements of an array, for which the path is chosen once.
     mutating func writeElements<T: Encodable>(_ elements: [T]) throws {
-        // What the compiler knows is many times faster.
+        // A type that the compiler knows is written many times faster.
         if T.self == Int.self { return writeIntegers(unsafeBitCast(elements, to: [Int].self)) }
         if let type = T.self as? any WireWritable.Type { return try writeElements(elements, as: type) }
         for element in elements { try writeTree(element) }

@@ -67,7 +67,7 @@ extension WireWriter {
 
 /// The fields of a value while they are read, in the order of their names.
 ///
-/// Fields that nobody asks for are passed over, as keyed containers do.
+/// Fields that are not requested are skipped, as in keyed containers.
 public struct WireFields {
     /// How many of them are left.
     @usableFromInline var left: Int

@@ -1,4 +1,4 @@
-// What the macro `Wire()` asks of the properties of a type, whose types it sees as spelled alone.
+// Helpers for the macro `Wire()`, which sees only the spelling of a property's type.
 
 extension WireFields {
     /// The type of a property. The compiler looks at nothing else of it.
@@ -14,7 +14,7 @@ extension WireFields {
     public static func count<Value>(_ value: Value?) -> Int { value == nil ? 0 : 1 }
 }
 
-// What is not `Codable` gets the error of the compiler at its type, and none in the code that the macro wrote.
+// A property that is not `Codable` gets the compiler's error at its type, and none in the generated code.
 
 extension WireWriter {
     /// Always throws, for a property that cannot be encoded.

@@ -2,7 +2,7 @@
 ///
 /// A copy reads on from the same place. Nothing is allocated for a count that the bytes left cannot hold.
 public struct WireReader: @unchecked Sendable {
-    // Unchecked because it holds a pointer: the memory is only read, and whoever makes a reader keeps it alive.
+    // Unchecked because it holds a pointer: the memory is only read, and the reader's creator keeps it alive.
 
     /// Where the memory that is read begins.
     @usableFromInline let base: UnsafeRawPointer
@@ -86,7 +86,7 @@ extension WireReader {
         return value
     }
 
-    /// The same for what takes more than 8 bytes, for what is none, and in few bytes.
+    /// Reads a varint byte by byte: one that is longer than 8 bytes, invalid, or in a short buffer.
     @usableFromInline @inline(never)
     mutating func readVarintByBytes() throws -> UInt64 {
         let start = offset

@@ -1,7 +1,7 @@
-/// Memory that is filled from its beginning on: lent by somebody at first, its own when that is full.
+/// A buffer that is filled from the start: lent memory at first, its own when that is full.
 ///
 /// This is the one place that writes to memory; everything above it only says what to append.
-// Unchecked because it holds a pointer: to memory of `owner`, or to memory that whoever lends it leaves alone.
+// Unchecked because it holds a pointer: to memory of `owner`, or to memory that its lender leaves alone.
 @usableFromInline
 struct WireRoom: @unchecked Sendable {
     /// Where the first byte stands.
@@ -28,7 +28,7 @@ struct WireRoom: @unchecked Sendable {
         (start, capacity) = (memory.baseAddress ?? Self.nowhere, memory.count)
     }
 
-    /// Hands everything over and has no memory then, so that nobody else holds it meanwhile.
+    /// Returns the buffer and gives up its memory, so that the result holds the only reference.
     @inlinable @inline(__always)
     mutating func take() -> WireRoom {
         let room = self
@@ -36,7 +36,7 @@ struct WireRoom: @unchecked Sendable {
         return room
     }
 
-    /// What was filled. It must not outlive the room, or what the room grows by.
+    /// The filled bytes, valid until the room grows or is released.
     @usableFromInline var filled: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
 
     /// True if the memory that was lent was too small.

@@ -43,7 +43,7 @@ extension WireWritable where Self: FixedWidthInteger {
     /// True for 0 to 127, which are their own first byte.
     @inlinable var isShort: Bool { self & ~0x7F == 0 }
 
-    /// What is written of a longer one: all ones complement each other in negative numbers.
+    /// The magnitude written for a longer integer: the bitwise complement if it is negative.
     @inlinable var magnitudeToWrite: Self { self < 0 ? ~self : self }
 }
 

@@ -14,7 +14,7 @@ enum WireTag: UInt8 {
     @inlinable static var shortStringLimit: Int { 0x40 }
 }
 
-/// What stands before the contents of a value.
+/// The header that precedes the contents of a value.
 enum WireHead {
     case absent
     case some
@@ -32,7 +32,7 @@ enum WireHead {
     case set(count: Int)
     case map(count: Int)
 
-    /// What it is, in an error's sentence.
+    /// The kind of value, as an error message names it.
     var name: String {
         switch self {
         case .absent: "nil"

@@ -26,7 +26,7 @@
 ///
 /// `docs/encoding.md` has the whole of it, with examples.
 public struct WireWriter: ~Copyable, Sendable {
-    /// What was written so far.
+    /// The buffer with the bytes written so far.
     @usableFromInline var room: WireRoom
     /// The containers around the value that is written next.
     @usableFromInline var depth = 0
@@ -47,7 +47,7 @@ public struct WireWriter: ~Copyable, Sendable {
     public init() { self.init(room: WireRoom()) }
 
     /// Makes a writer that fills lent memory first, and moves to its own if that is too small. The lent memory must
-    /// outlive the writer, and nobody else may use it.
+    /// outlive the writer, and no other code may use it.
     @inlinable @inline(__always)
     public init(lent memory: UnsafeMutableRawBufferPointer) { self.init(room: WireRoom(lent: memory)) }
 
@@ -81,7 +81,7 @@ public struct WireWriter: ~Copyable, Sendable {
     /// How many bytes were written so far.
     @inlinable public var count: Int { room.count }
 
-    /// What was written so far, copied.
+    /// A copy of the bytes written so far.
     public var bytes: [UInt8] { Array(room.filled) }
 
     /// Lets something read what was written so far.

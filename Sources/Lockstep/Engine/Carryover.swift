@@ -31,7 +31,7 @@ struct Carryover {
         messages += other.messages
     }
 
-    /// What comes first.
+    /// The first run of messages; nil if there are no messages.
     var nextRun: Run? {
         guard let length = messages.first?.length else { return nil }
         return Run(length: length, count: messages.prefix { $0.length == length }.count)

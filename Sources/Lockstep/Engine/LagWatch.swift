@@ -1,4 +1,4 @@
-/// Who has not received what others have, and since when.
+/// Tracks which members have received less than others, and since when.
 struct LagWatch {
     /// A member behind the others.
     struct Lag {
@@ -8,7 +8,7 @@ struct LagWatch {
         let nanoseconds: Int64
     }
 
-    /// What a member had not received when it was noticed.
+    /// The position that a lagging member has to reach, and when its lag was noticed.
     private struct Goal {
         let position: UInt64
         let since: Int64
@@ -24,7 +24,7 @@ struct LagWatch {
     /// True if the last look was long ago.
     func isDue(at now: Int64) -> Bool { now >= notedAt &+ Self.interval }
 
-    /// Takes note of how far each member has received. Who has reached what it lacked the last time is not slow.
+    /// Records how far each member has received. A member that has reached its last goal does not count as slow.
     mutating func note(_ received: [UInt64], at now: Int64) {
         let most = received.max() ?? 0
         if goals.count != received.count { goals = received.map { _ in nil } }

@@ -8,8 +8,8 @@ final class Lease: Sendable {
     /// True if the poller waits for the lease to begin again.
     private let isAwaited = Atomic<Bool>(false)
 
-    /// The lease ends then, by the monotonic clock: `.min` if there is none, `.max` if there is nobody else. True if
-    /// somebody waits for that.
+    /// Sets the end of the lease on the monotonic clock: `.min` for no lease, `.max` if there is no other member.
+    /// Returns true if the lease holds and a poller waits for it.
     func set(until end: Int64) -> Bool {
         let before = self.end.load(ordering: .relaxed)
         if end == .min, before != .min { lastEnd.store(min(before, now()), ordering: .relaxed) }
@@ -22,7 +22,7 @@ final class Lease: Sendable {
     /// True if the lease lasts. A shard that is wedged must not rely on it.
     var holds: Bool { now() < end.load(ordering: .acquiring) }
 
-    /// The same; if not, ``set(until:)`` says that somebody waits.
+    /// True if the lease holds; if not, ``set(until:)`` reports a waiting poller when the lease begins again.
     var holdsOrWakes: Bool {
         if holds { return true }
         isAwaited.store(true, ordering: .sequentiallyConsistent)

@@ -1,9 +1,9 @@
 import LockstepFabric
 import Synchronization
 
-/// Who turns a poller's loop: its thread, or a task in place of that while it sleeps.
+/// Decides which thread runs a poller's loop: the poller's own, or that of a task while the poller sleeps.
 ///
-/// It is a lock, of which the thread lets go only to sleep. Tasks take it if nobody has it, and never wait for it.
+/// The poller's thread releases the lock only to sleep. Tasks take it if it is free, and never wait for it.
 /// `docs/models/park-wake/loop-lock.pml` is a model of this.
 final class LoopLock: Sendable {
     private enum State {
@@ -21,19 +21,19 @@ final class LoopLock: Sendable {
 
     // MARK: - For tasks
 
-    /// True if nobody has it; if not, the thread hears that a task would like to.
+    /// Returns true if the lock is free; otherwise tells the poller's thread that a task wants it.
     func ask() -> Bool {
         if state.load(ordering: .relaxed) == State.free { return true }
         if !isWanted { wish.store(true, ordering: .relaxed) }
         return false
     }
 
-    /// Takes it if nobody has it.
+    /// Takes the lock if it is free.
     func takeIfFree() -> Bool { change(from: State.free, to: State.held) }
 
     // MARK: - For both
 
-    /// Somebody else may take it: the thread, if that waits.
+    /// Releases the lock, or hands it to the poller's thread if that waits for it.
     func letGo() {
         guard !change(from: State.held, to: State.free) else { return }
         state.store(State.handedOver, ordering: .releasing)

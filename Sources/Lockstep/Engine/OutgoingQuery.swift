@@ -9,11 +9,11 @@ struct OutgoingQuery: Sendable {
     enum Content {
         /// A query, encoded as a message would have it.
         case call([UInt8])
-        /// Somebody who looks at the state, and after that at every change.
+        /// A waiter that checks the state once, and again after every change.
         case wait(StateWaiter)
         /// A query of any member, for this one alone.
         case asked(MemberCall)
-        /// Somebody who waits until there is something to ask.
+        /// No query: the caller only waits until the replica can be asked.
         case nothing
     }
 }
@@ -24,10 +24,11 @@ struct UnmarkedQueries {
 
     var isEmpty: Bool { queries.isEmpty }
 
-    /// The earliest deadline, nil if nobody waits.
+    /// The earliest deadline; nil if no query waits.
     var deadline: Int64? { queries.map(\.query.deadline).min() }
 
-    /// Adds queries, which see everything below what was received by now. What anybody has delivered is among it.
+    /// Adds queries. Unless local, they must see all positions below `received`, which include every message that any
+    /// member has delivered.
     mutating func add(_ added: inout [OutgoingQuery], received: UInt64) {
         for query in added { queries.append((query.way == .local ? 0 : received, query)) }
         added.removeAll(keepingCapacity: true)

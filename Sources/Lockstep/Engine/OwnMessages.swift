@@ -1,15 +1,15 @@
 import DequeModule
 import LockstepProtocol
 
-/// A message of this node for whose delivery somebody waits.
+/// A message of this node whose delivery a caller waits for.
 enum InFlight {
     case reply(PendingReply)
     /// A message without payload that marks a place in the order at which these queries are answered.
     case queries([OutgoingQuery])
-    /// Its deadline has passed: it is delivered when its turn comes, and nobody waits for it.
+    /// A message whose deadline has passed: it is still delivered in its turn, but no caller waits for it.
     case abandoned
 
-    /// The earliest deadline of those who wait, nil if nobody does.
+    /// The earliest deadline of the waiting callers; nil if there are none.
     var deadline: Int64? {
         switch self {
         case .reply(let reply): reply.deadline
@@ -18,7 +18,7 @@ enum InFlight {
         }
     }
 
-    /// True if nobody waits for it any more.
+    /// True if no caller waits for the message any more.
     var isAnswered: Bool {
         switch self {
         case .reply(let reply): reply.isAnswered
@@ -52,7 +52,7 @@ enum InFlight {
 
 /// The messages of this node on their way, in the order in which they will be delivered.
 struct OwnMessages {
-    /// A message that somebody waits for, with its number among all of them.
+    /// A message that a caller waits for, with its number among all messages of this node.
     typealias Awaited = (number: UInt64, waiting: InFlight)
 
     /// This node's place among the members.
@@ -82,7 +82,7 @@ struct OwnMessages {
         return first.waiting
     }
 
-    /// What was waiting for a message, if this node sent it and anything was.
+    /// Takes the calls that wait for a message; nil if another node sent it, or no call waits.
     ///
     /// At the canary its outcome is held, and queries are answered behind the messages that run together.
     mutating func take(_ message: OrderedMulticast.Message) -> InFlight? {
@@ -98,7 +98,7 @@ struct OwnMessages {
         }
     }
 
-    /// The same for the next message of this node.
+    /// Takes the calls that wait for the next message of this node; nil if there are none.
     mutating func takeNext() -> InFlight? {
         let number = delivered
         delivered += 1
@@ -106,8 +106,8 @@ struct OwnMessages {
         return queue.removeFirst().waiting
     }
 
-    /// The same for many raw messages: those that are waited for are answered when they are stable, and every position
-    /// below `stable` is.
+    /// Takes the calls that wait for a batch of raw messages. Each is answered when its message is stable, as every
+    /// position below `stable` is.
     mutating func take(_ messages: UnsafeBufferPointer<OrderedMulticast.Message>, stable: UInt64) {
         for message in messages where message.sender == member {
             guard case .reply(let reply) = take(message) else { continue }
@@ -127,13 +127,14 @@ struct OwnMessages {
         }
     }
 
-    /// Ends a view in which messages are delivered as they come: nobody can tell who has the newest.
+    /// Fails the senders of unstable messages at the end of a view that delivers on arrival: it is unknown which
+    /// members have those messages.
     mutating func failUnstable() {
         for message in unstable { message.reply.fail(OwnMessages.outcomeUnknown) }
         unstable.removeAll()
     }
 
-    /// The earliest deadline, nil if nobody waits.
+    /// The earliest deadline; nil if no caller waits.
     var deadline: Int64? {
         let inFlight = queue.lazy.compactMap(\.waiting.deadline).min()
         let delivered = unstable.lazy.map(\.reply.deadline).min()
@@ -141,7 +142,7 @@ struct OwnMessages {
         return least == .max ? nil : least
     }
 
-    /// Fails everybody whose message was not delivered: the outcome is unknown, but for queries, which change nothing.
+    /// Fails all callers of undelivered messages: the outcome is unknown, except for queries, which change nothing.
     mutating func fail(_ unknown: LockstepError, queries error: LockstepError) {
         for (_, waiting) in queue { waiting.fail(unknown, queries: error) }
         for message in unstable { message.reply.fail(unknown) }
@@ -151,7 +152,7 @@ struct OwnMessages {
         unstable.removeAll()
     }
 
-    /// Fails everybody; their messages stay in the order.
+    /// Fails all callers that wait for a message; their messages stay in the order.
     mutating func abandon(_ error: LockstepError) {
         for index in queue.indices {
             queue[index].waiting.fail(error, queries: OwnMessages.unanswered)

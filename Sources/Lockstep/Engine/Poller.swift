@@ -16,13 +16,14 @@ final class Poller: SerialExecutor {
     /// Its place among those of its node.
     let index: Int
     let home: PollerHome
-    /// What it is at.
+    /// The poller's current activity.
     let progress = PollerProgress()
     let lease: Lease
     let loopLock = LoopLock()
     private let inbox = Mutex(Inbox())
     private let waker: FabricWaker
-    /// The thread that runs jobs now: the poller's, that of a task in its place, or after the end whoever enqueues one.
+    /// The thread that runs jobs now: the poller's, that of a task that borrows the loop, or, after the poller has
+    /// ended, the one that enqueues a job.
     private let thread = Atomic<UInt>(0)
     /// Only who has the loop lock looks at it. The poller's thread keeps it.
     private nonisolated(unsafe) var loop: Unmanaged<PollerLoop>?
@@ -43,7 +44,7 @@ final class Poller: SerialExecutor {
         let preference: UnownedTaskExecutor?
     }
 
-    /// What other threads have left for the poller.
+    /// The work that other threads have queued for the poller.
     struct Work {
         var commands: [@Sendable (PollerLoop) -> Void] = []
         /// Shards that have something to send.
@@ -68,7 +69,8 @@ final class Poller: SerialExecutor {
         if withLoopHere({ $0.mark(shard) }) == nil { leave { $0.shards.append(shard) } }
     }
 
-    /// The same for a task that waits for the reply next: if it may turn the loop, it looks itself.
+    /// Marks a shard for a task that is about to wait for `reply`. The task turns the shard itself if it can borrow the
+    /// loop.
     func mark(_ shard: Int, awaiting reply: PendingReply) {
         guard !isOnThread else { return mark(shard) }
         let answer = borrowLoop(for: shard) { loop in
@@ -83,8 +85,8 @@ final class Poller: SerialExecutor {
     /// without success.
     func help(_ shard: Int, with reply: PendingReply) { withLoopHere { $0.help(shard, with: reply) } }
 
-    /// True if a task may turn the loop on this thread: it is the poller's, or that sleeps. If not, the poller hears that
-    /// somebody would like to.
+    /// Returns true if a task may turn the loop: it runs on the poller's thread, or that thread sleeps. Otherwise tells
+    /// the poller that a task wants the loop.
     func asksToTurn() -> Bool { isOnThread || loopLock.ask() }
 
     /// Sends a message of a task that is about to wait for it, if that may turn the loop; nil if not, or if that cannot be
@@ -94,8 +96,8 @@ final class Poller: SerialExecutor {
             ?? borrowLoop(for: shard) { $0.send(message, in: shard, deadline: deadline) }
     }
 
-    /// Does something with the loop on this thread, in place of the poller's while that sleeps: to wake it, and to be woken
-    /// by it, would take many times as long. Nil if it is awake, or will be, because somebody waits for it.
+    /// Runs `body` with the loop on this thread while the poller sleeps: waking the poller and being woken by it would
+    /// take many times as long. Returns nil if the poller is awake, or will be because a caller waits for it.
     private func borrowLoop(for shard: Int, _ body: (PollerLoop) -> PendingReply?) -> PendingReply? {
         guard loopLock.ask(), loopLock.takeIfFree(), let loop else { return nil }
         guard !loop._withUnsafeGuaranteedRef({ $0.isAwaited }) else {
@@ -151,7 +153,7 @@ final class Poller: SerialExecutor {
             _ = try BlockingThread(name: "lockstep-poller") {
                 guard let fabric = start.withLock({ $0.take() }) else { return }
                 _ = lockstep_slice(TimeSlice.ofMovers)
-                // What replicas allocate is near as well then: the kernel takes memory from where it is written first.
+                // The replicas' memory is then local too: the kernel places a page where it is first written.
                 self.home.numaNode.flatMap { CoreSet(ofNUMANode: $0) }?.keepThisThread()
                 self.thread.store(currentThread(), ordering: .relaxed)
                 let loop = makeLoop(self, fabric)
@@ -186,7 +188,7 @@ final class Poller: SerialExecutor {
             defer { inbox.work = Work() }
             return inbox.work
         }
-        // Whoever left it was told that it is taken, and may wait for it.
+        // Callers were told that this work was accepted, and may be waiting for it.
         loop.finish(left)
         drain()
         thread.store(0, ordering: .relaxed)

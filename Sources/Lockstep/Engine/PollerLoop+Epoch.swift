@@ -3,7 +3,7 @@ import LockstepProtocol
 
 // The shards of a node from one view to the next.
 extension PollerLoop {
-    /// Freezes every shard, and says how far each has received. What is stable is delivered all the same.
+    /// Wedges every shard, and returns how far each has received. Stable messages are still delivered.
     func wedge() -> [ShardFinal] {
         isWedged = true
         defer { poller.progress.endShard() }
@@ -22,7 +22,7 @@ extension PollerLoop {
     /// Ends the view at its trims, and begins the next.
     ///
     /// - Parameters:
-    ///   - catalogue: What the first poller has of the groups then, at another.
+    ///   - catalogue: The first poller's catalogue in the new view; nil on the first poller itself.
     ///   - connect: Gives the fabric the memory of those who are new, and takes that of those who are gone.
     func install(
         _ next: View, _ catalogue: CatalogueCopy? = nil, trim: (_ shard: Int) -> Decision.Trim,
@@ -93,7 +93,7 @@ extension PollerLoop {
         for other in others { other.run { [catalogue] in $0.followCatalogue(catalogue) } }
     }
 
-    /// The same at another poller than the first.
+    /// Applies a change of the catalogue on a poller other than the first.
     private func followCatalogue(_ catalogue: CatalogueCopy) {
         take(catalogue)
         enterGroups()
@@ -191,7 +191,7 @@ extension PollerLoop {
         }
     }
 
-    /// Nobody can give the state that a shard waits for.
+    /// Gives up restoring a shard, because no member can provide its state.
     func giveUpState(_ shard: Int, in number: UInt64, because reason: String) {
         guard number == view.number, let engine = shards.value[shard], engine.value.needsState else { return }
         refuseState(shard, because: CallChannel.notGiven(engine.value.group, reason))
@@ -238,7 +238,7 @@ extension PollerLoop {
     }
 }
 
-/// What a poller asks of the membership of its node.
+/// The requests that a poller makes to the membership of its node.
 protocol MembershipPort: Sendable {
     /// A member waits to become a replica of a group, which it is from the next view on.
     func requestView(in view: UInt64)
@@ -258,13 +258,13 @@ protocol MembershipPort: Sendable {
     /// This node, which is about to leave, has to stay for now, or need not any more.
     func noteLeaving(_ mayLeave: Bool)
 
-    /// When somebody has waited long enough for a call to one member, nil if nobody waits.
+    /// The earliest deadline of the calls to single members; nil if none waits.
     var callDeadline: Int64? { get }
 
     /// Fails those who have waited long enough.
     func expireCalls(at now: Int64)
 
-    /// This node is out of its cluster: nobody waits for members any longer.
+    /// Fails all calls to single members, because this node is out of its cluster.
     func endCalls(because error: LockstepError)
 }
 

@@ -3,7 +3,8 @@ import DequeModule
 import LockstepFabric
 import LockstepProtocol
 
-/// What a poller's thread works on. Only who has the ``LoopLock`` touches it: that thread, or a task in its place while it sleeps.
+/// The state of a poller's loop. Only the holder of the ``LoopLock`` touches it: the poller's thread, or a task while
+/// that thread sleeps.
 final class PollerLoop {
     let poller: Poller
     let fabric: any Fabric
@@ -14,12 +15,12 @@ final class PollerLoop {
     var isWedged = false
     /// The groups of the cluster, if this is the node's first poller.
     private let ownCatalogue: Catalogue?
-    /// What the first has told of them, at another.
+    /// On the other pollers, the last catalogue received from the first.
     private var toldCatalogue = CatalogueCopy()
     let catalogueQueue: SendQueue
-    /// Whom the first tells.
+    /// The pollers to which the first passes the catalogue.
     let others: ArraySlice<Poller>
-    /// What a change of views needs of the other threads of this node.
+    /// The interface to this node's other threads that a view change needs.
     let membership: any MembershipPort
     /// Those of the multicast that hold. A simulation takes some out, to see that its checkers notice.
     let rules: Rules
@@ -47,7 +48,7 @@ final class PollerLoop {
     /// How often a task that helps itself looks for news so. That is some ten microseconds; if they are far, others may
     /// run.
     private let looksPerHelp = 32
-    /// The same for a task that stands in: if news are further than that, to sleep and be woken costs less.
+    /// How often a task that borrows the loop looks for news. For a longer wait, sleeping and being woken costs less.
     private let looksStandingIn = 8
     /// Turns that find something after which it wakes the thread to go on.
     private let turnsToRest = 4
@@ -56,7 +57,7 @@ final class PollerLoop {
     /// Until when the thread sleeps.
     private var sleepLimit = Int64.max
 
-    /// What a turn of one shard goes by, beside the shard.
+    /// The state that a turn of one shard needs, besides the shard itself.
     private struct Near {
         /// True while a task stands in for the thread.
         var isLent = false
@@ -66,7 +67,7 @@ final class PollerLoop {
         var isDelivering = false
         /// The shard that was busy last.
         var busy: Int?
-        /// Whoever sent here last has waited with it.
+        /// The reply of the last task that sent through this loop, kept for reuse.
         var reply: PendingReply?
     }
 
@@ -134,8 +135,8 @@ final class PollerLoop {
         }
     }
 
-    /// True if a task would rather turn the loop itself, and nobody waits for this thread. What several tasks send is better
-    /// done together.
+    /// True if a task wants to turn the loop itself, and no caller waits for this thread. The messages of several tasks
+    /// are better handled in one batch.
     private var mustLetGo: Bool {
         guard poller.loopLock.isWanted, fabric.isWithinHost, !isAwaited else { return false }
         guard let busy = near.value.busy, let engine = shards.value[busy], engine.value.takeMostWaiting() > 1 else {
@@ -145,7 +146,7 @@ final class PollerLoop {
         return false
     }
 
-    /// True if somebody waits for something here.
+    /// True if a caller or a pending effect waits on any shard of this poller.
     var isAwaited: Bool {
         if shards.value.awaited.isEmpty { return false }
         shards.value.forgetAnswered()
@@ -187,7 +188,7 @@ final class PollerLoop {
         }
         takeBells()
         if turnStanding() { hasWorked = true }
-        // A turn may leave work for the next one, such as a task that has got room in a ring; nobody wakes this thread
+        // A turn may leave work for the next one, such as a task that has got room in a ring; this thread is not woken
         // for that.
         return hasWorked || !shards.value.changed.isEmpty || poller.isWorkLeft || isStopped
     }
@@ -303,14 +304,14 @@ final class PollerLoop {
     /// Turns a shard for a task of this thread that is about to wait. If news are near, which they are where threads
     /// own their cores, the task need not be suspended: that and its return would take longer than they do.
     ///
-    /// Nobody else is kept waiting for that: it ends when there is anything else to do.
+    /// Other tasks and shards are not delayed: the task stops as soon as the loop has other work.
     func help(_ shard: Int, with reply: PendingReply) {
         guard mayBeginToHelp(shard), let engine = shards.value[shard] else { return }
         help(shard, engine, with: reply)
     }
 
-    /// The same for a task that has not sent yet what it is about to wait for: it goes to the others before anything else
-    /// is done here, and not through the queue from thread to thread. Nil if it has to go that way.
+    /// Sends a task's message and then turns the shard for that task. The message goes to the other members before any
+    /// other work, without passing from thread to thread. Returns nil if it has to go through the queue.
     func send(_ message: RingSpace, in shard: Int, deadline: Int64) -> PendingReply? {
         guard mayBeginToHelp(shard), let engine = shards.value[shard], let id = engine.value.send(message, fabric)
         else { return nil }
@@ -323,7 +324,7 @@ final class PollerLoop {
         return reply
     }
 
-    /// The reply of the message before, if nobody has it any more: to free one and make another takes a while.
+    /// Returns the previous reply if it is answered and no longer referenced, or else a new one: allocating is slow.
     private func makeReply() -> PendingReply {
         if isKnownUniquelyReferenced(&near.value.reply), let reply = near.value.reply, reply.isAnswered {
             reply.renew()
@@ -340,7 +341,7 @@ final class PollerLoop {
         withExtendedLifetime(reply) { turns.run() }
     }
 
-    /// Turns that a task makes. What runs there is not the task's own, and must not see the values that are bound to the task.
+    /// Turns that a task makes. The code that they run is not the task's own, and must not see its task-local values.
     private struct TurnsOfTask {
         let loop: Unmanaged<PollerLoop>
         let shard: Int
@@ -402,8 +403,8 @@ final class PollerLoop {
         near.value.helpsLeft = 1
     }
 
-    /// The task has done what it wanted to in a shard, and `sayAsleep` tells everybody that the thread sleeps as before. False
-    /// if it must not.
+    /// Ends a task's use of the loop for a shard; `sayAsleep` announces that the poller's thread sleeps again. Returns
+    /// false if that thread must be woken.
     func endBorrowing(for shard: Int, sayingSo sayAsleep: () -> Void) -> Bool {
         defer {
             near.value.isLent = false
@@ -457,7 +458,7 @@ final class PollerLoop {
     /// Runs something between two turns that needs the memory of all members.
     func withFabric<Value>(_ body: (any Fabric, View) -> Value) -> Value { body(fabric, view) }
 
-    /// What the thread does when there is nothing to do.
+    /// Whether the thread spins or shares its core when it is idle.
     var mode: NodeStatus.Mode { spinner.value.core == nil ? .sharing : .spinning }
 
     /// Runs a call of a member to this one alone.
@@ -468,7 +469,7 @@ final class PollerLoop {
         engine.value.serve(call, in: view.number)
     }
 
-    /// What delivers to a shard; nil once the loop has ended, since a dedicated thread may be busy long after.
+    /// Returns the replica of a shard; nil once the loop has ended, since a dedicated thread may be busy long after.
     func replica(shard: Int) -> (any Replica)? { isStopped ? nil : shards.value[shard]?.value.replica }
 
     /// True if a shard delivers nothing more.
@@ -477,7 +478,7 @@ final class PollerLoop {
     /// True if the replica of a shard has still to be given its state.
     func lacksState(shard: Int) -> Bool { shards.value[shard]?.value.backlog != nil }
 
-    /// Somebody waits for replicas.
+    /// Adds a caller that waits until a group has enough replicas.
     func add(_ waiter: ReplicaWaiter) {
         replicaWaiters.append(waiter)
         answerReplicaWaiters()
@@ -503,7 +504,8 @@ final class PollerLoop {
         if !leaveWaiters.isEmpty { announce(.leaving) }
     }
 
-    /// Answers those who wait to leave if they may, or if nobody hears that they are about to.
+    /// Answers the callers that wait to leave if this node may leave or, with `unheard`, if the catalogue has not
+    /// recorded that it is leaving.
     func answerLeaveWaiters(unheard: Bool = false) {
         guard !leaveWaiters.isEmpty else { return followLeaving() }
         let isFree = catalogue.state.mayLeave(view)
@@ -569,8 +571,8 @@ final class PollerLoop {
     }
 
     private func deliverTheRest() {
-        // What is stable is delivered in the first turn; more of them are for what the others are about to finish, and
-        // few, because somebody may go on sending for ever.
+        // The first turn delivers the stable messages; further turns deliver those that other members are about to
+        // finish. The turns are few, because a sender may never stop.
         shards.value.noteAllBells()
         for engine in shards.value.engines { engine?.value.replica.noteEnd() }
         for _ in 0..<turnsToTheEndMax where !isStopped && turn() {}
@@ -596,7 +598,7 @@ final class PollerLoop {
         return least == .max ? nil : least
     }
 
-    /// Goes through the shards where somebody waits. Before each sleep, so that it makes no list of them.
+    /// Visits the shards that have waiters. It runs before each sleep, so it builds no list of them.
     private func forEachAwaited(_ body: (ThreadBound<ShardEngine>.Place) -> Void) {
         shards.value.forgetAnswered()
         for shard in shards.value.awaited {

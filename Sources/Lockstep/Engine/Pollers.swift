@@ -5,8 +5,8 @@ import Synchronization
 /// The pollers of a node. Each has its share of the groups: those of the partitions whose number, modulo the number of pollers,
 /// is its place.
 ///
-/// The first has the catalogue as well. What concerns the views of all goes to it, and it passes that on: so the others see a
-/// change of the catalogue, and the end of a view, in the order in which it does.
+/// The first poller also holds the catalogue. It receives all commands about views and passes them on, so the others
+/// see catalogue changes and the end of a view in the same order as it does.
 final class Pollers: Sendable {
     let all: [Poller]
     /// The updates that take long, here and at the other members.
@@ -33,7 +33,7 @@ final class Pollers: Sendable {
     var first: Poller { all[0] }
     /// All but the first.
     var others: ArraySlice<Poller> { all.dropFirst() }
-    /// What they share: the other members go on without the node, or not.
+    /// The node's lease, shared by all pollers: while it holds, the other members do not go on without this node.
     var lease: Lease { first.lease }
 
     // MARK: - Whose is what
@@ -143,7 +143,7 @@ extension Collection<Poller> {
     }
 }
 
-/// What several threads give, until the last of them has.
+/// Collects values from several threads, and passes them on when the last thread has reported.
 private final class Gathering<Value: Sendable>: Sendable {
     private let state: Mutex<(values: [Value], missing: Int)>
     private let then: @Sendable ([Value]) -> Void

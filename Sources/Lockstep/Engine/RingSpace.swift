@@ -1,9 +1,9 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// Room for messages in this node's ring that somebody may write. The ``SendQueue`` that gave it keeps the memory mapped.
+/// Claimed space for messages in this node's ring. The ``SendQueue`` that gave it keeps the memory mapped.
 ///
-/// `@unchecked Sendable`: whoever holds it is the only one who writes there, until it is committed or withdrawn.
+/// `@unchecked Sendable`: only the holder of the space writes there, until it is committed or withdrawn.
 @usableFromInline
 struct RingSpace: @unchecked Sendable {
     let claim: Claim

@@ -3,7 +3,7 @@ import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
-// What becomes of a node's messages from one view to the next. All of it is for the poller, but for `carry`.
+// Carries a node's messages from one view to the next. Only the poller calls these methods, except for `carry`.
 extension SendQueue {
     /// A view begins in which every replica is there and this one has the state: its ring opens, if it has one.
     func open(_ range: Range<Int>, in view: View, _ part: GroupPart) {
@@ -44,14 +44,14 @@ extension SendQueue {
     /// Those in the present view.
     var replicas: [View.Member] { state.withLock { $0.replicas } }
 
-    /// Closes the ring of a view that has ended, until the next is opened. What the view has dropped of this node's
-    /// messages, and what was committed and not sent, is sent again, in its order and before anything else.
+    /// Closes the ring of an ended view, until the next is opened. This node's messages that the view dropped, and
+    /// those committed but not sent, are sent again in their order, before any others.
     func leaveView(dropped: Carryover) {
         questions.end(because: SendQueue.viewChanged)
         state.withLock { state in
             var dropped = dropped
             swap(&dropped, &state.carryover)
-            // What the view before could not even send comes behind.
+            // Messages still carried over from an earlier view follow the dropped ones.
             state.carryover.append(contentsOf: dropped)
             // A ring that was never opened has nothing in it.
             state.unopened = nil
@@ -75,7 +75,7 @@ extension SendQueue {
         .noAnswer, "The view changed before it answered. Ask again, if only its answer matters."
     )
 
-    /// Keeps what somebody has written into the ring of an earlier view.
+    /// Adds to the carryover the messages that a task has written into the ring of an earlier view.
     func carry(_ space: RingSpace, _ count: Int, _ reply: PendingReply?, _ state: inout State) {
         for index in 0..<count {
             let waiting = index == count - 1 ? reply.map { InFlight.reply($0) } : nil

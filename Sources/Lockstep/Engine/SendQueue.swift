@@ -34,10 +34,10 @@ final class SendQueue: Sendable {
 
     struct State: ~Copyable {
         private let inPlace = InPlace()
-        /// Nil until every member hosts the group, between two views, as long as somebody still writes what lay in the
-        /// same memory two views before, and when there is a failure.
+        /// The open ring. Nil until every member hosts the group, between two views, while a task still writes a
+        /// message of two views ago into the same memory, and after a failure.
         var ring: Ring?
-        /// What the views before have not delivered; it comes before everything else.
+        /// The messages that earlier views did not deliver; they are sent before all others.
         var carryover = Carryover()
         var stale = StaleSpace()
         /// Becomes `ring` when nothing of an earlier view is written there any more.
@@ -47,10 +47,10 @@ final class SendQueue: Sendable {
         var queries: [OutgoingQuery] = []
         /// Those that need no message.
         var unmarked: [OutgoingQuery] = []
-        /// The same, and those that the poller has taken: for the case that it never answers them.
+        /// The queries that need no message, including those that the poller has taken, in case it never answers them.
         var unansweredUnmarked: Deque<OutgoingQuery> = []
         var failure: LockstepError?
-        /// Why there is nobody to call here in this view.
+        /// The error for calls while this node has no replica in the present view.
         var refusal: LockstepError?
         var missingMethods = MissingMethods()
         /// No caller that has come since the last ``expire(at:_:)`` has an earlier deadline, and none that waits here.
@@ -62,7 +62,7 @@ final class SendQueue: Sendable {
 
         var isAwaited: Bool { !waiting.isEmpty || !queries.isEmpty || !unmarked.isEmpty || !carryover.isEmpty }
 
-        /// Takes those who wait for room, and the queries that nobody has taken.
+        /// Takes the replies of the tasks that wait for room, and of the queries that the poller has not taken.
         mutating func takeUnsent() -> [PendingReply] {
             defer { (waiting, queries, unmarked) = ([], [], []) }
             return waiting.map(\.reply) + (queries + unmarked).map(\.reply)
@@ -92,8 +92,8 @@ final class SendQueue: Sendable {
         let view: UInt64
         let rank: Int
         var claims: RingClaims
-        /// Who waits for committed messages, in their order. The poller knows of all but the last `untaken`; the others
-        /// are kept for the case that it never answers them.
+        /// The calls that wait for committed messages, in order. The poller has taken all but the last `untaken`; the
+        /// taken ones are kept in case it never answers them.
         private(set) var awaited: Deque<OwnMessages.Awaited> = []
         private var untaken = 0
 
@@ -106,7 +106,7 @@ final class SendQueue: Sendable {
             claims.claim(payloadSize: byteCount, upTo: count).map { RingSpace($0, in: range, of: view, region.region) }
         }
 
-        /// The messages of a claim come next, and somebody waits for the last of them.
+        /// Commits the messages of a claim as the next in order; `reply` waits for the last of them.
         mutating func commit(_ claim: Claim, _ reply: PendingReply?) {
             let last = claims.commit(claim) + UInt64(claim.count - 1)
             if let reply { noteAwaited(last, .reply(reply)) }
@@ -120,7 +120,7 @@ final class SendQueue: Sendable {
             return MessageID(view: view, rank: rank, number: number)
         }
 
-        /// Somebody waits for the message with a number, which comes next.
+        /// Records the calls that wait for message `number`, which is the next in order.
         mutating func noteAwaited(_ number: UInt64, _ waiting: InFlight) {
             if case .reply(let reply) = waiting { reply.id = MessageID(view: view, rank: rank, number: number) }
             forgetAnswered()
@@ -128,7 +128,7 @@ final class SendQueue: Sendable {
             untaken += 1
         }
 
-        /// Somebody waits for a message that the poller knows of.
+        /// Records a call that waits for a message that the poller has already taken.
         mutating func keep(_ reply: PendingReply) {
             forgetAnswered()
             awaited.insert((reply.id?.number ?? 0, .reply(reply)), at: awaited.count - untaken)
@@ -158,7 +158,7 @@ final class SendQueue: Sendable {
             for place in awaited.count - untaken..<awaited.count { awaited[place].waiting.expire(at: now) }
         }
 
-        /// Who waits for the message with a number, which the poller does not know of; all before it have been asked for.
+        /// Takes the calls that wait for message `number`, which the poller has not taken. Call it in message order.
         mutating func takeAwaited(_ number: UInt64) -> InFlight? {
             let next = awaited.count - untaken
             guard untaken > 0, awaited[next].number == number else { return nil }
@@ -217,7 +217,7 @@ final class SendQueue: Sendable {
         try commit(space, waiting: reply)
     }
 
-    /// The same if there is room now; false if not.
+    /// Sends an encoded update if there is room now; returns false if not.
     func sendNow(
         _ call: CallArguments, _ reply: PendingReply?, deadline: Int64,
         unless check: (MissingMethods) throws(LockstepError) -> Void
@@ -229,8 +229,8 @@ final class SendQueue: Sendable {
         return true
     }
 
-    /// The same for a task that waits for the outcome next, if it may turn the poller's loop: see
-    /// ``commitAwaiting(_:deadline:)``. Nil if it may not, or if there is no room now.
+    /// Sends an encoded update for a task that is about to wait for the outcome: see ``commitAwaiting(_:deadline:)``.
+    /// Returns nil if the task may not turn the poller's loop, or if there is no room now.
     func sendAwaiting(
         _ call: CallArguments, deadline: Int64, unless check: (MissingMethods) throws(LockstepError) -> Void
     ) throws(LockstepError) -> PendingReply? {
@@ -239,8 +239,8 @@ final class SendQueue: Sendable {
         return try commitAwaiting(space, deadline: deadline)
     }
 
-    /// The same for a short call: it is claimed, written and committed under the lock, which is taken once. Nil if it is
-    /// a long one, or if some member lacks methods.
+    /// Claims, writes and commits a short call, taking the lock only once. Returns false if there is no room now, and
+    /// nil if the call is long or some member lacks methods.
     func sendAtOnce(_ call: UnsafeRawBufferPointer, _ reply: PendingReply) throws(LockstepError) -> Bool? {
         guard call.count <= Self.writtenUnderLockMax else { return nil }
         try checkSize(call.count)
@@ -304,10 +304,10 @@ final class SendQueue: Sendable {
         }
     }
 
-    /// Why nobody can be called here, if that is so.
+    /// The reason why this queue refuses calls; nil if there is none.
     var refusal: LockstepError? { state.withLock { $0.failure ?? $0.refusal } }
 
-    /// Sends bytes that nobody waits for; false if there is no room now.
+    /// Sends bytes without waiting for their delivery; returns false if there is no room now.
     func sendNow(_ bytes: [UInt8]) throws(LockstepError) -> Bool {
         guard let space = try claimNow(bytes.count, upTo: 1) else { return false }
         space.bytes(0).copyBytes(from: bytes)
@@ -315,7 +315,7 @@ final class SendQueue: Sendable {
         return true
     }
 
-    /// Sends bytes that nobody waits for, however long it takes.
+    /// Sends bytes when there is room, however long that takes, without waiting for their delivery.
     nonisolated(nonsending) func sendWhenThereIsRoom(_ bytes: [UInt8]) async throws {
         let space = try await waitForSpace(bytes.count, upTo: 1, deadline: .max - 1)
         space.bytes(0).copyBytes(from: bytes)
@@ -336,9 +336,9 @@ final class SendQueue: Sendable {
         poller.mark(shard, awaiting: query.reply)
     }
 
-    /// Who does not send in the group marks a query in the catalogue, where every member sends: when that mark is
-    /// delivered, all of them have received it, so no view had begun without this member when it was sent. What was
-    /// acknowledged in the present view until then has been received here.
+    /// Marks a query in the catalogue, where every member sends, for a member that does not send in the group. When the
+    /// mark is delivered, all members have received it, so no view had begun without this member when it was sent.
+    /// Every update acknowledged in the present view until then has been received here.
     private func askMarkingElsewhere(_ query: OutgoingQuery) {
         precondition(catalogue != nil, "every member sends in the catalogue")
         Task(executorPreference: PollerTasks(poller)) { [self] in
@@ -363,7 +363,8 @@ final class SendQueue: Sendable {
         return try state.withLock { state throws(LockstepError) in try claim(byteCount, upTo: count, &state) }
     }
 
-    /// Throws if a message is too long for the ring. Who does not send hears that instead, when it claims.
+    /// Throws if a message is too long for the ring. A member that does not send gets `notSender` later, when it
+    /// claims.
     func checkSize(_ byteCount: Int) throws(LockstepError) {
         guard byteCount <= payloadMax || !sends else {
             throw LockstepError(
@@ -381,7 +382,7 @@ final class SendQueue: Sendable {
         return state.ring?.claim(byteCount, upTo: count, in: region)
     }
 
-    /// True if the ring is open, and nobody waits for room in it.
+    /// Returns true if the ring is open, and no task or carried-over message waits for room in it.
     private func canClaim(_ state: borrowing State) throws(LockstepError) -> Bool {
         guard state.ring != nil else {
             if let reason = reasonToRefuse(state) { throw reason }
@@ -390,7 +391,7 @@ final class SendQueue: Sendable {
         return state.waiting.isEmpty && state.carryover.isEmpty
     }
 
-    /// Claims space when there is room, behind everybody who waits already.
+    /// Claims space when there is room, after all tasks that are already waiting.
     nonisolated(nonsending) func waitForSpace(_ byteCount: Int, upTo count: Int, deadline: Int64) async throws
         -> RingSpace
     {
@@ -399,7 +400,7 @@ final class SendQueue: Sendable {
             return state.waitersEver
         }
         return try await withTaskCancellationHandler {
-            // Who has been given space already must take it, or nobody would ever end that claim.
+            // A cancelled task must still take space that it has been given, or that claim would never end.
             let reply = PendingReply(onCancel: .waitsOn)
             let waiter = Waiter(byteCount: byteCount, count: count, reply: reply, deadline: deadline, number: number)
             let refusal: (any Error)? = state.withLock { state in
@@ -427,7 +428,7 @@ final class SendQueue: Sendable {
         }
         guard let waiter else { return }
         waiter.reply.fail(CancellationError())
-        // Who waited behind it may need less room.
+        // The next waiter may need less room.
         mark()
     }
 
@@ -440,7 +441,8 @@ final class SendQueue: Sendable {
         if isFirst { poller.mark(shard) }
     }
 
-    /// The same for a task that waits for the outcome next. If it may turn the poller's loop, it sends the message itself.
+    /// Commits a message for a task that is about to wait for the outcome. If the task may turn the poller's loop, it
+    /// sends the message itself.
     func commitAwaiting(_ space: RingSpace, deadline: Int64) throws(LockstepError) -> PendingReply {
         if let reply = poller.send(space, in: shard, deadline: deadline) {
             guard !reply.isAnswered else { return reply }
@@ -510,7 +512,7 @@ final class SendQueue: Sendable {
         }
     }
 
-    /// Tells what became of the ring, serves those who wait, and takes what was committed; true if somebody waits on.
+    /// Applies the ring's progress, serves waiting tasks and takes the commits; returns true if a caller still waits.
     func exchange(
         _ progress: RingProgress, received: UInt64, commits: inout [Commit], own: inout OwnMessages
     ) -> Bool {
@@ -604,7 +606,7 @@ final class SendQueue: Sendable {
         _ = Array(queries).expired(at: now, OwnMessages.unanswered)
     }
 
-    /// Fails everybody: the poller does not come back.
+    /// Fails all callers, including those that the poller has taken, because the poller will not run again.
     func abandon(because error: LockstepError) {
         let (awaited, queries) = state.withLock { state in
             defer { state.unansweredUnmarked = [] }
@@ -616,7 +618,7 @@ final class SendQueue: Sendable {
         for (_, waiting) in awaited + inFlight { waiting.fail(.unknown(after: error), queries: error) }
     }
 
-    /// Fails everybody who waits, and everybody who comes later; returns who waited for committed messages.
+    /// Fails all unsent and future calls; returns the calls that wait for committed messages.
     func close(because error: LockstepError) -> Deque<OwnMessages.Awaited> {
         let (unsent, inFlight) = state.withLock { state in
             state.failure = state.failure ?? error

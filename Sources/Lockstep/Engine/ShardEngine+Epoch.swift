@@ -109,7 +109,7 @@ extension ShardEngine {
         for query in active.value.own.unmarked.takeAll() { queue.ask(query) }
     }
 
-    /// Nobody waits any longer for what was sent; it is delivered if its time comes.
+    /// Fails the callers that wait for sent messages; the messages may still be delivered.
     mutating func failInFlight(_ error: LockstepError) {
         active?.value.own.abandon(error)
     }
@@ -125,7 +125,7 @@ extension ShardEngine {
     /// True if the replica was given its state, or may still turn out to have been given all of it.
     var mayBeRestored: Bool { !hasFailed && (backlog?.isPromising ?? isRestored) }
 
-    /// Who could give it.
+    /// The members that can provide the state.
     var sources: [View.Member] { active?.value.part.sources ?? [] }
 
     /// True if the replica takes part in a view with its state.
@@ -148,8 +148,8 @@ extension ShardEngine {
         for request in exchange(&stateRequests, with: []) { giveState(request) }
     }
 
-    /// Takes a state that another replica had at a position of this view. What ends that is told with the number of the
-    /// attempt, and counts only if that is still ``attempt``.
+    /// Restores the state that another replica had at a position of this view. `done` gets the result and the number of
+    /// the attempt; the result counts only if that number is still ``attempt``.
     mutating func restore(
         from snapshot: ReplicaSnapshot, at position: UInt64,
         then done: @escaping @Sendable (_ attempt: UInt64, Result<Void, any Error>) -> Void

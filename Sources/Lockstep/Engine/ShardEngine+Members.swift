@@ -22,7 +22,7 @@ extension ShardEngine {
         for call in calls { serve(call, in: view) }
     }
 
-    /// What waits for this replica does not run.
+    /// Refuses the calls that wait for this replica to be ready.
     mutating func refuseEarly(_ reason: LockstepError) {
         for call in early { call.refuse(reason.message) }
         early = []

@@ -24,7 +24,7 @@ struct ShardEngine: ~Copyable {
     private var effectsDue: Int64?
     /// True once the replica was given its state: the others may not know that yet.
     var isRestored = false
-    /// What it has to execute behind the state that it waits for, and until then it sends nothing; nil once it has it.
+    /// The messages to run once the state has arrived; until then the replica sends nothing. Nil once it has the state.
     var backlog: Backlog?
     /// How often it was given a state, or needed none any more.
     var attempt: UInt64 = 0
@@ -35,7 +35,7 @@ struct ShardEngine: ~Copyable {
     /// The last question about its placement that was answered.
     private var answered: UInt64 = 0
 
-    /// What there is only in a view where every member hosts the group.
+    /// The state that exists only in a view where every member hosts the group.
     struct Active: ~Copyable {
         var core: OrderedMulticast
         var own: OwnMessages
@@ -83,7 +83,7 @@ struct ShardEngine: ~Copyable {
 
     var isHeld: Bool { active?.value.isHeld ?? false }
 
-    /// True if somebody waits for something here.
+    /// True if a caller or a pending effect waits on this shard.
     var isAwaited: Bool {
         if !hasFailed, hasWaiters || effectsDue != nil { return true }
         if replica.threadedCalls?.isEmpty == false { return true }
@@ -98,7 +98,7 @@ struct ShardEngine: ~Copyable {
         return active.value.mostWaiting
     }
 
-    /// What the placement gives, unless that was asked already.
+    /// Evaluates the placement; returns nil if the question was already answered or the shard has failed.
     mutating func lay(_ request: PlacementContext, as question: UInt64) -> PlacementPoll.Answer? {
         guard answered < question, !hasFailed else { return nil }
         answered = question
@@ -121,7 +121,7 @@ struct ShardEngine: ~Copyable {
     /// Looks so many times whether others have pushed something.
     func seesNews(looks: Int) -> Bool { !hasFailed && active?.value.core.seesNews(looks: looks) == true }
 
-    /// True if a turn may find something. Room in the ring, for which somebody waits, shows only when it is looked for.
+    /// True if a turn may find work. Room in the ring for a waiting task shows only when a turn looks for it.
     var mayHaveNews: Bool { hasNews || hasWaiters && !hasFailed }
 
     /// Sends a message of a task on this thread ahead of a turn: what it is known by, nil if it cannot be sent here now.
@@ -131,7 +131,7 @@ struct ShardEngine: ~Copyable {
         return active.value.send(message, fabric, queue)
     }
 
-    /// Somebody waits for the message that was sent last.
+    /// Records that `reply` waits for the message that was sent last.
     mutating func await(_ reply: PendingReply, _ id: MessageID) {
         reply.id = id
         earliestDeadline = min(earliestDeadline, reply.deadline)
@@ -182,7 +182,8 @@ struct ShardEngine: ~Copyable {
         serveStateRequests()
     }
 
-    /// What is in flight has an unknown outcome, what is queued was not executed, and more is not taken.
+    /// Ends all calls: those in flight have an unknown outcome, queued ones were not executed, and new ones are
+    /// refused.
     mutating func endCalls(because error: LockstepError) {
         // Also calls that are carried from view to view, and a shard that is in none.
         for (_, waiting) in queue.close(because: error) { waiting.fail(.unknown(after: error), queries: error) }
@@ -224,7 +225,7 @@ struct ShardEngine: ~Copyable {
         if let active { lags.note(active.value.core.receivedByMember, at: now) }
     }
 
-    /// Who holds the shard back, by place.
+    /// Returns the members that delay delivery, each identified by its position in the shard.
     mutating func slowMembers(at now: Int64) -> [LagWatch.Lag] {
         noteLags(at: now)
         return lags.lags(at: now)
@@ -314,7 +315,7 @@ extension ShardEngine.Active {
         own.held.show()
     }
 
-    /// What goes to the others at once is little; the turn that follows does the rest while they work on it.
+    /// Pushes a message to the other members with minimal work; the next turn does the rest while they process it.
     mutating func send(_ message: RingSpace, _ fabric: any Fabric, _ queue: SendQueue) -> MessageID? {
         guard mayChange, let id = queue.take(with: message, into: &commits, own: &own) else { return nil }
         _ = sendCommitted(queue)
@@ -324,7 +325,7 @@ extension ShardEngine.Active {
         return id
     }
 
-    /// True if no view has begun without this member. Whoever has wedged the view waits for its trim.
+    /// Returns true if no view has begun without this member. A member that has wedged the view waits for its trim.
     private func mayDeliver(_ lease: Lease) -> Bool { mayChange && lease.holdsOrWakes }
 
     /// Answers the queries that see now what they have to; false if there were none.

@@ -6,11 +6,11 @@ struct ShardTable {
     private(set) var engines: [ThreadBound<ShardEngine>?] = []
     /// The shard of each bell, for those that are active here.
     private var shardOfBell: [Int?] = []
-    /// What the next turn has to look at.
+    /// The shards that the next turn has to visit.
     private(set) var changed = ShardSet()
-    /// What this turn looks at.
+    /// The shards that the current turn visits.
     private(set) var turning = ShardSet()
-    /// Where somebody waits, so that there are deadlines.
+    /// The shards that have waiters, and therefore deadlines.
     private(set) var awaited = ShardSet()
 
     subscript(shard: Int) -> ThreadBound<ShardEngine>.Place? {
@@ -53,14 +53,14 @@ struct ShardTable {
         for case .some(let shard) in shardOfBell { changed.insert(shard) }
     }
 
-    /// What has changed was looked at.
+    /// Clears the set of changed shards, which the caller handles itself.
     mutating func forgetChanged() { changed.removeAll() }
 
-    /// What has changed is looked at now.
+    /// Makes the changed shards those of the current turn.
     mutating func beginTurn() { swap(&changed, &turning) }
 
     mutating func endTurn() { turning.removeAll() }
 
-    /// Forgets where nobody waits any more.
+    /// Removes the shards that have no more waiters from `awaited`.
     mutating func forgetAnswered() { awaited.keep { shard in engines[shard]?.value.isAwaited == true } }
 }

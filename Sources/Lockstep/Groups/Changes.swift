@@ -1,5 +1,5 @@
-/// What the updates of a group publish, as this node's replica executes them. It ends with an error when the node is out
-/// of the cluster.
+/// The changes that a group's updates publish, as this node's replica executes them. The sequence ends with an error
+/// when the node is out of the cluster.
 ///
 /// ```swift
 /// for try await news in inventory.group.changes {
@@ -43,7 +43,7 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     }
 }
 
-/// What a reader of ``Group/changes`` gets.
+/// An element of ``Group/changes``.
 public enum Publication<Change: Sendable>: Sendable {
     /// An update has published this. Its ``UpdateContext/version`` is the same on all members; one update may publish
     /// several changes.
@@ -56,7 +56,7 @@ public enum Publication<Change: Sendable>: Sendable {
 extension Publication: Equatable where Change: Equatable {}
 
 extension Group {
-    /// What updates publish on this node from now on: from when this is asked, not from when it is read.
+    /// The changes that updates publish on this node, starting when this property is read, not when iteration begins.
     ///
     /// In a client it is what comes behind the last update whose result it has, and then goes on though members die.
     public var changes: Changes<Replica> {
@@ -68,7 +68,7 @@ extension Group {
         return Changes(feed: feed, start: feed.end)
     }
 
-    /// The same, beginning behind a version that was read before, here or at another member.
+    /// Returns the changes published after a version that was read before, here or at another member.
     ///
     /// This node keeps the last changes (``GroupOptions/changesKept``). If some that come behind that version are not
     /// kept, the first element is ``Publication/lagged(version:)``.

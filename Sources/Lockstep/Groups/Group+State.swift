@@ -11,10 +11,10 @@ extension Group {
     ///
     /// - Parameters:
     ///   - timeout: For how long; by default as long as a call may take.
-    ///   - condition: What has to be true. It must not keep the queries.
-    /// - Throws: What the condition throws; ``LockstepError/Code/timedOut``; ``LockstepError/Code/notExecuted`` if it could
-    ///   not be looked at before the deadline; ``LockstepError/Code/notMember`` or ``LockstepError/Code/excluded`` when
-    ///   the node is out of the cluster; or `CancellationError`.
+    ///   - condition: The condition to wait for. It must not keep the queries.
+    /// - Throws: The condition's error; ``LockstepError/Code/timedOut``; ``LockstepError/Code/notExecuted`` if the
+    ///   condition could not be checked before the deadline; ``LockstepError/Code/notMember`` or
+    ///   ``LockstepError/Code/excluded`` when the node is out of the cluster; or `CancellationError`.
     public func wait(
         timeout: Duration? = nil, until condition: @escaping @Sendable (Replica.Queries) throws -> Bool
     ) async throws {

@@ -39,7 +39,7 @@ extension PendingReply {
     }
 }
 
-/// Somebody who waits until a group has enough replicas with its state.
+/// A caller that waits until a group has enough replicas with its state.
 struct ReplicaWaiter: Sendable {
     let group: GroupID
     let count: Int

@@ -1,7 +1,7 @@
 /// A group as its members and clients call it. ``ReplicatedActor/Handle`` wraps it with the methods of the actor.
 public struct Group<Replica: ReplicatedActor>: Sendable {
     let way: GroupWay
-    /// What the queries of this handle may miss.
+    /// The consistency of this handle's queries: which updates they may miss.
     public internal(set) var consistency: Consistency
     /// How long a call through this handle may take, in nanoseconds. `Int64.max` stands for the time that the node or the client allows:
     /// an optional would make each copy of a handle slower.
@@ -81,7 +81,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// A task that is cancelled while it waits for room has sent nothing, and gets `CancellationError`; later, the
     /// outcome is unknown.
     ///
-    /// - Throws: What the method throws, or a ``LockstepError``.
+    /// - Throws: The method's error, or a ``LockstepError``.
     @inlinable
     public nonisolated(nonsending) func update<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
@@ -176,7 +176,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         Call(try await way.client.begin(method, within: timeout, arguments)) { _ in }
     }
 
-    /// Asks this node's replica, or a client's member. What it sees is as ``consistency`` says.
+    /// Runs a query on this node's replica, or on a client's member, with the handle's ``consistency``.
     public nonisolated(nonsending) func query<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {

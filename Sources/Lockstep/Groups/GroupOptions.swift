@@ -6,7 +6,7 @@ public struct GroupOptions: Sendable, Hashable {
     /// The size of the group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message
     /// is a quarter of it. Nil stands for ``NodeConfiguration/ringBytes``.
     public var ringBytes: Int?
-    /// False for a member that only receives: it has no ring, nobody waits for its place in the order, and its own
+    /// False for a member that only receives: it has no ring, no member waits for its turn in the order, and its own
     /// updates throw ``LockstepError/Code/notSender``.
     public var sends = true
     /// Updates between two comparisons of the replicas' states, by hash; 0 for none. While hashing takes more than a
@@ -45,7 +45,7 @@ public struct GroupOptions: Sendable, Hashable {
     /// For tests: no audit is left out.
     package var auditsAll = false
 
-    /// What suits most groups.
+    /// Creates the default options, which suit most groups.
     public init() {}
 
     /// The thread that runs a replica.

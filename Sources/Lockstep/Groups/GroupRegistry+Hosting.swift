@@ -28,7 +28,7 @@ extension GroupRegistry {
                 let poller = channel.queue.poller
                 let driver = EffectDriver(
                     queue: channel.queue, worker: worker, tasks: pollers.executor(of: poller))
-                // Nobody watches what a dedicated thread is at.
+                // The progress of a dedicated thread is not watched.
                 let progress = thread == nil ? poller.progress : PollerProgress()
                 return ActorReplica(
                     first, channel.queue, driver, options: options, progress: progress, logger: logger

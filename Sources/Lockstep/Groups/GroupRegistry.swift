@@ -156,7 +156,8 @@ final class GroupRegistry: Sendable {
         try await on(poller) { loop, answer in answer(body(loop)) }
     }
 
-    /// The same for something that answers later.
+    /// Runs `body` between two turns of a poller, and waits for the value that it passes to its callback, perhaps
+    /// later.
     func on<Value: Sendable>(
         _ poller: Poller,
         _ body: @escaping @Sendable (PollerLoop, @escaping @Sendable (Value?) -> Void) -> Void

@@ -8,7 +8,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let poller: Int
     /// The members that do not host it yet, by name.
     public let missing: [String]
-    /// Who has its replicas.
+    /// The placement of the group's replicas on the members.
     public let placement: Placement
     /// How this member's replica is given the state; nil if it has it.
     public let transfer: Transfer?
@@ -22,8 +22,8 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let timers: Int
     /// How many calls of other groups and effects outside wait to be done.
     public let outbox: Int
-    /// The members that have not received what others have, the last first. Whoever stays here holds the group back:
-    /// nothing is delivered before every member has it.
+    /// The members that have received less than others, the furthest behind first. A member that stays in this list
+    /// delays the group: no message is delivered before every member has it.
     public let slow: [SlowMember]
     /// How the replicas came to differ, nil as long as they are equal. Nothing mends itself then: restart the member
     /// whose replica is wrong, and look for what the methods that ran do differently in two processes.
@@ -33,21 +33,21 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public struct Placement: Sendable, Hashable, Codable {
         /// The placement's own name, such as `3 replicas, at least 2`.
         public let name: String
-        /// Who has a replica with the state.
+        /// The members that have a replica with the state.
         public let replicas: [String]
-        /// Who has a replica that is being given the state. It receives every update meanwhile.
+        /// The members whose replica is being given the state. They receive every update meanwhile.
         public let restoring: [String]
-        /// Who hosts the group without a replica, and takes over when one is gone.
+        /// The members that host the group without a replica, and take over when one is gone.
         public let spares: [String]
         /// Why calls wait though the group is active; nil if they do not.
         public let suspension: String?
-        /// What is not as safe as it could be, such as replicas on one host.
+        /// The risks of this placement, such as replicas on one host.
         public let warnings: [String]
     }
 
     /// A state on its way to a member.
     public struct Transfer: Sendable, Hashable, Codable {
-        /// Who gives it.
+        /// The name of the member that sends the state.
         public let source: String
         /// How much of it has come, encoded.
         public let bytes: Int
@@ -68,7 +68,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     }
 }
 
-/// What a replica says of itself between two updates.
+/// The status of a replica, taken between two updates.
 struct ReplicaStatus: Sendable {
     let updates: UInt64
     /// Hashes the state as it was then, on any thread.

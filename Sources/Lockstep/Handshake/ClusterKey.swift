@@ -1,4 +1,4 @@
-/// What the nodes of a cluster prove to each other that they know, before they say anything else.
+/// The secret that the nodes of a cluster prove to each other that they know, before they send anything else.
 ///
 /// ```swift
 /// var configuration = NodeConfiguration(cluster: "shop", name: "a", expecting: 3)
@@ -14,7 +14,7 @@ public struct ClusterKey: Sendable, Hashable {
         case secret([UInt8])
     }
 
-    /// A shorter one could be guessed from a handshake that somebody has listened to.
+    /// The allowed sizes in bytes. A shorter key could be guessed from an overheard handshake.
     private static let sizes = 16...1024
 
     private let source: Source
@@ -23,7 +23,7 @@ public struct ClusterKey: Sendable, Hashable {
     /// `$XDG_STATE_HOME` or, without that, in `~/.local/state`. So all nodes of one user on one host have the same.
     public static let ofThisUser = ClusterKey(source: .ofThisUser)
 
-    /// The bytes of a file, all of them: 16 to 1024, random. Nobody but its owner may be able to read or write it
+    /// The bytes of a file, all of them: 16 to 1024, random. Only the file's owner may be able to read or write it
     /// (mode 600 or 400).
     public static func file(_ path: String) -> ClusterKey { ClusterKey(source: .file(path)) }
 

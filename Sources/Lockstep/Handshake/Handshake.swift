@@ -1,8 +1,8 @@
 /// How the two ends of a connection prove to each other that they know the cluster's key, before either says anything
 /// else. `docs/handshake.md` has the bytes and the reasons.
 ///
-/// Each end draws a nonce and proves that it knows the key by a code over both nonces (HMAC-SHA256). What is signed
-/// names the role, so that nobody can be sent its own proof, and the address, so that a proof is good for one
+/// Each end draws a nonce and proves that it knows the key by a code over both nonces (HMAC-SHA256). The signed data
+/// names the role, so that neither end can be sent its own proof, and the address, so that a proof is good for one
 /// place only.
 struct Handshake {
     /// Which end this is, as the proofs name it.
@@ -37,7 +37,7 @@ struct Handshake {
         (0..<nonceBytes).map { _ in UInt8.random(in: .min ... .max) }
     }
 
-    /// What the caller says first.
+    /// The caller's first message.
     var greeting: HandshakeMessage { .greeting(nonce: own) }
 
     /// Takes the other's next message, and returns what to answer, if anything.

@@ -2,7 +2,7 @@
 enum HandshakeMessage: Hashable {
     /// The caller begins.
     case greeting(nonce: [UInt8])
-    /// Whom it has called answers, and proves that it knows the key.
+    /// The called end answers, and proves that it knows the key.
     case answer(nonce: [UInt8], proof: [UInt8])
     /// The caller proves it, too.
     case proof([UInt8])

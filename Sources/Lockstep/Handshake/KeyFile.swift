@@ -18,7 +18,7 @@ struct KeyFile {
 
     /// Nil if there is no such file.
     func readIfThere() throws(LockstepError) -> [UInt8]? {
-        // Without waiting for anybody who may write, if it is a pipe.
+        // Non-blocking, so that opening a pipe does not wait for a writer.
         let number = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard number >= 0 else {
             if errno == ENOENT { return nil }
@@ -50,14 +50,14 @@ struct KeyFile {
         }
     }
 
-    // MARK: - What is wrong with it
+    // MARK: - Errors
 
     private var wrongSize: LockstepError {
         let size = sizes.count == 1 ? "\(sizes.lowerBound)" : "\(sizes.lowerBound) to \(sizes.upperBound)"
         return problem("does not have \(size) bytes, as a key has. Put another there, and restart all nodes.")
     }
 
-    /// What a system call said.
+    /// Returns the error for a failed system call, with the text of `errno`.
     func failed(_ what: String) -> LockstepError {
         problem("cannot be \(what): \(String(cString: strerror(errno))). \(Self.otherWay)")
     }

@@ -6,7 +6,7 @@ import LockstepProtocol
 struct Candidacy {
     let inbox: MeshInbox
     let mesh: Mesh
-    /// Who was in the cluster when this node found it.
+    /// The members of the cluster when this node found it.
     let members: [MeshNode]
     let deadline: Int64
 
@@ -17,7 +17,7 @@ struct Candidacy {
     /// The node has to begin anew: its place is another's, or those whom it followed are gone.
     struct TryAgain: Error {}
 
-    /// Learns the view, and takes a place that nobody in it has.
+    /// Learns the view, and takes a place that none of its members has.
     func begin() async throws -> (me: MemberRecord, view: MembershipView) {
         var looks = 0
         while inbox.told == nil {

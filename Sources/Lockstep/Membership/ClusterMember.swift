@@ -21,11 +21,11 @@ final class ClusterMember: MembershipHost, MembershipPort {
         /// Nil until this node is a member.
         var feed: ViewFeed?
         var view: MembershipView?
-        /// Who waits for this node to be a member, or to be out.
+        /// The tasks that wait for this node to become a member, or to be out of the cluster.
         var joining: CheckedContinuation<ViewFeed, any Error>?
         var waitingForEnd: [CheckedContinuation<Void, Never>] = []
         var ending: LockstepError?
-        /// Why this node leaves, if nobody asked it to.
+        /// The reason why this node leaves, if it was not asked to.
         var reason: LockstepError?
         /// True while this member, which is about to leave, has what others need.
         var isNeeded = false
@@ -68,10 +68,10 @@ final class ClusterMember: MembershipHost, MembershipPort {
     /// How the last views began, the latest last.
     var changes: [ViewChangeReport] { state.withLock(\.changes) }
 
-    /// What moves the bytes between this node and another, and why.
+    /// Returns the kind of link between this node and another, and why it was chosen.
     func link(to node: UInt64) -> (NodeStatus.Link, reason: String)? { inbox.link(to: node) }
 
-    /// Why this node is out of the cluster, if nobody asked it to leave.
+    /// The reason why this node is out of the cluster, if it was not asked to leave.
     var failure: LockstepError? { state.withLock { $0.ending.flatMap { $0.code == .notMember ? nil : $0 } } }
 
     /// True until this node is a member, or has given up.
@@ -146,7 +146,7 @@ final class ClusterMember: MembershipHost, MembershipPort {
         rendezvous.leave()
     }
 
-    /// What members call on this one alone, and what they answer it.
+    /// The calls that members make to this member alone, and their answers to its calls.
     var calls: MemberCalls { parts.calls }
 
     /// Tells a node something.
@@ -354,14 +354,14 @@ final class ClusterMember: MembershipHost, MembershipPort {
         }
         exchange.close()
         logger.info("this node is out of the cluster", metadata: ["reason": "\(error.message)"])
-        // Who is excluded delivers nothing more: the others know better what became of it.
+        // An excluded member delivers nothing more: the others know better what became of it.
         parts.pollers.runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
         finishJoining(.failure(error))
         if exclusion == .left || !parts.comesBack { feed?.end() }
         for waiter in waiting { waiter.resume() }
     }
 
-    // MARK: - What the poller asks for
+    // MARK: - Requests from the poller
 
     func requestView(in view: UInt64) { driver.tell(.requestView(view)) }
 

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// What nodes tell each other beside the protocol: for those who join, and for replicas that need state.
+/// A message between nodes outside the protocol: for joining nodes, and for replicas that need state.
 enum ClusterMessage: Codable, Sendable {
     /// From a node outside: which view is it?
     case whichView
@@ -32,7 +32,7 @@ enum ClusterMessage: Codable, Sendable {
         let info: [UInt8]
     }
 
-    /// A view, as whoever joins has to know it.
+    /// A view, as a joining node has to know it.
     struct ViewRecord: Codable, Sendable {
         let number: UInt64
         let members: [NodeRecord]

@@ -1,7 +1,7 @@
 import LockstepProtocol
 
 extension LockstepError {
-    /// What becomes of calls that are on their way.
+    /// The error for calls in flight when this node loses the majority.
     static let noMajority = LockstepError(
         .outcomeUnknown,
         """

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-// What the members know of each other beside their places is what each introduced itself with.
+// Beside its place, a member's record holds the details that the node introduced itself with.
 extension MemberRecord {
     init(_ peer: Peer, _ node: MeshNode) {
         var writer = ControlWriter()

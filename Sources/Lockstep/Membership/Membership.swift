@@ -37,15 +37,15 @@ public actor Membership {
     /// How the last views began, as this node saw it, the latest last: at most 16.
     public nonisolated var changes: [ViewChangeReport] { member.changes }
 
-    /// What moves the bytes between this node and a member, and why.
+    /// Returns the kind of link between this node and a member, and why it was chosen.
     nonisolated func link(to other: View.Member) -> (NodeStatus.Link, reason: String)? {
         member.link(to: other.incarnation)
     }
 
-    /// What this node has asked of its RDMA device; nil if it has opened none.
+    /// The counts of this node's requests to its RDMA device; nil if it has opened none.
     package nonisolated var rdmaCounts: NodeStatus.RDMA? { rdma.flatMap { NodeStatus.RDMA($0) } }
 
-    /// Why this node is out of the cluster, if nobody asked it to leave.
+    /// The reason why this node is out of the cluster, if it was not asked to leave.
     nonisolated var failure: LockstepError? { member.failure }
 
     private init(
@@ -60,7 +60,7 @@ public actor Membership {
         self.logger = logger
     }
 
-    /// What a node brings into its cluster.
+    /// The resources that a node brings into its cluster.
     struct Parts: Sendable {
         let region: SharedMemoryRegion
         let layout: MembershipLayout

@@ -18,7 +18,7 @@ final class MembershipDriver: Sendable {
         var hasEnded = false
     }
 
-    /// What other threads have to tell the membership.
+    /// An order from another thread to the membership's thread.
     enum Order: Sendable {
         /// The memory of a node is here.
         case connected(MemberRecord, any PeerMemory)
@@ -56,12 +56,12 @@ final class MembershipDriver: Sendable {
     func start(_ make: @escaping @Sendable () throws -> MembershipLoop) throws(LockstepError) {
         do {
             _ = try BlockingThread(name: "lockstep-member") { [self] in
-                // It runs for microseconds and then sleeps. Where cores are busy it should not have to wait for its turn
-                // behind others that do not: a process that dies has its core for milliseconds. A real-time priority
-                // would be more, and takes everything from everybody where a host has hardly any processor left: then the
-                // updates that the heartbeats vouch for stand still. A kernel that knows of no slices does without.
+                // The thread runs for microseconds and then sleeps. On busy cores it should not wait behind threads
+                // that run longer: a dying process holds its core for milliseconds. A real-time priority would do more,
+                // but starves all other threads on a host with hardly any processor left: the updates that the
+                // heartbeats vouch for then stall. A kernel without slices does without.
                 _ = lockstep_slice(Self.slice)
-                // What cannot be made here says so to whoever waits for the first view.
+                // If the loop cannot be made, the thread ends and the error is dropped.
                 guard let loop = try? make() else { return }
                 loop.run(takeOrders)
                 let left = inbox.withLock { inbox in

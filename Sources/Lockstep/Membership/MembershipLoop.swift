@@ -3,7 +3,7 @@ import LockstepFabric
 import LockstepProtocol
 import Logging
 
-/// What the membership's thread works on. It never leaves that thread.
+/// The state of the membership's thread, confined to that thread.
 final class MembershipLoop {
     private let host: any MembershipHost
     private let fabric: NodeFabric
@@ -11,10 +11,10 @@ final class MembershipLoop {
     private let me: MemberRecord
     private let machine: ThreadBound<MembershipMachine>
     private let layout: MembershipLayout
-    /// The memory of every node that this one is connected with, by incarnation. Those who are gone stay for two views:
-    /// until then somebody may read it.
+    /// The memory of every connected node, by incarnation. That of a departed node stays for two views, since it may be
+    /// read until then.
     private var mirrors: [UInt64: any PeerMemory] = [:]
-    /// Who has which place in the fabric's tables.
+    /// The node at each place in the fabric's tables.
     private var places: [Peer: MemberRecord] = [:]
     private var dead: Set<UInt64> = []
     /// Members whose memory is out of reach, and asked for again.
@@ -68,7 +68,7 @@ final class MembershipLoop {
         if case .push(let ranges, _) = effect { ranges.allSatisfy { $0 == layout.pulse } } else { false }
     }
 
-    // MARK: - What has happened
+    // MARK: - Events
 
     private func take(_ order: MembershipDriver.Order) {
         switch order {
@@ -105,8 +105,8 @@ final class MembershipLoop {
         if let installation = pending { install(installation) }
     }
 
-    /// A node is connected with again. What was pushed to it may be lost, so that the view has to end; what is new of it
-    /// are rows alone until then.
+    /// Replaces the memory of a node that has reconnected. Data pushed to it may be lost, so the view has to end; until
+    /// then only rows come from the new memory.
     private func replace(_ former: any PeerMemory, by mirror: any PeerMemory, of record: MemberRecord) {
         guard mirror is any RemoteMemory, mirror !== former, places[record.peer] == record else { return }
         _ = fabric.disconnect(record.peer)
@@ -180,7 +180,7 @@ final class MembershipLoop {
             others: Dictionary(uniqueKeysWithValues: members.map { ($0.incarnation, machine.value.stall(of: $0)) }))
     }
 
-    // MARK: - What is to be done
+    // MARK: - Actions
 
     private func perform(_ effect: MembershipEffect) {
         switch effect {
@@ -200,7 +200,7 @@ final class MembershipLoop {
 
     private func push(_ ranges: [Range<Int>], to peers: PeerSet) {
         for range in ranges { fabric.push(range, to: peers) }
-        // A heartbeat wakes nobody: who sleeps looks at it soon enough.
+        // A heartbeat wakes no peer: a sleeping peer reads it soon enough.
         guard ranges.contains(where: { $0 != layout.pulse }) else { return fabric.flush(peers) }
         fabric.notify(peers, of: Bell.all) { true }
     }
@@ -255,7 +255,7 @@ final class MembershipLoop {
     }
 }
 
-/// What a node does for its membership, on whatever thread it likes.
+/// The work that a node does for its membership, on any thread.
 protocol MembershipHost: Sendable {
     /// Where the threads of this node say that an update takes long.
     var stalls: StallBoard { get }

@@ -2,7 +2,7 @@ import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
-/// What a node hears on its mesh, before it is a member and after.
+/// Receives the events of a node's mesh, before and after the node becomes a member.
 final class MeshInbox: Sendable {
     private let state = Mutex(State())
 
@@ -41,7 +41,7 @@ final class MeshInbox: Sendable {
             member?.calls.noteDisconnected(node)
             member?.exchange.noteDisconnected(node)
         case .message(let node, ClusterMessage.kind, let bytes, let descriptor):
-            // What no correct node sends is passed over.
+            // A message that no correct node sends is ignored.
             if let message = try? ClusterMessage(bytes) { take(message, from: node, descriptor) }
         case .message(let node, let kind, let bytes, _):
             state.withLock(\.member)?.calls.take(kind, bytes, from: node)
@@ -96,13 +96,13 @@ final class MeshInbox: Sendable {
             defer { state = State() }
             return state
         }
-        // What the member holds ends outside the lock.
+        // The member's resources are released outside the lock.
         _ = consume former
     }
 
     func mirror(of node: UInt64) -> (any PeerMemory)? { state.withLock { $0.mirrors[node] } }
 
-    /// What moves the bytes between this node and another, and why; nil if they are not connected.
+    /// Returns the kind of link to another node, and why it was chosen; nil if the node is not connected.
     func link(to node: UInt64) -> (NodeStatus.Link, reason: String)? {
         state.withLock { state in state.mirrors[node].map { (NodeStatus.Link($0), state.reasons[node] ?? "") } }
     }

@@ -12,7 +12,7 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
     /// This node.
     var me: Member { members[rank] }
 
-    /// What made it of the view before; nil for the first view of the cluster.
+    /// The change from the previous view; nil for the first view of the cluster.
     public let change: Change?
 
     /// How a view differs from the one before. It is a part of what the members have decided, so it is the same on all of
@@ -20,14 +20,14 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
     public struct Change: Sendable, Hashable {
         /// When it was proposed, by the clock of the member that did so.
         public let time: Timestamp
-        /// Who is new.
+        /// The members that are new.
         public let joined: [Member]
-        /// Who asked to leave, as they were in the view before.
+        /// The members that asked to leave, as they were in the view before.
         public let left: [Member]
         /// Whose process has ended without that, as the kernel told, as they were in the view before.
         public let failed: [Member]
-        /// Who was not heard any more and may still run: a process that was stopped, or cut off. As they were in the
-        /// view before.
+        /// The members that were no longer heard and may still run (stopped or cut off), as they were in the view
+        /// before.
         public let silent: [Member]
 
         /// All who are gone, in the order of their ranks in the view before.
@@ -52,9 +52,9 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         /// Where it listens for nodes of other hosts, nil if it does not.
         package let address: NodeAddress?
 
-        /// What it is to the cluster.
+        /// The member's role in the cluster.
         public var role: NodeRole { traits.role }
-        /// What it says of itself and of where it is.
+        /// The labels that describe the member and its location.
         public var labels: NodeLabels { traits.labels }
 
         init(

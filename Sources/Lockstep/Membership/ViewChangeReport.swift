@@ -10,7 +10,7 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
     public let view: UInt64
     /// When this node first saw a reason for the change, by its own clock.
     public let began: Timestamp
-    /// Who did not hear whom.
+    /// The reports of members that did not hear another member.
     public let accusations: [Accusation]
     /// The members that are new, by name.
     public let joined: [String]
@@ -20,11 +20,11 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
     public let failed: [String]
     /// Those that were not heard any more.
     public let silent: [String]
-    /// Who led the change, as far as this node knows.
+    /// The name of the member that led the change, as far as this node knows.
     public let leader: String?
     /// The ballot in which that was, as far as this node knows. A high one means that several tried to lead.
     public let ballot: UInt64
-    /// What this node saw of the change, in order. A phase may be missing: one that another member went through alone.
+    /// The steps that this node saw, in order. A phase that another member went through alone may be missing.
     public let steps: [Step]
 
     /// One member did not hear another.
@@ -47,17 +47,17 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
 
     /// The end of one phase of the change.
     public struct Step: Sendable, Hashable, Codable {
-        /// What was reached.
+        /// The phase that was reached.
         public let phase: Phase
         /// The time from the beginning of the change until then.
         public let after: Duration
     }
 
-    /// What a change of views goes through.
+    /// A phase of a view change.
     public enum Phase: String, Sendable, Hashable, Codable, CaseIterable {
         /// This node has stopped its groups, and told how far they got.
         case wedged
-        /// Everybody whom it hears has, and all have promised the same ballot.
+        /// All members that this node hears have wedged and promised the same ballot.
         case promised
         /// It has proposed the next view, or accepted a proposal.
         case proposed

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Hands the views of a node to everybody who watches them, from the current one on.
+/// Hands the views of a node to every watcher, from the current one on.
 final class ViewFeed: Sendable {
     private let state: Mutex<State>
 

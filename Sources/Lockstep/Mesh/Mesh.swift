@@ -5,9 +5,10 @@ import Synchronization
 /// A node's connections to the others of its cluster: they exchange their memory when they meet, and then small
 /// messages, apart from the memory through which groups speak.
 ///
-/// For its own host each node listens at an address that its cluster and its incarnation give; only processes of its own
-/// user that know the cluster's key may connect. For others a node listens at its port, and memory is exchanged by
-/// connections of the fabric (``MeshBranch``), or by an RDMA device. One thread sleeps until somebody says something; nobody can hold it up.
+/// For its own host each node listens at an address that its cluster and its incarnation give; only processes of its
+/// own user that know the cluster's key may connect. For others a node listens at its port, and memory is exchanged by
+/// connections of the fabric (``MeshBranch``), or by an RDMA device. One thread sleeps until a message arrives; no peer
+/// can hold it up.
 package final class Mesh: Sendable {
     package typealias Handler = @Sendable (MeshEvent) -> Void
 
@@ -48,7 +49,7 @@ package final class Mesh: Sendable {
     /// Connects in a moment to a node that was not reached: it may only have had no time to answer.
     package func connectAgain(to node: MeshNode) { orders.give(.connectAgain(node)) }
 
-    /// Sends up to 64 KiB to a node. Without a connection to it, nothing happens. Who does not read loses its
+    /// Sends up to 64 KiB to a node. Without a connection to it, nothing happens. A node that does not read loses its
     /// connection when 4 MiB wait for it.
     package func send(_ kind: UInt16, _ bytes: [UInt8], with descriptor: Descriptor? = nil, to node: UInt64) {
         precondition(bytes.count <= ControlLimit.payloadBytesMax, "a message of the mesh has at most 64 KiB")
@@ -58,7 +59,7 @@ package final class Mesh: Sendable {
     /// Ends a connection, after what was sent there before; the other side hears that this node has left.
     package func disconnect(_ node: UInt64) { orders.give(.disconnect(node)) }
 
-    /// Says goodbye to everybody and ends. It waits for a running handler, unless it is called from it.
+    /// Says goodbye to all nodes and ends the mesh. Waits for a running handler, unless called from it.
     package func close() {
         orders.give(.close)
         thread.finish()
@@ -78,7 +79,7 @@ protocol MeshPort: Sendable {
 
 extension Mesh: MeshPort {}
 
-/// What a mesh is made from.
+/// The settings and resources that a mesh is made from.
 struct MeshPlan: Sendable {
     /// Nodes of other clusters are refused.
     let cluster: String
@@ -117,7 +118,7 @@ struct MeshPlan: Sendable {
     }
 }
 
-/// What a mesh between hosts needs.
+/// The resources that a mesh between hosts needs.
 struct MeshNetwork: Sendable {
     let endpoint: StreamEndpoint
     /// This node's memory, whose threads are woken by what arrives.
@@ -127,7 +128,7 @@ struct MeshNetwork: Sendable {
     let rdma: RDMAUse
 }
 
-/// What the rest of the process wants of the mesh's thread.
+/// The orders that the rest of the process gives the mesh's thread.
 final class MeshOrders: Sendable {
     enum Order: Sendable {
         case connect(MeshNode)

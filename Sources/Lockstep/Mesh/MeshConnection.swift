@@ -6,7 +6,7 @@ final class MeshConnection {
     /// Nil once it is closed.
     private(set) var socket: (any ControlSocket)?
     let process: Int32
-    /// Whom this node has called; nil if it was called.
+    /// The node that this node has called; nil for an incoming connection.
     let called: MeshNode?
     /// When the other side must have said who it is.
     var silentUntil: Int64
@@ -40,7 +40,7 @@ final class MeshConnection {
     func close() {
         socket = nil
         memory?.close()
-        // Who has said goodbye is still heard. Of anybody else both sides have to see the end alike.
+        // Data from a node that said goodbye may still arrive. Otherwise both sides must see the same end.
         if ending != .left { (memory as? any AgreedMemory)?.fence() }
     }
 
@@ -48,7 +48,7 @@ final class MeshConnection {
 
     var polled: pollfd { socket?.polled(forRoom: outbox.wantsRoom) ?? pollfd(reading: -1) }
 
-    /// When something has to be done though nobody says anything.
+    /// The time at which the connection needs attention even if no message arrives.
     var deadline: Int64? { !isWhole ? min(silentUntil, outbox.restsUntil ?? .max) : outbox.restsUntil }
 
     // MARK: - Sending

@@ -1,8 +1,8 @@
 import LockstepFabric
 
-/// What a node's mesh tells it.
+/// An event that a mesh reports to its node.
 package enum MeshEvent: Sendable {
-    /// A node is connected, whoever began it, and its memory is here, by a fabric that was chosen for a reason.
+    /// A node is connected, whichever side called; with its memory, and the reason for the choice of fabric.
     case connected(MeshNode, any PeerMemory, because: String)
     /// A connected node has sent something; messages of one node come in the order in which it sent them.
     case message(from: UInt64, kind: UInt16, [UInt8], Descriptor?)
@@ -22,7 +22,7 @@ package enum GoneReason: Sendable {
 
 /// Why two nodes are not connected.
 package enum MeshFailure: Error {
-    /// Nobody answers there: the node is gone, or stopped.
+    /// The node does not answer: it is gone, or stopped.
     case unreachable
     /// The other side does not want it, and says why.
     case refused(String)

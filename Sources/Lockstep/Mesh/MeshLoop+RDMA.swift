@@ -88,7 +88,7 @@ extension MeshLoop {
         }
     }
 
-    /// RDMA does not lead to a node after all, as this node has found out, or the other (`telling` nobody).
+    /// Gives up RDMA to a node that it does not reach after all. `telling` is nil if the other node found that out.
     func avoidRDMA(_ sentence: String, telling node: MeshNode?, on connection: MeshConnection) {
         guard let other = connection.node else { return }
         connection.memory?.close()

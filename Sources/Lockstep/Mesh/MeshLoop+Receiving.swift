@@ -71,7 +71,7 @@ extension MeshLoop {
         }
     }
 
-    /// Who has called says who it is as soon as both have proved that they know the key.
+    /// Takes a handshake step. The caller introduces itself once both ends have proved that they know the key.
     private func prove(_ step: HandshakeMessage, over connection: MeshConnection) throws(ControlFlaw) {
         if let reply = try connection.handshake.take(step) { send(.handshake(reply), on: connection) }
         if connection.called != nil { greet(connection) }
@@ -105,7 +105,7 @@ extension MeshLoop {
         guard connection.called.map({ $0.id == hello.id }) ?? (hello.id != plan.own.id) else {
             throw .malformed("it is another node's identity")
         }
-        // What the kernel says of the process counts, and not what the process says of itself.
+        // The process ID from the kernel takes precedence over the one that the peer reports.
         let node = MeshNode(
             name: hello.name, incarnation: hello.id,
             process: connection.process > 0 ? connection.process : hello.process,

@@ -2,7 +2,7 @@ import CLockstep
 import Glibc
 import LockstepFabric
 
-/// The thread of a mesh: a loop that sleeps in poll until somebody says or wants something.
+/// The thread of a mesh: a loop that sleeps in poll until a message or an order arrives.
 final class MeshLoop {
     let plan: MeshPlan
     private let orders: MeshOrders
@@ -54,7 +54,7 @@ final class MeshLoop {
     }
 
     private func follow(_ order: MeshOrders.Order) {
-        // Whoever was told to close hears and does nothing more.
+        // A closed mesh ignores all further orders.
         guard !isClosed else { return }
         switch order {
         case .connect(let node):
@@ -135,7 +135,7 @@ extension MeshLoop {
         if peer.user != getuid() {
             reject(connection, "The nodes of a cluster belong to one user: run this process as user \(getuid()).")
         } else if connections.count > ControlLimit.connectionsMax {
-            // Who only holds the door open makes room.
+            // An incoming connection that has not proved the key is closed first, to free its slot.
             let stranger = connections.first { $0.called == nil && !$0.handshake.isProven } ?? connection
             reject(stranger, "This node has too many connections: end the processes that are too many.")
         }

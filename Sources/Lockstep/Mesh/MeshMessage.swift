@@ -1,4 +1,4 @@
-/// What travels between two nodes.
+/// A message between two nodes.
 enum MeshMessage: Equatable {
     /// First in both directions.
     case handshake(HandshakeMessage)
@@ -6,7 +6,7 @@ enum MeshMessage: Equatable {
     case hello(cluster: String, MeshNode)
     case reject(MeshObjection, sentence: String)
     case goodbye
-    /// What the node's user sends.
+    /// A payload that the node's user sends.
     case post(kind: UInt16, [UInt8])
     /// Which node has called, on a connection for a channel of the fabric; and the answer.
     case branch(of: UInt64)

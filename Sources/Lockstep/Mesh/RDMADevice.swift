@@ -5,7 +5,7 @@ import Synchronization
 /// node's memory is locked from then on.
 final class RDMADevice: Sendable {
     let choice: RDMAChoice
-    /// What others are told of it.
+    /// The description of the device that other nodes receive.
     let reach: RDMAReach
     private let own: SharedMemoryRegion
     private let settings: VerbsSettings
@@ -19,11 +19,11 @@ final class RDMADevice: Sendable {
         self.settings = settings
     }
 
-    /// What the node has asked of it; nil until it is opened.
+    /// The counts of the node's requests to the device; nil until it is opened.
     var counts: VerbsCounts? { port.withLock { $0?.counts } }
 
-    /// Opens it, unless it is open. On a thread of its own the device's announcements become wake-ups, until nobody holds
-    /// the port any more.
+    /// Opens the device, unless it is open. A separate thread turns the device's events into wake-ups until the port is
+    /// released.
     @discardableResult
     func open() throws(FabricError) -> VerbsPort {
         try port.withLock { port throws(FabricError) in
@@ -46,7 +46,7 @@ final class RDMADevice: Sendable {
     }
 }
 
-/// What a node does with RDMA.
+/// A node's policy for using RDMA.
 enum RDMAUse: Sendable {
     /// Nothing, and why.
     case never(because: String)
@@ -80,7 +80,7 @@ enum RDMAUse: Sendable {
 }
 
 extension RDMAUse {
-    /// What a configuration asks for, with the devices of this host.
+    /// Chooses the use of RDMA from a configuration and the devices of this host.
     ///
     /// - Throws: If a device is asked for by name and cannot be used.
     init(_ configuration: NodeConfiguration, own: SharedMemoryRegion) throws(FabricError) {
@@ -92,7 +92,7 @@ extension RDMAUse {
         case .verbs(let device, let port, _):
             let choice = try RDMAChoice(among: RDMAPort.all(), device: device, port: port, reachedAt: host)
             let device = RDMADevice(choice, own: own, settings: settings)
-            // What is wrong with it is to be known before anybody waits for this node.
+            // Opened now, so that a fault shows before other nodes wait for this one.
             try device.open()
             self = .required(device)
         case .auto:

@@ -1,12 +1,12 @@
-/// What moves the bytes between the nodes of a cluster. What is asked for by name is taken, or joining fails.
+/// The transport between the nodes of a cluster. A transport requested by name is used, or joining fails.
 public enum FabricChoice: Sendable, Hashable {
     /// Shared memory between nodes of one host. Between those of different hosts RDMA where both have a device that leads to
     /// the other, and else TCP; the log and `lockstep status` say which, and why. Nodes that have neither
     /// ``NodeConfiguration/listen`` nor ``NodeConfiguration/seeds`` are all on one host.
     ///
-    /// What RDMA devices move is not encrypted, whatever protects the connections: where the network of the devices is not
-    /// yours alone, choose ``tcp(_:)``. ``NodeConfiguration/regionBytes`` of memory are locked then for the node itself, and as
-    /// many for each peer that is reached so.
+    /// RDMA traffic is not encrypted, whatever protects the connections: where the network of the devices is not yours
+    /// alone, choose ``tcp(_:)``. ``NodeConfiguration/regionBytes`` of memory are locked then for the node itself, and
+    /// as many for each peer that is reached so.
     case auto(Security = .tls())
     /// Memory that the processes of one host share: they need no address and no port.
     case sharedMemory
@@ -18,9 +18,9 @@ public enum FabricChoice: Sendable, Hashable {
     /// ```
     case tcp(Security = .tls())
     /// RDMA (InfiniBand or RoCE v2), between nodes of any hosts, which need ``NodeConfiguration/listen`` and
-    /// ``NodeConfiguration/seeds``: over connections that `Security` protects they agree on how their devices speak. What the
-    /// devices move is not encrypted, so their network has to be yours alone. ``NodeConfiguration/regionBytes`` of memory are
-    /// locked for the node itself, and as many for each peer.
+    /// ``NodeConfiguration/seeds``: over connections that `Security` protects they agree on how their devices speak.
+    /// The devices' traffic is not encrypted, so their network has to be yours alone. ``NodeConfiguration/regionBytes``
+    /// of memory are locked for the node itself, and as many for each peer.
     ///
     /// Without a device, the library for it, or enough memory that may be locked, joining fails, and the error says what to
     /// mend; `lockstep doctor` says it before.
@@ -35,27 +35,27 @@ public enum FabricChoice: Sendable, Hashable {
     ///   - port: The port of it, from 1; any if nil.
     case verbs(device: String? = nil, port: Int? = nil, Security = .tls())
 
-    /// What protects connections on their way.
+    /// The protection of connections in transit.
     public enum Security: Sendable, Hashable {
         /// TLS 1.3, in which both sides show a certificate of the cluster's own authority. `lockstep certificate` makes
         /// them.
         ///
-        /// All nodes must have the same. Who shows no certificate, one of another authority, cluster or node, or one
-        /// that is not valid now, is turned away: its own ``Node/join(_:logger:)`` throws
+        /// All nodes must have the same setting. A node that shows no certificate, one of another authority, cluster or
+        /// node, or one that is not valid now, is turned away: its own ``Node/join(_:logger:)`` throws
         /// ``LockstepError/Code/invalidConfiguration``, the log of the node that it has called says why, and the
         /// cluster goes on.
         ///
         /// The package's trait `TLS` is needed: in a program that was built without it, nodes of several hosts and their
         /// clients have to ask for ``plaintext`` by name.
         case tls(NodeCertificate = .ofThisHost)
-        /// Nothing: nodes still have to prove that they know the cluster's key, but who can listen to the network can
-        /// read what they say, and who can change it can change that too. For networks that nobody else has access to.
+        /// No protection: nodes still have to prove that they know the cluster's key, but an attacker who can read or
+        /// change network traffic can read or change their messages. For networks that are yours alone.
         case plaintext
     }
 }
 
 extension FabricChoice {
-    /// What protects connections between hosts; nil if there are none.
+    /// The protection of connections between hosts; nil if there are none.
     var security: Security? {
         switch self {
         case .auto(let security), .tcp(let security), .verbs(_, _, let security): security
@@ -73,7 +73,7 @@ extension FabricChoice {
 }
 
 extension FabricChoice: CustomStringConvertible {
-    /// What it is, in words.
+    /// The choice of fabric, in words.
     public var description: String {
         switch self {
         case .auto(let security): "shared memory on one host, RDMA where it leads or TCP \(security) between hosts"
@@ -86,7 +86,7 @@ extension FabricChoice: CustomStringConvertible {
 }
 
 extension FabricChoice.Security: CustomStringConvertible {
-    /// What it is, in words.
+    /// The kind of protection, in words.
     public var description: String {
         switch self {
         case .tls: "with TLS"

@@ -18,7 +18,7 @@ final class Incarnation: Sendable {
     private static let reportPause = Duration.seconds(5)
     /// Answered when this node may leave.
     private let permission = PendingReply(onCancel: .waitsOn)
-    /// Answered when nobody need wait for the poller any more.
+    /// Answered when leaving no longer has to wait for the poller.
     private let end = PendingReply(onCancel: .waitsOn)
 
     private init(_ membership: Membership, _ registry: GroupRegistry, cluster: String, _ logger: Logger) {
@@ -125,7 +125,7 @@ final class Incarnation: Sendable {
             ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts, link: membership.link)
     }
 
-    /// Why the node is out of its cluster, if nobody asked it to leave.
+    /// The reason why the node is out of its cluster, if it was not asked to leave.
     var failure: LockstepError? { abandonment.withLock(\.self) ?? membership.failure }
 
     /// Lets others take over what only this node has, if there are any. It gives up if none of them takes anything for as long as a
@@ -226,7 +226,7 @@ final class Incarnation: Sendable {
 }
 
 extension GroupRegistry {
-    /// What a poller is at, for people.
+    /// Describes a poller's current work in words.
     fileprivate func name(of snapshot: PollerProgress.Snapshot) -> String {
         guard let shard = snapshot.shard else { return "a task that runs on it" }
         guard let channel = hosted.first(where: { $0.shard == shard }) else { return "a group that is not hosted yet" }

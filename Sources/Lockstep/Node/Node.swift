@@ -11,14 +11,14 @@ import Logging
 /// await node.leave()
 /// ```
 ///
-/// A node stays a member until ``leave()``, or until its process ends, whether or not anybody keeps it.
+/// A node stays a member until ``leave()``, or until its process ends, whether or not it is still referenced.
 ///
 /// With the product `LockstepServiceLifecycle` it is a `Service`: in a `ServiceGroup` it stays until the group shuts down, and
 /// leaves then.
 public final class Node: Sendable {
     /// Resolves references to the groups that this node hosts.
     public let actorSystem: LockstepSystem
-    /// What the node was joined with.
+    /// The configuration that the node joined with.
     public var configuration: NodeConfiguration { lifecycle.configuration }
     let lifecycle: NodeLifecycle
     private let nodeLocals = NodeLocals()
@@ -28,7 +28,7 @@ public final class Node: Sendable {
         actorSystem = LockstepSystem(lifecycle.incarnation.registry)
     }
 
-    /// Who is in the cluster. If the node comes back after it was excluded, it is another one then.
+    /// The node's membership in the cluster. A node that rejoins after an exclusion has a new one.
     public var membership: Membership { lifecycle.incarnation.membership }
 
     /// Finds the other nodes of the cluster and forms the first view with them.
@@ -54,8 +54,8 @@ public final class Node: Sendable {
 
     /// Makes this node's replica of a group, and returns the handle to call the group.
     ///
-    /// Every member but witnesses hosts the group, in any order; calls wait until all of them do. The instance that `make` returns
-    /// is nobody's but the group's: keep no reference to it.
+    /// Every member but witnesses hosts the group, in any order; calls wait until all of them do. The instance that
+    /// `make` returns belongs to the group alone: keep no reference to it.
     ///
     /// - Parameters:
     ///   - group: The group's name.
@@ -161,9 +161,9 @@ public final class Node: Sendable {
 
     /// For how long there may have been a view without this node; zero while there is certainly none.
     ///
-    /// The others promise again and again not to go on without this node for a while: see ``Consistency/leased``, also for
-    /// what that assumes of clocks. In a change of views nobody promises anything, until some heartbeats after it: less
-    /// than ``NodeConfiguration/failureTimeout`` means nothing.
+    /// The other members repeatedly promise not to go on without this node for a while: see ``Consistency/leased``,
+    /// also for what that assumes of clocks. In a change of views no member promises anything, until some heartbeats
+    /// after it: less than ``NodeConfiguration/failureTimeout`` means nothing.
     public var timeSinceLeaseExpired: Duration { .nanoseconds(lifecycle.incarnation.registry.pollers.lease.age) }
 
     /// A value that a library keeps with this node, until that leaves: one of each type, made when it is first asked for.
@@ -176,7 +176,7 @@ public final class Node: Sendable {
     /// }
     /// ```
     ///
-    /// - Throws: What `make` throws; the next one who asks tries again.
+    /// - Throws: The error that `make` throws; the next call tries again.
     public func nodeLocal<Value: Sendable>(
         _ make: @escaping @Sendable (Node) async throws -> Value
     ) async throws -> Value {
@@ -210,8 +210,8 @@ public final class Node: Sendable {
     /// exit code 0 then, also as the first process of a container, which the signal would not end. A second signal ends the process at
     /// once.
     ///
-    /// - Throws: ``LockstepError`` if the node is out though nobody asked it to leave: ``LockstepError/Code/excluded`` if
-    ///   the others went on without it, or ``LockstepError/Code/notMember`` if its own thread was stuck.
+    /// - Throws: ``LockstepError`` if the node is out though it was not asked to leave: ``LockstepError/Code/excluded``
+    ///   if the others went on without it, or ``LockstepError/Code/notMember`` if its own thread was stuck.
     public func run() async throws {
         let termination = Termination.ofThisProcess()
         let stay = { @Sendable [membership] in

@@ -1,6 +1,6 @@
 import LockstepProtocol
 
-/// What a node needs to know to join its cluster. Three settings have no default; the rest need none changed.
+/// The settings that a node needs to join its cluster. Three have no default; the rest need no change.
 ///
 /// ```swift
 /// let configuration = NodeConfiguration(cluster: "warehouse", name: "a", expecting: 3)
@@ -13,9 +13,9 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var name: String
     /// How many nodes make the first view: 1 to 64. All of them must expect the same number.
     public var expecting: Int
-    /// What all nodes of the cluster must know: nobody else is let in.
+    /// The key that all nodes of the cluster must know: a node without it is refused.
     public var key = ClusterKey.ofThisUser
-    /// What moves the bytes between this node and the others. All nodes of a cluster must have the same.
+    /// The transport between this node and the others. All nodes of a cluster must have the same.
     public var fabric = FabricChoice.auto()
     /// Where this node listens for nodes of other hosts: an address of this host that they can reach. Port 0 is one
     /// that the system chooses.
@@ -37,11 +37,11 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// death of a process is noticed at once, so this is for those that hang or are stopped; one that only gets no
     /// processor, because the host is busy, is given up to twenty times as long. All members should have the same.
     public var failureTimeout: Duration = .milliseconds(100)
-    /// What the node is to its cluster. ``expecting`` counts nodes of all roles, and at least one must vote.
+    /// The node's role in its cluster. ``expecting`` counts nodes of all roles, and at least one must vote.
     public var role = NodeRole.member
     /// Where the node is, and what else placements may ask for: at most ``NodeLabels/countMax`` labels.
     public var labels = NodeLabels()
-    /// What the node does when the others have gone on without it.
+    /// The node's behavior when the other members have gone on without it.
     public var rejoin: Rejoin = .never
     /// The size of each group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message
     /// is a quarter of it.
@@ -52,7 +52,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// taken as groups are hosted, not before.
     public var regionBytes = 1 << 30
 
-    /// What a node does that was excluded: the others did not hear it, since it was stopped or cut off.
+    /// The behavior of a node that was excluded: the others did not hear it, since it was stopped or cut off.
     public enum Rejoin: Sendable, Hashable {
         /// It stays outside, and its calls fail with ``LockstepError/Code/excluded``.
         case never

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What a node says of itself and of where it is, for placements to go by.
+/// The labels that describe a node and its location, for use by placements.
 ///
 /// ```swift
 /// configuration.labels = ["zone": "eu-1", "rack": "r7", "disk": "ssd"]
@@ -37,7 +37,7 @@ public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLi
     /// The machine.
     public var host: String? { self["host"] }
 
-    /// What fails together, from the widest to the narrowest.
+    /// The labels of failure domains, from the widest to the narrowest.
     static let levels = ["zone", "rack", "host"]
 
     /// For logs: `disk=ssd, zone=eu-1`.

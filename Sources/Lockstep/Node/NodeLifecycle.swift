@@ -4,8 +4,8 @@ import Synchronization
 /// A node through all its incarnations: the present one, and what it takes to make the next, when the others have gone on
 /// without this one.
 ///
-/// The next incarnation has everything new, its memory too: somebody may still read that of the one before. What users
-/// hold leads on to it: the channels of their handles, the registry of their references, and the feed of their views.
+/// The next incarnation has everything new, its memory too: the previous one's may still be read. The channels of
+/// users' handles, the registry of their references and the feed of their views carry over to it.
 final class NodeLifecycle: Sendable {
     /// Between two tries to come back.
     private static let pause = Duration.seconds(1)

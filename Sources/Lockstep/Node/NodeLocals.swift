@@ -6,7 +6,7 @@ package protocol LeaveAware: Sendable {
     func prepareToLeave() async
 }
 
-/// What libraries keep with a node: one value of each type.
+/// The values that libraries keep with a node: one of each type.
 final class NodeLocals: Sendable {
     private let values = Mutex<[ObjectIdentifier: Task<any Sendable, any Error>]>([:])
     private let workers = Mutex<[any LeaveAware]>([])

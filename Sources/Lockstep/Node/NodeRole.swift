@@ -1,4 +1,4 @@
-/// What a node is to its cluster.
+/// A node's role in its cluster.
 public enum NodeRole: String, Sendable, Hashable, Codable, CaseIterable {
     /// It votes on views, and groups may have replicas on it.
     case member

@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// What the others go by when they decide on views and placements.
+/// The properties of a node that other members use to decide on views and placements.
 package struct NodeTraits: Sendable, Hashable {
     package var role = NodeRole.member
     package var labels = NodeLabels()

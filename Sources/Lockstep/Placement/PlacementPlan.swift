@@ -77,8 +77,8 @@ private struct Spreading {
         for member in shards.joined() { loads[member.rank, default: 0] += 1 }
     }
 
-    /// Adds replicas until there are enough, or nobody is left: each time on the node that shares least with those that
-    /// have one, then on the one that has fewest, then on the one of the lowest rank.
+    /// Adds replicas until there are enough, or no node is left. Each goes to the node that shares least with those
+    /// already chosen; ties go to the node with the fewest replicas, then to the lowest rank.
     mutating func fill(_ shard: Int, to count: Int) {
         while shards[shard].count < count {
             let chosen = shards[shard]

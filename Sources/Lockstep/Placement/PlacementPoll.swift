@@ -1,6 +1,6 @@
-/// What the functions of the members have given for a placement of a user's own: only what all of them give counts.
+/// The members' results for a custom placement function. A result counts only if all members agree on it.
 struct PlacementPoll: Codable, Sendable {
-    /// Who is to have replicas from the next view on.
+    /// The members that will have replicas from the next view on.
     private(set) var planned: Set<UInt64>?
     private var number: UInt64 = 0
     /// True until all have answered.
@@ -11,15 +11,15 @@ struct PlacementPoll: Codable, Sendable {
     private var moves = 0
     private static let movesMax = 3
 
-    /// What a member's function gave.
+    /// The result of one member's placement function.
     enum Answer: Codable, Sendable, Hashable {
         /// The replicas, by incarnation.
         case replicas([UInt64])
-        /// What it threw, for people.
+        /// The description of the error that the function threw.
         case failed(String)
     }
 
-    /// What all members' answers come to.
+    /// The combined result of all members' answers.
     enum Outcome {
         case replicas(Set<UInt64>)
         /// For this reason.
@@ -40,7 +40,7 @@ struct PlacementPoll: Codable, Sendable {
     /// The number of the question that a member has not answered.
     func question(for node: UInt64) -> UInt64? { isOpen && answers[node] == nil ? number : nil }
 
-    /// What comes of the answers, once, when all of these have answered.
+    /// Closes the poll and returns its outcome, only once, when all of `members` have answered.
     mutating func outcome(of plan: PlacementPlan, among members: [View.Member]) -> Outcome? {
         guard isOpen, members.allSatisfy({ answers[$0.incarnation] != nil }), let first = members.first else {
             return nil

@@ -4,15 +4,15 @@
 /// let stock = try await node.host("stock", placement: .replicas(3)) { Stock(actorSystem: $0) }
 /// ```
 ///
-/// Every member gives the group the same placement, and each view is laid out anew: whoever has a replica keeps it, and for
-/// those who are gone others take over. A placement is a function of the members of the view and of who has replicas already,
-/// so that all members come to the same without asking.
+/// Every member gives the group the same placement, which is evaluated anew for each view: a member keeps its replica,
+/// and others take over from members that are gone. A placement is a function of the view's members and the current
+/// replicas, so all members reach the same result without communicating.
 ///
 /// Where a view has too few nodes for the placement, the group is **suspended**: its calls wait, until their deadline, and go
 /// on when a later view has enough.
 public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     let plan: PlacementPlan
-    /// What the user has given, for a plan that has none of its own.
+    /// The user's function for a custom placement; nil for a built-in one.
     private let function: (@Sendable (PlacementContext) throws -> [[View.Member]])?
 
     private init(
@@ -64,14 +64,14 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
         ReplicaPlacement(.custom(name), function)
     }
 
-    /// Who has the replicas of each shard.
+    /// Returns, for each shard, the members that get its replicas.
     ///
-    /// - Throws: What a function of the user's throws.
+    /// - Throws: The error of a custom placement's function.
     public func assign(_ request: PlacementContext) throws -> [[View.Member]] {
         try function?(request) ?? plan.assign(request)
     }
 
-    /// The same as a member tells it to the others.
+    /// Evaluates the placement, and returns the result in the form that is sent to the other members.
     func answer(_ request: PlacementContext) -> PlacementPoll.Answer {
         do {
             return .replicas(try assign(request).joined().map(\.incarnation).sorted())
@@ -88,7 +88,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     }
 }
 
-/// What a placement goes by.
+/// The input of a placement.
 public struct PlacementContext: Sendable, Hashable {
     /// The nodes that may have replicas, in rank order: longer members come first.
     public let members: [View.Member]

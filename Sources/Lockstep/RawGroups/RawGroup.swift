@@ -24,7 +24,7 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
 
     /// Sends a message and returns as soon as its place among this node's messages is fixed.
     ///
-    /// - Throws: What `fill` throws, ``LockstepError``, or `CancellationError` if the task is cancelled while it waits
+    /// - Throws: The error of `fill`, ``LockstepError``, or `CancellationError` if the task is cancelled while it waits
     ///   for room.
     @inlinable
     nonisolated(nonsending) public func post(byteCount: Int, _ fill: (inout MutableRawSpan) throws -> Void) async throws

@@ -48,8 +48,8 @@ public struct RawMessage: Sendable, Hashable {
 public enum RawOrder: Sendable, Hashable {
     /// In one total order, as soon as every member holds a message.
     case total
-    /// As soon as a message is here, in the order of each sender. If a view ends while messages are on their way, only
-    /// those members may deliver them whom they had reached: ``RawGroup/send(byteCount:_:)`` throws
-    /// ``LockstepError/Code/outcomeUnknown`` then, and nobody tells who posted.
+    /// As soon as a message arrives, in the order of each sender. If a view ends while messages are in flight, only the
+    /// members that they had reached may deliver them: ``RawGroup/send(byteCount:_:)`` then throws
+    /// ``LockstepError/Code/outcomeUnknown``, and a caller of `post` is not told.
     case senders
 }

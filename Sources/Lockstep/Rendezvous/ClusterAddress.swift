@@ -34,7 +34,7 @@ final class ClusterAddress: Sendable {
         }
     }
 
-    /// Becomes the registrar of a cluster that is to be gathered. False if somebody else is faster.
+    /// Becomes the registrar of a cluster that is to be gathered. Returns false if another node is faster.
     func gather() throws(RendezvousError) -> Bool {
         giveUp()
         guard let listener = try listen() else { return false }

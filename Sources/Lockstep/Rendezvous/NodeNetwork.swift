@@ -14,7 +14,7 @@ struct NodeNetwork: Sendable {
     /// True if this node gathers the others.
     var gathers: Bool { seeds.first == endpoint.address }
 
-    /// Whom to ask before gathering: all seeds but this node itself.
+    /// The addresses to ask before gathering: all seeds but this node itself.
     var others: [NodeAddress] { seeds.filter { $0 != endpoint.address } }
 
     /// How many seeds the first view has at least.

@@ -42,7 +42,7 @@ extension Registrar {
                 "Cluster \"\(host.cluster)\" belongs to user \(getuid()), and this process to user \(peer.user): "
                     + "run all its nodes as one user.")
         } else if connections.count > ControlLimit.connectionsMax {
-            // Who only holds the door open makes room.
+            // A connection that has not proved the key is closed first, to free its slot.
             reject(
                 connections.first { !$0.handshake.isProven } ?? connection, .tooMany,
                 "The registrar of cluster \"\(host.cluster)\" (process \(getpid())) has "
@@ -52,7 +52,7 @@ extension Registrar {
 
     // MARK: - Speaking
 
-    /// Whoever does not read, so that there is no room for a message, is closed.
+    /// Sends a message, or closes the connection if its peer does not read and there is no room.
     func send(_ message: RendezvousMessage, to connection: RegistrarConnection) {
         guard let socket = connection.socket, socket.send(message) != 0 else { return }
         close(connection)
@@ -124,7 +124,7 @@ extension Registrar {
         listener.rested(by: now)
     }
 
-    /// When the loop has something to do though nobody says anything; nil at rest.
+    /// Returns when the loop has work even if no message arrives; nil at rest.
     func nextDeadline() -> Int64? {
         var deadlines = connections.filter { $0.hello == nil }.map(\.silentUntil)
         if let rest = listener.restsUntil { deadlines.append(rest) }

@@ -41,9 +41,9 @@ extension Registrar {
         }
     }
 
-    // MARK: - Who may come
+    // MARK: - Admission
 
-    /// One region that cannot be mapped would end the join of everybody else.
+    /// Returns an objection to a region that cannot be mapped, which would end the join of all other nodes.
     private func objection(to region: Descriptor, of hello: RendezvousHello) -> (RejectCode, String)? {
         var base: UnsafeRawPointer?
         let result = lockstep_mirror_map(region.number, hello.regionSize, &base)

@@ -30,13 +30,13 @@ final class RegistrarThread: Sendable {
     }
 }
 
-/// A cluster that runs: what whoever comes to it must know.
+/// The view and members of a running cluster, which a joining node must know.
 struct RunningCluster: Sendable, Equatable {
     let view: UInt64
     let members: [MeshNode]
 }
 
-/// What the rest of the process wants of the registrar's thread.
+/// The orders that the rest of the process gives the registrar's thread.
 final class RegistrarOrders: Sendable {
     struct Wanted {
         var running: RunningCluster?
@@ -59,14 +59,14 @@ final class RegistrarOrders: Sendable {
     }
 }
 
-/// Brings the nodes of one cluster together: a loop that sleeps in poll until somebody says something.
+/// Brings the nodes of one cluster together: a loop that sleeps in poll until a message arrives.
 ///
-/// Nobody can hold it up: it never waits for one connection, and whoever breaks a rule loses its connection.
+/// No node can block the loop: it never waits for one connection, and a node that breaks a rule is disconnected.
 final class Registrar {
     enum Phase {
-        /// Not everybody is here.
+        /// Some expected nodes are missing.
         case gathering
-        /// Everybody is, and connects to the others.
+        /// All expected nodes are present, and connect to each other.
         case proposed(Proposal)
         case running(RunningCluster)
     }
@@ -74,7 +74,7 @@ final class Registrar {
     final class Proposal {
         let attempt: UInt64
         let members: [RegistrarConnection]
-        /// Who has not been sent it yet.
+        /// The connections that have not been sent the proposal yet.
         var unsent: ArraySlice<RegistrarConnection>
 
         init(attempt: UInt64, members: [RegistrarConnection]) {
@@ -105,7 +105,7 @@ final class Registrar {
 
     func run() {
         while isWanted() { turn(until: nextDeadline()) }
-        // What the nodes have said before the end is still answered.
+        // Messages that the nodes sent before the end are still answered.
         let lastTurnsMax = 16
         for _ in 0..<lastTurnsMax { turn(until: 0) }
         orders.wake.close()

@@ -1,7 +1,7 @@
-/// What a message of the registrar leads to.
+/// The step that follows a message from the registrar.
 private enum NextStep {
     case goOn
-    /// It broke the rules: somebody else has to be found.
+    /// The registrar broke the rules: another one has to be found.
     case startOver
     case joined(Rendezvous.Outcome)
 }

@@ -50,7 +50,7 @@ extension RendezvousClient {
 
     // MARK: - Listening
 
-    /// What the registrar says next; nil if it says nothing more, or what no registrar would say.
+    /// Returns the registrar's next message; nil if no more come, or if it is one that no registrar would send.
     func next(from socket: any ControlSocket) throws -> (RendezvousMessage, [Descriptor])? {
         while true {
             switch socket.receive() {
@@ -77,7 +77,7 @@ extension RendezvousClient {
         }
     }
 
-    /// What a rejection means.
+    /// Returns the error for a rejection.
     func error(_ code: RejectCode, _ sentence: String) -> RendezvousError {
         switch code {
         case .nameTaken: .nameTaken(detail: sentence)

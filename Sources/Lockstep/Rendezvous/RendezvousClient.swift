@@ -19,7 +19,7 @@ final class RendezvousClient {
     let waiting: @Sendable ([String]) -> Void
     var proposal: Proposal?
     var present: [String] = []
-    /// What somebody has to mend before a seed and this node can speak.
+    /// A problem that must be fixed before this node can talk to a seed.
     private var flaw: String?
 
     init(
@@ -101,7 +101,7 @@ extension RendezvousClient {
         }
         flaw = found ?? flaw
         guard try address.gather() else {
-            // Who gathers goes on: it may be the others who have to mend something, and not all of them.
+            // Only the gathering node goes on despite a flaw: the fault may lie with just some of the other seeds.
             if let found { throw RendezvousError.untrusted(detail: found) }
             return nil
         }

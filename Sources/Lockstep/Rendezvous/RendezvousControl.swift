@@ -1,6 +1,6 @@
 import Synchronization
 
-/// What the rest of the process, the mesh's thread and the client's thread tell each other.
+/// The state shared by the mesh's thread, the client's thread and the rest of the process.
 final class RendezvousControl: Sendable {
     private enum Phase {
         case joining
@@ -61,7 +61,7 @@ extension RendezvousControl {
             case .connected(let node, _, _): state.connected.insert(node.id)
             case .disconnected(let node, _):
                 state.connected.remove(node)
-                // Whoever waits for an answer of each node has to know that none will come.
+                // A thread that waits for an answer from each node has to know that none will come.
                 state.failures[node] = .unreachable
             case .failed(let node, let failure): state.failures[node.id] = failure
             case .message: break
@@ -82,7 +82,7 @@ extension RendezvousControl {
         state.withLock { $0.connected }
     }
 
-    /// What has failed since ``forgetFailures()``.
+    /// The connection failures since ``forgetFailures()``, by node.
     var failures: [UInt64: MeshFailure] {
         state.withLock { $0.failures }
     }

@@ -14,7 +14,7 @@ package enum RendezvousError: Error {
     case otherKey(detail: String)
     /// A seed and this node cannot trust each other.
     case untrusted(detail: String)
-    /// Not everybody came before the deadline; and what somebody has to mend, if that is known.
+    /// Not all nodes came before the deadline; `flaw` is the problem to fix, if known.
     case timedOut(present: [String], expected: Int, flaw: String? = nil)
     /// A system call failed.
     case system(call: String, errno: Int32)
@@ -51,7 +51,7 @@ extension RendezvousError: CustomStringConvertible {
 }
 
 extension RendezvousError {
-    /// What either end is told of keys that differ. `process` is the other one.
+    /// Returns the message that either end gets when the keys differ. `process` is the other end.
     static func otherKey(in cluster: String, than process: Int32) -> String {
         "This process and process \(process) have different keys for cluster \"\(cluster)\": give all its nodes the same "
             + "key, or this one another cluster name."

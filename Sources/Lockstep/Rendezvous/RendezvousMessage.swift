@@ -1,4 +1,4 @@
-/// Who a node is; the descriptor of its region comes with it.
+/// A node's introduction; the descriptor of its region comes with it.
 struct RendezvousHello: Equatable, Sendable {
     var cluster: String
     var name: String

@@ -2,7 +2,7 @@ import Glibc
 import LockstepFabric
 import Logging
 
-/// What a node needs to find the others of its cluster on this host.
+/// The parameters that a node needs to find the others of its cluster on this host.
 package struct RendezvousRequest: Sendable {
     /// 1 to 64 bytes of `[A-Za-z0-9._-]`.
     package var cluster: String
@@ -14,11 +14,11 @@ package struct RendezvousRequest: Sendable {
     package var region: SharedMemoryRegion
     /// On the clock of `lockstep_monotonic_ns`.
     package var deadline: Int64
-    /// What the nodes of the cluster prove to each other that they know.
+    /// The key that the nodes of the cluster prove to each other that they know.
     var key: SecretKey
     /// Hears of those whom this node turns away.
     var logger: Logger
-    /// What the others go by when they decide on views and placements.
+    /// The properties of the node that other members use to decide on views and placements.
     package var traits = NodeTraits()
     /// How the nodes of other hosts are reached; nil if all are on this one.
     var network: NodeNetwork?

@@ -22,7 +22,7 @@ extension ActorReplica {
             if counts.value.isHeld { return heldAnswers.value.append((answer, question)) }
             return queue.questions.note(answer, to: question, from: place)
         }
-        // Whoever asked knows that a member without a ring says nothing.
+        // The member that asked knows that a member without a ring does not answer.
         guard queue.payloadMax > 0 else { return }
         let bytes = answer.message(
             to: question, of: message.sender, method: header.method, sizeMax: queue.payloadMax)

@@ -51,7 +51,7 @@ extension ActorReplica {
 
     /// The state is decoded elsewhere, so that the poller goes on receiving: all members wait for that.
     func restore(from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void) {
-        // The instance is nobody else's until it is done, and this replica is touched on the poller only.
+        // The new instance is not shared until it is decoded, and this replica is touched on the poller only.
         nonisolated(unsafe) let replica = self
         let poller = queue.poller
         do {

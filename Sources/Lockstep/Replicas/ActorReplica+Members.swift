@@ -9,13 +9,13 @@ extension ActorReplica {
         metrics.noteBatch(updates: 0, queries: 1)
     }
 
-    /// The same at a moment when the replica has seen what the call has to see.
+    /// Runs a call to this member alone, when the replica has executed the updates that the call has to see.
     func serve(_ call: MemberCall, on actor: isolated Actor) {
         guard let place = epoch?.replicas.firstIndex(where: { $0.incarnation == call.caller }) else {
             return call.refuse("The member that called has no replica of the group any more.")
         }
         call.payload.withUnsafeBytes { payload in
-            // An update runs on every replica or on none, whatever somebody sends.
+            // An update runs on every replica or on none, whatever a caller sends.
             guard let header = CallHeader(payload), header.kind == .askedQuery,
                 let kind = kindsToMembers[header.method]
             else { return call.refuse(Self.unreadable.message) }
@@ -23,7 +23,7 @@ extension ActorReplica {
             watch.value.begin()
             call.reply(.answered(answer(header, payload, from: place, kind, on: actor)))
             if watch.value.isSlow { reportSlow(header.method) }
-            // It may be what somebody here waits for.
+            // A direct method may have made a waiter's condition true.
             if kind == .direct { noteChange(on: actor) }
         }
     }

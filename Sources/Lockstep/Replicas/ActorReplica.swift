@@ -173,7 +173,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         }
     }
 
-    /// The state as it is now, to be encoded by anybody.
+    /// Captures the current state, which any thread may then encode.
     func captureState() -> CapturedState {
         actor.inIsolation { actor in
             var writer = StateWriter()
@@ -183,14 +183,14 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         }
     }
 
-    /// Another instance for this replica, which nobody knows yet.
+    /// Makes another instance of the actor for this replica, not yet shared.
     func makeAnother() throws -> Actor {
         let other = try make()
         if let (view, replicas, level) = epoch { other.actorSystem.enter(view, replicas, at: level) }
         return other
     }
 
-    /// Gives a state to an instance that nobody else knows yet, on any thread.
+    /// Reads a snapshot into an instance that is not yet shared, on any thread.
     static func read(_ snapshot: ReplicaSnapshot, into other: Actor) throws {
         defer { snapshot.finish() }
         var reader = try snapshot.makeReader()
@@ -335,7 +335,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         execute(header, payload, pending, tracedBy: header.baggage(in: payload)[...], on: actor)
     }
 
-    /// The same, with what has come for those who trace it.
+    /// Runs a method with the given tracing baggage; returns its encoded answer if the kind of call needs one.
     func execute(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?,
         tracedBy baggage: Slice<UnsafeRawBufferPointer>, on actor: isolated Actor

@@ -1,9 +1,9 @@
 import DequeModule
 import Synchronization
 
-/// What the updates of a replica have published last, for those who read it on this node.
+/// The latest changes that a replica's updates have published, for readers on this node.
 ///
-/// It is bounded, in changes and in bytes: who falls too far behind is told so, and nobody else is kept waiting.
+/// The feed is bounded in changes and in bytes: a reader that falls too far behind is told so, and delays nothing.
 final class ChangeFeed: Sendable {
     private let keptMax: Int
     /// Encoded; the last change is kept in any case.
@@ -24,7 +24,7 @@ final class ChangeFeed: Sendable {
         var dropped: UInt64 = 0
         /// Of this version and those before it, some may not be kept.
         var lostVersion: UInt64 = 0
-        /// Readers that wait for the next change of anybody.
+        /// Readers that wait for the next change, whichever client it concerns.
         var waiting: [PendingReply] = []
         /// Those that wait for the next change that concerns one client.
         var waitingClients: [SessionKey: PendingReply] = [:]
@@ -71,7 +71,7 @@ final class ChangeFeed: Sendable {
         var version: UInt64 { if case .version(let version) = self { version } else { 0 } }
     }
 
-    /// What a reader finds.
+    /// The result of a reader's request for the next change.
     enum Finding {
         case change(any Sendable, version: UInt64)
         case lagged(version: UInt64)
@@ -114,7 +114,7 @@ final class ChangeFeed: Sendable {
             }
             return (state.takeWaiting(for: clients), position)
         }
-        // Whoever has waited was told of everything before.
+        // Waiting readers have already been told of all earlier changes.
         for reader in waiting { reader.succeed(position) }
     }
 
@@ -175,7 +175,7 @@ final class ChangeFeed: Sendable {
 
     // MARK: - Readers
 
-    /// What comes next for a reader, which is behind it then. The reader of a client is told what concerns that one.
+    /// Returns a reader's next finding, and moves `position` past it. A client gets only the changes that concern it.
     ///
     /// - Parameter known: The reader has everything up to this version, though this replica may not have executed it yet.
     func next(_ position: inout Position, after known: UInt64 = 0, for client: SessionKey? = nil) throws -> Finding {

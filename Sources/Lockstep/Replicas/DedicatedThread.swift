@@ -6,14 +6,14 @@ import Synchronization
 /// A thread of one replica's own, and the executor of its actor: updates may take long there, and the poller goes on
 /// meanwhile. With nothing to do it sleeps.
 final class DedicatedThread: SerialExecutor {
-    /// What a message takes of the backlog besides its bytes.
+    /// The bytes that a message counts for in the backlog, besides its payload.
     private static let messageOverhead = 64
 
     private let backlogMax: Int
     private let whenRoom: @Sendable () -> Void
     private let sleeper = Sleeper()
     private let state = Mutex(State())
-    /// The thread that runs work now: the dedicated thread's, or after its end whoever leaves some.
+    /// The thread that runs work now: the dedicated thread or, after it has ended, the one that adds work.
     private let thread = Atomic<UInt>(0)
     /// Only that thread looks at it.
     private nonisolated(unsafe) var replica: (any MessageRunner)?
@@ -40,7 +40,7 @@ final class DedicatedThread: SerialExecutor {
     /// A message that was copied out of its sender's ring.
     struct Message {
         let kept: KeptMessage
-        /// Who waits for it on this node.
+        /// The calls that wait for the message on this node.
         let waiting: InFlight?
 
         fileprivate var size: Int { kept.payload.count + DedicatedThread.messageOverhead }
@@ -110,7 +110,7 @@ final class DedicatedThread: SerialExecutor {
     /// Runs something between two updates; it is given nil if the replica is gone.
     func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { command { body($0) } }
 
-    /// The same for what changes more than a look.
+    /// Runs a closure that may change the replica, between two updates; it is given nil if the replica is gone.
     func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void) {
         add(.command { body(self.replica) })
     }
@@ -153,7 +153,7 @@ final class DedicatedThread: SerialExecutor {
         }
     }
 
-    /// Runs what comes after the end, on the thread of whoever adds it: nothing waits for ever.
+    /// Runs work added after the dedicated thread has ended, on the thread that adds it, so that none waits for ever.
     private func drain() {
         thread.store(currentThread(), ordering: .relaxed)
         while case .perform(let work) = next() { perform(work) }

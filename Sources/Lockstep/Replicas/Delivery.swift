@@ -13,10 +13,10 @@ public struct Delivery: Sendable {
         init(_ answer: EncodedAnswer) { self.answer = answer }
     }
 
-    /// True if somebody wants to know what the method returns.
+    /// True if a caller needs the method's result.
     @inlinable var isAwaited: Bool { isEncoded || pending != nil }
 
-    /// What the member that asked gets, if all were asked, or a client.
+    /// The encoded answer for a client, or for the member that asked all members.
     var answer: EncodedAnswer? { encoded?.answer }
 
     init(_ header: CallHeader, _ payload: UnsafeRawBufferPointer, pending: PendingReply?) {
@@ -26,7 +26,7 @@ public struct Delivery: Sendable {
         self.pending = pending
     }
 
-    /// A call of which nobody else than a task of this process hears.
+    /// Creates a call whose result goes only to a task of this process.
     @inline(__always)
     init(_ method: UInt32, _ arguments: UnsafeRawBufferPointer, _ pending: PendingReply?) {
         self.method = method

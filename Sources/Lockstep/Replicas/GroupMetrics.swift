@@ -1,6 +1,6 @@
 import CoreMetrics
 
-/// What a group counts for the metrics system of its process, once for each batch that is delivered.
+/// A group's counters in the metrics system of its process, updated once for each delivered batch.
 struct GroupMetrics {
     private let updates: Counter
     private let queries: Counter

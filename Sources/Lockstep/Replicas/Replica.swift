@@ -1,6 +1,6 @@
 import LockstepProtocol
 
-/// What a shard delivers to. It lives on the poller's thread.
+/// The receiver of a shard's delivered messages. It lives on the poller's thread.
 protocol Replica: EffectRunner {
     /// Runs everything that may be delivered and is not yet, in order; true if there was something.
     func deliver(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> Bool
@@ -15,7 +15,7 @@ protocol Replica: EffectRunner {
     /// True if a query has proved to be short.
     func isShort(_ query: OutgoingQuery) -> Bool
 
-    /// What was delivered to a dedicated thread, and may not be executed yet; nil if there is none.
+    /// The calls delivered to a dedicated thread that may not have run yet; nil if there is no such thread.
     var threadedCalls: ThreadedCalls? { get }
 
     /// Answers queries from what has been delivered so far.
@@ -65,7 +65,7 @@ protocol Replica: EffectRunner {
     func close()
 }
 
-/// What sees to it that what updates have left is done.
+/// An object that carries out the effects of updates.
 protocol EffectRunner: AnyObject {
     /// From now on this member does what updates leave to be done, or another one does.
     func setRunsEffects(_ runsEffects: Bool)
@@ -86,7 +86,7 @@ extension EffectRunner {
     func stopEffects() {}
 }
 
-/// What has the state of a replica, and stays on the thread that runs its updates.
+/// The holder of a replica's state. It stays on the thread that runs the updates.
 protocol ReplicaState: AnyObject {
     /// Updates executed since the beginning.
     var updates: UInt64 { get }
@@ -94,7 +94,7 @@ protocol ReplicaState: AnyObject {
     /// Why the replica could not be made anew from a snapshot, if it could not.
     var restoringFailure: (any Error)? { get }
 
-    /// What became of a call of any member, given whether the shard delivers nothing more.
+    /// Returns the outcome of any member's call; `isOver` is true if the shard delivers nothing more.
     func outcome(of call: MessageID, isOver: Bool) -> CallOutcome
 
     /// A view begins, with these replicas, which all support a level.
@@ -112,7 +112,7 @@ protocol ReplicaState: AnyObject {
     /// How this replica came to differ from another, if it has.
     var divergence: Divergence? { get }
 
-    /// What gives a hash that is equal on replicas with equal state: of the state as it is now, on any thread.
+    /// Captures the current state, and returns a closure that hashes it on any thread. Equal states have equal hashes.
     func captureHash() -> @Sendable () -> StateHasher
 
     /// How much updates have left to be done.

@@ -1,4 +1,4 @@
-/// What a replica counts.
+/// The counters of a replica.
 ///
 /// It is not part of the replica, which is generic: then the language would make up the type while the program runs, for
 /// each message.

@@ -2,8 +2,8 @@ import Synchronization
 
 /// Finds out whether the replicas of a group are still equal.
 ///
-/// At versions that all members know, each hashes its state and tells the others in the order of the group. Whoever
-/// gets a report compares it with its own of that version: it has executed everything that the reporter had.
+/// At versions that all members know, each hashes its state and reports the hash in the group's order. A member that
+/// gets a report compares it with its own for that version: it has executed every update that the reporter had.
 struct StateAudit {
     /// The hashes of a state, in all and by property.
     struct Report: Sendable, Equatable {
@@ -168,7 +168,7 @@ public struct Divergence: Sendable, Hashable, Codable, CustomStringConvertible {
 // MARK: - On the wire
 
 extension StateAudit.Report {
-    /// What goes into the ring.
+    /// The report, encoded as a message for the ring.
     var message: [UInt8] {
         var writer = WireWriter()
         CallHeader(.report).write(to: &writer)

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Somebody who waits until a query of a replica says what they want.
+/// A caller that waits until a query of a replica returns a value.
 struct StateWaiter: Sendable {
     let reply: PendingReply
     private let look: @Sendable (AnyObject, PendingReply) -> Void
@@ -33,8 +33,8 @@ struct StateWaiter: Sendable {
     }
 }
 
-/// Those who wait for something to be true of a replica's state. The replica's thread looks for them after each update;
-/// where nobody waits, that is one load.
+/// The callers that wait for a condition on a replica's state. The replica's thread checks them after each update;
+/// without waiters, that costs one load.
 final class StateWaiters: Sendable {
     private let hasAny = Atomic<Bool>(false)
     /// True if answers are held back until ``show()``.

@@ -20,7 +20,7 @@ final class ThreadedCalls {
         while queue.first?.isAnswered == true { queue.removeFirst() }
     }
 
-    /// The earliest deadline, nil if nobody waits.
+    /// The earliest deadline; nil if no caller waits.
     var deadline: Int64? { queue.lazy.filter { !$0.isAnswered }.compactMap(\.deadline).min() }
 
     /// Fails those whose deadline has passed; the dedicated thread executes their messages all the same.
@@ -29,7 +29,7 @@ final class ThreadedCalls {
         forgetAnswered()
     }
 
-    /// Fails everybody: the outcome is unknown, but for queries, which change nothing.
+    /// Fails all callers: the outcome is unknown, except for queries, which change nothing.
     func fail(_ unknown: LockstepError, queries error: LockstepError) {
         for waiting in queue { waiting.fail(unknown, queries: error) }
         queue.removeAll()

@@ -9,7 +9,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     public let methods: [Method]
     /// The types of the replicated properties, by the properties' names.
     public let properties: [String: String]
-    /// What is inside the types, by their names.
+    /// The shapes of the types, by name.
     public let types: [String: TypeShape]
     /// True if the actor hears of changes of views: it is ``ViewAware``.
     public let isViewAware: Bool
@@ -36,7 +36,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
         public let name: String
         /// The full name in earlier releases, if it was another one.
         public let oldName: String?
-        /// What a call of it does.
+        /// The method's kind, which decides how its calls run.
         public let kind: Kind
         /// True if the method is marked ``Query()``.
         public var isQuery: Bool { kind == .query }
@@ -46,7 +46,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
         /// The name of the type of the errors, if the method names one.
         public let failure: String?
 
-        /// What calls of a method do.
+        /// The ways in which a method's calls run.
         public enum Kind: String, Sendable, Hashable, Codable {
             /// It runs on every replica, in one order.
             case update

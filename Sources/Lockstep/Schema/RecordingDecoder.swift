@@ -1,4 +1,4 @@
-/// What an `init(from:)` has asked for.
+/// A record of the values that an `init(from:)` has requested.
 final class TypeRecord {
     /// The values that it gets: some types refuse the first, such as a `UUID` the empty string.
     enum Attempt: CaseIterable {
@@ -27,11 +27,11 @@ final class TypeRecord {
         (self.describer, attempt, wantedCase) = (describer, .empty, (number, count))
     }
 
-    /// What the type is; nil if that could not be found out.
+    /// The shape of the type; nil if it could not be determined.
     var shape: TypeShape? {
         if isOpaque || singles.count > 1 || (singles.count == 1 && fields != nil) { return nil }
         if let single = singles.first { return .single(single) }
-        // Who asks for nothing is written as a value without fields.
+        // A type that requests nothing is written as a value without fields.
         guard fields != nil || isWhole else { return nil }
         return .fields(fields ?? [], isWhole: isWhole)
     }

@@ -20,7 +20,7 @@ public struct SchemaBuilder {
     ///   - number: ``ActorSchema/number(of:)`` of the name, or ``ActorSchema/number(of:taking:)``.
     ///   - name: The full name, such as `receive(_:of:)`.
     ///   - oldName: The full name in earlier releases, if it was another one.
-    ///   - kind: What calls of it do.
+    ///   - kind: How the method's calls run.
     ///   - parameters: The types of the parameters.
     ///   - result: The type of the result.
     ///   - failure: The type of the errors, if the method names one.
@@ -40,7 +40,7 @@ public struct SchemaBuilder {
         properties[name] = describer.describe(Value.self)
     }
 
-    /// What was collected.
+    /// The schema collected so far.
     public var schema: ActorSchema {
         ActorSchema(
             type: type, level: level, methods: methods, properties: properties, types: describer.shapes,

@@ -54,7 +54,7 @@ struct TypeComparison {
                 ?? missingCase(Set(values), Set(otherValues), at: place)
         case (let shape, let otherShape):
             if type != other { return "\(place.words) is \(type) on \(here), and \(other) on \(there)" }
-            // What is known of one alone cannot be compared.
+            // A shape that only one side knows cannot be compared.
             guard let shape, let otherShape, shape != otherShape else { return nil }
             return "\(place.words) is \(type), \(shape.kind) on \(here), and \(otherShape.kind) on \(there)"
         }
@@ -124,7 +124,7 @@ extension [String: TypeShape] {
 }
 
 extension TypeShape {
-    /// What it is, in words.
+    /// The kind of shape, in words.
     fileprivate var kind: String {
         switch self {
         case .single: "a single value"

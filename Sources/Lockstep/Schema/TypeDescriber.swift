@@ -111,7 +111,7 @@ final class TypeDescriber {
         if samples[name] == nil, Self.reads(type, Self.emptyArray) { samples[name] = Self.emptyArray }
     }
 
-    /// What a type of elements, such as Foundation's `Data`, reads.
+    /// An encoded empty array, which a type of elements, such as Foundation's `Data`, can read.
     fileprivate static let emptyArray = [WireTag.array.rawValue, 0]
 
     private static func reads<T: Decodable>(_ type: T.Type, _ bytes: [UInt8]) -> Bool {

@@ -1,7 +1,7 @@
-/// What a type is in the bytes, as far as it matters to members that run different releases.
+/// The encoded structure of a type, as far as it matters to members that run different releases.
 ///
-/// Types refer to each other by name, so that a type may hold itself. What has no shape, such as `Int`, is told by its
-/// name alone.
+/// Types refer to each other by name, so that a type may hold itself. A type without a shape, such as `Int`, is
+/// identified by its name alone.
 public enum TypeShape: Sendable, Hashable, Codable {
     /// A value of another type, with nothing around it.
     case single(String)

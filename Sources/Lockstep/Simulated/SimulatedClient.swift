@@ -10,7 +10,7 @@ package final class SimulatedClient {
 
     /// - Parameters:
     ///   - seed: Decides the random numbers of the client.
-    ///   - time: What its clocks show.
+    ///   - time: The time on the client's clocks.
     ///   - connect: Connects with the node at an address; nil if it cannot be reached.
     /// - Throws: If this process has no descriptors left.
     package init(

@@ -26,7 +26,7 @@ package final class SimulatedMember: @unchecked Sendable {
     private let host: HostIdentity
     /// The thread that serves clients; nil as long as none has come.
     private var clients: (listener: SimulatedListener, orders: ClientServerOrders, loop: ClientServerLoop)?
-    /// What nodes and clients know.
+    /// The key shared by the simulated nodes and clients.
     static let key = SecretKey([1, 2, 3])
     package static let cluster = "simulated"
     private static let logger = Logger(label: "lockstep.simulated") { _ in SwiftLogNoOpLogHandler() }
@@ -48,7 +48,7 @@ package final class SimulatedMember: @unchecked Sendable {
     package static let regionSize = row.start + row.size + 64 << 10
 
     /// - Parameters:
-    ///   - time: What the node's clocks show.
+    ///   - time: The time on the node's clocks.
     ///   - callTimeout: In nanoseconds, by these clocks.
     ///   - rules: The rules of the multicast that hold.
     ///   - sharesMemory: True if the nodes read each other's memory as it is.

@@ -2,7 +2,7 @@ import CLockstep
 import DequeModule
 import Synchronization
 
-/// What a process of a simulation has in place of the language's pool of threads, its timers and its random numbers.
+/// A simulated process's replacement for the language's thread pool, timers and random numbers.
 ///
 /// One thread steps all of a simulation. It enters a process before it runs any code of it, and lets the tasks of the process go
 /// on one piece after the other.

@@ -1,7 +1,7 @@
 import Glibc
 
-/// What follows a prefix in the names of the abstract sockets of this network namespace. Connections have the name of the
-/// socket that they came to.
+/// Returns the part after `prefix` of the names of this network namespace's abstract sockets. A connection has the name
+/// of the socket that accepted it.
 func abstractSocketNames(after prefix: String) -> Set<String> {
     // Of thousands of sockets few are wanted, so the others are not made strings.
     let prefix = Array("@\(prefix)".utf8)

@@ -3,7 +3,7 @@ package enum ControlLimit {
     /// The version of the messages; any change to their layout raises it, or to that of the memory that members read of each
     /// other.
     package static let wireVersion: UInt16 = 18
-    /// What a message of the mesh carries.
+    /// The largest payload of a mesh message.
     package static let payloadBytesMax = 65_536
     package static let messageBytesMax = payloadBytesMax + 256
     package static let nameBytesMax = 128
@@ -13,9 +13,9 @@ package enum ControlLimit {
     package static let membersMax = 64
     package static let connectionsMax = 256
     package static let silenceNanoseconds: Int64 = 5_000_000_000
-    /// What waits for a peer that does not read.
+    /// The most bytes that may wait for a peer that does not read.
     package static let waitingBytesMax = 4 << 20
-    /// Between two tries to reach somebody.
+    /// The pause between two attempts to reach a peer.
     package static let retryNanoseconds: Int64 = 3_000_000
     /// Between two looks whether what was sent over RDMA has arrived.
     package static let probeNanoseconds: Int64 = 200_000

@@ -2,7 +2,7 @@ import CLockstep
 import DequeModule
 import Glibc
 
-/// What the other side of a connection has not had room for.
+/// The messages that wait until the peer of a connection has room for them.
 struct ControlOutbox {
     private struct Waiting {
         let bytes: [UInt8]

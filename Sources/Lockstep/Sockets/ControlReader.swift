@@ -1,4 +1,4 @@
-/// What is wrong with a message.
+/// A defect of a received message.
 enum ControlFlaw: Error, Equatable {
     /// It is of another version: nothing after its header can be relied on.
     case otherVersion(UInt16)

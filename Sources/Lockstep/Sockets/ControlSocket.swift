@@ -8,11 +8,12 @@ package protocol ControlSocket {
 
     func receive() -> ControlArrival
 
-    /// What to poll. Some can be polled for room to send as well, and others have something then.
+    /// Returns the entry to poll. With `wantsRoom`, some sockets also poll for room to send; others become readable
+    /// when there is room.
     func polled(forRoom wantsRoom: Bool) -> pollfd
 
-    /// The user and the process at the other end. What the kernel of this host cannot see is process 0, and counts as this
-    /// user's: it has to prove that it knows the cluster's key.
+    /// Returns the user and the process at the other end. A peer that this host's kernel cannot see is process 0 and
+    /// counts as this user's: it has to prove that it knows the cluster's key.
     func peer() throws(RendezvousError) -> (user: UInt32, process: Int32)
 
     /// True if both ends are on one host, so that nodes hand over their memory.
@@ -21,7 +22,7 @@ package protocol ControlSocket {
     /// False if the other end has shown that it is a node of another name. Not every connection can tell.
     func mayBe(_ node: String) -> Bool
 
-    /// Why the connection has ended, if somebody has to mend it.
+    /// The reason why the connection has ended, if it is a problem that must be fixed.
     var flaw: String? { get }
 }
 
@@ -31,7 +32,7 @@ extension ControlSocket {
     package var flaw: String? { nil }
 }
 
-/// What there was to receive.
+/// The result of an attempt to receive.
 package enum ControlArrival {
     case message([UInt8], [Descriptor])
     case nothing
@@ -41,7 +42,7 @@ package enum ControlArrival {
 
 /// Where connections come in.
 protocol ControlListener: Sendable {
-    /// What to poll.
+    /// The entry to poll for incoming connections.
     var polled: pollfd { get }
 
     /// Takes a bounded number, so that a flood of connections cannot keep others waiting.
@@ -53,6 +54,6 @@ protocol ControlListener: Sendable {
     /// Lets a resting listener go on.
     mutating func rested(by now: Int64)
 
-    /// What members hand each other so that the address stays taken; nothing where each has its own.
+    /// The descriptors that members hand each other to keep the address taken; empty where each has its own address.
     var copies: [Descriptor] { get }
 }

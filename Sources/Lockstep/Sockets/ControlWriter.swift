@@ -1,6 +1,6 @@
 /// Lays a message out: integers little-endian, strings behind their length.
 struct ControlWriter {
-    /// "LKST": whoever connects by mistake is told apart at once.
+    /// "LKST": a program that connects by mistake is recognized at once.
     static let magic: UInt32 = 0x5453_4B4C
 
     private(set) var bytes: [UInt8] = []

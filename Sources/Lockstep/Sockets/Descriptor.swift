@@ -1,6 +1,6 @@
 import Glibc
 
-/// Owns a descriptor: whoever receives one holds it in this from the first moment, so that none can leak.
+/// Owns a descriptor. Every received descriptor is wrapped in this type at once, so that none can leak.
 ///
 /// It is closed with the last reference; keep one alive for as long as `number` is in use.
 package final class Descriptor: Sendable {
@@ -17,7 +17,7 @@ package final class Descriptor: Sendable {
         self.init(owning: result)
     }
 
-    /// Another number for what somebody else has opened.
+    /// Duplicates a descriptor that was opened elsewhere.
     convenience init(copying number: Int32) throws(RendezvousError) {
         let copy = fcntl(number, F_DUPFD_CLOEXEC, 0)
         try self.init(copy >= 0 ? copy : -errno, of: "fcntl")

@@ -9,7 +9,7 @@ struct LocalListener: ControlListener {
 
     init(_ descriptor: Descriptor) { self.descriptor = descriptor }
 
-    /// Listens at an address, unless somebody else does.
+    /// Listens at an address; returns nil if the address is in use.
     init?(at address: String) throws(RendezvousError) {
         let result = lockstep_listen(address, address.utf8.count)
         if result == -EADDRINUSE { return nil }
@@ -18,7 +18,7 @@ struct LocalListener: ControlListener {
 
     var copies: [Descriptor] { [descriptor] }
 
-    /// What to poll.
+    /// The entry to poll for incoming connections.
     var polled: pollfd { pollfd(reading: restsUntil == nil ? descriptor.number : -1) }
 
     /// Lets a resting listener go on.

@@ -20,7 +20,7 @@ package final class PollWake: Sendable {
             Ends(reader: Descriptor(owning: reader), writer: Descriptor(owning: writer)))
     }
 
-    /// What the woken thread polls; -1, which poll ignores, once it is closed.
+    /// The descriptor that the woken thread polls; -1, which poll ignores, once it is closed.
     package var reader: Int32 {
         ends.withLock { $0?.reader.number ?? -1 }
     }

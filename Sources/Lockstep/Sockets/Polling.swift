@@ -14,7 +14,7 @@ func pollDescriptors(_ polled: inout [pollfd], until deadline: Int64?) {
 /// How long to sleep: -1 for as long as it takes. Rounded up, so that the deadline has passed on waking; a longer sleep is
 /// resumed by the caller.
 func milliseconds(until deadline: Int64?) -> Int32 {
-    // Whoever simulates the time calls again when something has happened.
+    // The simulation calls again when something has happened.
     guard !lockstep_time_is_simulated() else { return 0 }
     guard let deadline else { return -1 }
     let remaining = max(0, deadline.subtractingReportingOverflow(lockstep_monotonic_ns()).partialValue)

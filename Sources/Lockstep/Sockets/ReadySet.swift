@@ -5,7 +5,7 @@ import Glibc
 /// belongs to one thread.
 final class ReadySet {
     private let descriptor: Descriptor
-    /// What is wanted now, by key.
+    /// The descriptors and events now watched, by key.
     private var watched: [UInt64: Watched] = [:]
     private var keys = [UInt64](repeating: 0, count: 64)
 
@@ -34,12 +34,12 @@ final class ReadySet {
         return keys.prefix(max(0, Int(count)))
     }
 
-    /// What is wanted of a descriptor.
+    /// A descriptor and the events that it is watched for.
     struct Watched: Equatable {
         let number: Int32
         let events: UInt32
 
-        /// The same as poll is asked for; nil if it is asked for nothing.
+        /// Takes the descriptor and events of a poll entry; nil if the entry requests nothing.
         init?(_ polled: pollfd) {
             guard polled.fd >= 0, polled.events > 0 else { return nil }
             (number, events) = (polled.fd, UInt32(polled.events))

@@ -1,7 +1,7 @@
 import CLockstep
 import Logging
 
-/// Tells the log whom this node turns away: one line a second at most, so that nobody can fill it.
+/// Logs the peers that this node rejects: one line a second at most, so that no peer can fill the log.
 package struct RejectionLog {
     private let logger: Logger
     private var quietUntil = Int64.min
@@ -9,7 +9,7 @@ package struct RejectionLog {
 
     package init(_ logger: Logger) { self.logger = logger }
 
-    /// - Parameter sentence: What the process was told.
+    /// - Parameter sentence: The reason that the process was given.
     mutating func note(process: Int32, told sentence: String) {
         note(["process": "\(process)", "told": "\(sentence)"])
     }

@@ -2,15 +2,15 @@ import DequeModule
 import LockstepFabric
 import LockstepProtocol
 
-/// What is delivered to a replica that came later, until it has the state: copies, so that the senders may use that part
-/// of their rings again.
+/// The messages delivered to a late replica until it has the state. They are copies, so that the senders may reuse that
+/// part of their rings.
 ///
-/// The state is another replica's at one position of one view. What this one has kept from there on, through as many
-/// views as that takes, is what it still has to execute.
+/// The state is another replica's at one position of one view. This replica still has to execute the messages kept from
+/// there on, through as many views as the transfer takes.
 struct Backlog {
     /// When so many bytes are kept, no more are taken, and the senders wait.
     static let bytesMax = 1 << 28
-    /// What a message takes besides its bytes.
+    /// The memory that a message takes besides its bytes.
     private static let messageOverhead = 64
 
     private var entries: Deque<Entry> = []
@@ -103,7 +103,7 @@ struct Backlog {
     }
 }
 
-/// A message that was copied out of its sender's ring, and for which nobody on this node waits.
+/// A message that was copied out of its sender's ring, and for which no caller on this node waits.
 struct KeptMessage: Sendable {
     let sender: Int
     let position: UInt64

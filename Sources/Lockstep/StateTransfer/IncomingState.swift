@@ -12,7 +12,7 @@ final class IncomingState: Sendable {
     private let state = Mutex(State())
     private let sleeper = Sleeper()
 
-    /// What the node that gives the state has to know.
+    /// The progress reported to the node that sends the state.
     enum Progress {
         /// So many chunks have been read, and their memory may be used again.
         case taken(UInt64)
@@ -21,7 +21,7 @@ final class IncomingState: Sendable {
     }
 
     private struct State {
-        /// What has come and has not been read.
+        /// The chunks that have arrived and have not been read.
         var chunks: Deque<StateChunk> = []
         var arrived: UInt64 = 0
         var bytes = 0
@@ -94,14 +94,14 @@ final class IncomingState: Sendable {
         sleeper.wake()
     }
 
-    /// What has come so far: the bytes, and the fraction of the whole.
+    /// The bytes received so far, and their fraction of the whole state.
     var progress: (bytes: Int, fraction: Double) { state.withLock { ($0.bytes, $0.fraction) } }
 
     // MARK: - From the thread that reads
 
     /// Waits for the next bytes.
     ///
-    /// - Parameter former: What was read before, which must not be used again.
+    /// - Parameter former: The part read before, which must not be used again.
     /// - Throws: ``StateInterruption``, or ``WireError`` if the chunks are damaged.
     func next(after former: consuming Part?) throws -> Part {
         release(former)

@@ -47,7 +47,7 @@ final class OutgoingState: Sendable {
     /// The other node has taken so many chunks.
     func note(taken: UInt64) { change { $0.taken = max($0.taken, taken) } }
 
-    /// Nobody waits for the rest.
+    /// Ends the transfer, because the rest of the state is no longer awaited.
     func end(because interruption: StateInterruption) {
         change { $0.interruption = $0.interruption ?? interruption }
     }

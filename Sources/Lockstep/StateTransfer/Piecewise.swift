@@ -1,9 +1,9 @@
 /// A collection that can be written and read piece by piece, so that its two ends work at the same time.
 ///
-/// Unlike in the encoding of one value, the members of sets and maps come in any order: nobody compares these bytes, and to
-/// sort them is most of the work.
+/// Unlike in the encoding of one value, the members of sets and maps come in any order: these bytes are never compared,
+/// and sorting is most of the work.
 protocol Piecewise {
-    /// What it takes in memory, about.
+    /// The collection's approximate size in memory.
     var weight: Int { get }
     var head: PieceHead { get }
     /// Writes what is in it, behind its head.
@@ -12,7 +12,7 @@ protocol Piecewise {
     init?(head: PieceHead, pieces: inout StateChunkReader) throws
 }
 
-/// What a collection that comes in pieces is, and how many elements it has.
+/// The kind and element count of a collection that is sent in pieces.
 struct PieceHead: Equatable {
     let tag: WireTag
     let count: Int

@@ -7,7 +7,7 @@ struct ReplicaSnapshot: Sendable {
     let state: State
 
     enum State: Sendable {
-        /// As it was when it was taken; somebody else encodes it.
+        /// The state as it was captured, to be encoded elsewhere.
         case captured(CapturedState)
         /// Encoded.
         case encoded([UInt8])
@@ -15,7 +15,7 @@ struct ReplicaSnapshot: Sendable {
         case incoming(IncomingState)
     }
 
-    /// What a replica reads the state from.
+    /// Returns the reader that a replica reads the state from.
     ///
     /// - Throws: ``LockstepError/Code/decodingFailed`` if it is damaged, ``LockstepError/Code/encodingFailed``, or
     ///   ``StateInterruption``.

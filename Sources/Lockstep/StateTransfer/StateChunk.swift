@@ -40,11 +40,11 @@ struct StateChunk: Codable, Sendable {
 
 /// Why a state does not come to its end, though its next part could be read.
 enum StateInterruption: Error, CustomStringConvertible {
-    /// Who gave it is no member any more, or who took it.
+    /// The sender or the receiver of the state is no longer a member.
     case isGone
-    /// Who gave it cannot encode it, and will not be able to.
+    /// The sender cannot encode the state, and will not be able to.
     case cannotBeGiven(String)
-    /// Who takes it has what it needs.
+    /// The receiver needs no more of the state.
     case isNotWanted
     /// This node is out of the cluster.
     case hasEnded

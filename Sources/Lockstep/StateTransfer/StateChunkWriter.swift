@@ -5,12 +5,12 @@ struct StateChunkWriter: ~Copyable {
     private let outgoing: OutgoingState
     /// The bytes of the whole state, about. A value in one piece counts as soon as its size is known.
     private var weight: Int
-    /// What has been written of it.
+    /// The number of bytes of the state written so far.
     private var done = 0
     /// The fraction of the state that has been sent, about. It never falls.
     private var sent = 0.0
     private var number: UInt64 = 0
-    /// What is in the chunk so far. It is written directly where nothing can fail.
+    /// The writer of the current chunk, used directly where nothing can fail.
     private(set) var writer: WireWriter
 
     /// Makes the writer of a state that takes about so many bytes.
@@ -94,7 +94,7 @@ struct StateChunkWriter: ~Copyable {
     }
 }
 
-/// What begins each part of a state.
+/// The tag that begins each part of a state.
 enum StateItem: UInt8 {
     /// A property: its name and its value.
     case whole
@@ -124,7 +124,7 @@ extension CapturedState {
         try chunks.finish()
     }
 
-    /// What the state takes in memory, about.
+    /// The state's approximate size in memory.
     var weight: Int { fields.reduce(0) { $0 + ($1.pieces()?.weight ?? 0) } }
 
     /// As they were written, but for the level: it says how to read the others.

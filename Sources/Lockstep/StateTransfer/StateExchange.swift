@@ -22,9 +22,9 @@ final class StateExchange: Sendable {
         var searches = StateSearches()
         /// The members that the searches ask, by incarnation.
         var sources: [UInt64: MeshNode] = [:]
-        /// What comes, by the number of the question.
+        /// The states being received, by request number.
         var incoming: [UInt64: (source: UInt64, state: IncomingState)] = [:]
-        /// What goes to others.
+        /// The states being sent to other nodes.
         var outgoing: [Receiver: OutgoingState] = [:]
         /// How often others have said that they took something.
         var taken: UInt64 = 0
@@ -45,7 +45,7 @@ final class StateExchange: Sendable {
 
     // MARK: - Members that come and go
 
-    /// These are the members: nobody else gives or takes anything more. Replicas that need their state ask anew.
+    /// Ends the transfers with all nodes but `members`. Replicas that need their state ask anew.
     func keep(only members: Set<UInt64>) {
         state.withLock { state in
             state.searches.endOpen()
@@ -228,7 +228,7 @@ final class StateExchange: Sendable {
                     do {
                         try give(state, of: snapshot, at: position, to: Receiver(node: node, request: request))
                     } catch is StateInterruption {
-                        // Who asked does not want it any more.
+                        // The requesting node no longer wants the state.
                     } catch {
                         send(.noState(request: request, reason: "\(error)"), to: node)
                     }
@@ -278,7 +278,7 @@ struct StateProgress {
     let source: UInt64
     /// When the search began, on the monotonic clock.
     let began: Int64
-    /// What has come, encoded.
+    /// The number of encoded bytes received.
     let bytes: Int
     /// How much of the whole that is.
     let fraction: Double

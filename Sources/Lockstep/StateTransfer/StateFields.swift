@@ -1,7 +1,7 @@
 /// Takes properties from chunks, one after the other.
 struct StateFields {
     private var chunks: StateChunkReader
-    /// What has been passed over.
+    /// The properties that have been skipped.
     private(set) var kept = SavedState()
     /// The property that has come next.
     private var next: Field?

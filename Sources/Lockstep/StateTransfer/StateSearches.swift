@@ -1,4 +1,4 @@
-/// Whom this node asks for the state of its replicas, one after the other, until one gives it.
+/// The searches for the state of this node's replicas. Each asks one member after another until one sends it.
 ///
 /// Each question has a number of its own, which comes back with the answer.
 struct StateSearches {
@@ -15,13 +15,13 @@ struct StateSearches {
         var request: UInt64 = 0
         /// True if the state comes, or has come.
         var isAnswered = false
-        /// Who cannot give it at all, and why.
+        /// The members that cannot send the state at all, with their reasons.
         var failures: [UInt64: String] = [:]
 
         var source: UInt64 { sources[(max(next, 1) - 1) % sources.count] }
     }
 
-    /// What to ask whom.
+    /// A request for a group's state, and the member to send it to.
     struct Question: Equatable {
         let request: UInt64
         let source: UInt64
@@ -32,7 +32,7 @@ struct StateSearches {
     /// How a search goes on.
     enum Step: Equatable {
         case ask(Question)
-        /// Nobody can give the state.
+        /// No member can send the state.
         case isHopeless(view: UInt64, reasons: [String])
         /// It is not needed, or comes already.
         case isOver
@@ -48,7 +48,7 @@ struct StateSearches {
         searches[shard] = search
     }
 
-    /// Ends the searches that nobody has answered.
+    /// Ends the searches that no member has answered.
     mutating func endOpen() { searches = searches.filter { $0.value.isAnswered } }
 
     /// The questions that a node has not answered.
@@ -80,8 +80,8 @@ struct StateSearches {
         return (shard, search.view, search.source)
     }
 
-    /// Who was asked has not got it, or cannot give it for a reason. Returns the shard whose search is to go on; nil if
-    /// that has been answered, or is over.
+    /// Records that the asked member lacks the state, or cannot send it for `reason`. Returns the shard whose search is
+    /// to go on; nil if the search has been answered, or is over.
     mutating func refuse(_ request: UInt64, because reason: String?) -> Int? {
         guard let (shard, search) = searches.first(where: { $1.request == request }) else { return nil }
         if let reason { searches[shard]?.failures[search.source] = reason }

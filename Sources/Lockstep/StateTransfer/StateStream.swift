@@ -2,7 +2,7 @@ import Synchronization
 
 /// The properties of a state that is still on its way, by name.
 ///
-/// Whoever asks for them in the order in which they come gets each as it comes; others are kept until they are asked for.
+/// A property requested in the order of arrival is returned as it arrives; others are kept until requested.
 final class StateStream: Sendable {
     private let state: Mutex<StateFields>
 

@@ -19,7 +19,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     public let changes: [ViewChangeReport]
     /// The node's own threads, which move the messages of its groups: see ``NodeConfiguration/pollers``.
     public let pollers: [Poller]
-    /// What the node has asked of its RDMA device; nil if it has opened none.
+    /// The counts of the node's requests to its RDMA device; nil if it has opened none.
     public let rdma: RDMA?
     /// The groups that the node hosts, by name.
     public let groups: [Group]
@@ -32,17 +32,17 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         public let incarnation: UInt64
         /// Its process on its host.
         public let processID: Int32
-        /// What it is to the cluster.
+        /// The member's role in the cluster.
         public let role: NodeRole
-        /// What it says of itself and of where it is.
+        /// The labels that describe the member and its location.
         public let labels: NodeLabels
-        /// What moves the bytes between the node and this member; nil for the node itself, and for who is not connected.
+        /// The transport to this member; nil for the node itself, and for a member that is not connected.
         public let link: Link?
         /// Why that does, in words; nil as ``link`` is.
         public let linkReason: String?
     }
 
-    /// What moves the bytes between two nodes.
+    /// The transport between two nodes.
     public enum Link: String, Sendable, Hashable, Codable {
         /// They are on one host, and each reads the other's memory.
         case sharedMemory = "shared memory"
@@ -52,8 +52,8 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         case verbs = "RDMA"
     }
 
-    /// What a node has asked of its RDMA device since it joined: the cost of its traffic, in units that do not depend on how
-    /// fast the machine is.
+    /// The counts of a node's requests to its RDMA device since it joined: the cost of its traffic, in units that do
+    /// not depend on how fast the machine is.
     public struct RDMA: Sendable, Hashable, Codable {
         /// The device's name.
         public let device: String
@@ -73,13 +73,13 @@ public struct NodeStatus: Sendable, Hashable, Codable {
 
     /// A thread of the node's own.
     public struct Poller: Sendable, Hashable, Codable {
-        /// What it is at.
+        /// The thread's current activity.
         public let mode: Mode
         /// The NUMA node whose cores and memory it keeps to; nil if it runs where the scheduler puts it.
         public let numaNode: Int?
     }
 
-    /// What a thread of the node's own is at.
+    /// The activity of one of the node's own threads.
     public enum Mode: String, Sendable, Hashable, Codable {
         /// It waits for news with a core that it has for itself.
         case spinning

@@ -49,7 +49,7 @@ extension GroupRegistry {
     }
 }
 
-/// What something gives that may not come for long; nil if it has not after a time. It goes on all the same.
+/// Returns the result of `body`, or nil if it takes longer than `time`; `body` then keeps running.
 private func within<Value: Sendable>(
     _ time: Duration, _ body: @escaping @Sendable () async throws -> Value
 ) async throws -> Value? {

@@ -8,7 +8,7 @@ enum StatusMessage {
     private static let sizeMax = 1 << 26
     private static let patience = Duration.seconds(5)
 
-    /// Sends it to somebody who may be slow to read, but not for ever.
+    /// Sends the bytes, waiting a limited time for a slow reader.
     static func send(_ bytes: [UInt8], to socket: LocalSocket) async {
         let deadline = patience.deadline
         var rest = bytes[...]

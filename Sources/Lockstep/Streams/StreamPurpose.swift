@@ -1,13 +1,13 @@
 import LockstepFabric
 
-/// What a connection between hosts is for. Its caller says so first, in a message of this one byte.
+/// The purpose of a connection between hosts. The caller sends it first, in a message of this one byte.
 package enum StreamPurpose: UInt8, Sendable {
     case rendezvous = 1
     case mesh
     /// The fabric's connections, one for each of its channels.
     case polling
     case membership
-    /// Whoever calls is no node, and wants a node to work for it.
+    /// The caller is a client, not a node, and wants a node to serve it.
     case clients
     /// Of nodes with more pollers than one.
     case polling1, polling2, polling3, polling4, polling5, polling6, polling7

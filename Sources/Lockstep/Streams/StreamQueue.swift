@@ -13,7 +13,7 @@ final class StreamQueue: ControlListener, Sendable {
 
     init() throws(RendezvousError) { wake = try PollWake() }
 
-    /// Whether connections are taken; until somebody does, they are ended at once.
+    /// Sets whether connections are accepted; while the queue is closed, they are ended at once.
     func setOpen(_ isOpen: Bool) {
         state.withLock { state in
             state.isOpen = isOpen
@@ -21,7 +21,7 @@ final class StreamQueue: ControlListener, Sendable {
         }
     }
 
-    /// False if nobody takes connections, or too many wait.
+    /// Queues a connection. Returns false if the queue is closed, or too many connections wait.
     func add(_ stream: IncomingStream) -> Bool {
         state.withLock { state in
             guard state.isOpen, state.waiting.count < ControlLimit.connectionsMax else { return false }

@@ -46,7 +46,7 @@ public struct NodeCertificate: Sendable, Hashable {
     /// - Parameters:
     ///   - certificate: The node's certificate, and behind it those between it and the authority's, if there are any. It
     ///     names the node, as `lockstep://CLUSTER/NODE` among its alternative names.
-    ///   - key: The certificate's key, without a passphrase. Nobody but its owner may be able to read or write it (mode 600
+    ///   - key: The certificate's key, without a passphrase. Only its owner may be able to read or write it (mode 600
     ///     or 400).
     ///   - authority: The certificates of those who may sign the nodes'. No other authority is trusted, not the system's
     ///     either.

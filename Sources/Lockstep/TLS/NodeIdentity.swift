@@ -1,4 +1,4 @@
-/// Whom a certificate is for.
+/// The cluster and node name that a certificate is issued for.
 package struct NodeIdentity: Sendable, Hashable {
     private static let scheme = "lockstep://"
 

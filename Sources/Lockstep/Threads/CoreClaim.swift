@@ -3,13 +3,13 @@ import Glibc
 
 /// The host-wide claim on a core: one thread at a time holds it, in whatever process.
 ///
-/// It keeps away only those who ask for claims. Everybody else's threads still run on the core, and the kernel counts
-/// how often they take it. It is given back when this ends, and by the kernel when the process does.
+/// A claim excludes only threads that ask for claims. Other threads still run on the core, and the kernel counts how
+/// often they take it. The claim is released when this value is destroyed, or by the kernel when the process ends.
 struct CoreClaim: ~Copyable {
     let core: Int
     private let descriptor: Int32
 
-    /// Nil if somebody else holds the core, or if the process may open no more sockets.
+    /// Claims a core; nil if another thread holds it, or if the process may open no more sockets.
     init?(core: Int) {
         let result = lockstep_core_claim(Int32(core))
         guard result >= 0 else { return nil }

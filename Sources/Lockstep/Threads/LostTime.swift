@@ -2,7 +2,7 @@ import CLockstep
 
 /// How long others have had the core while the thread that asks was ready to run.
 struct LostTime {
-    /// What an interruption takes where the kernel does not tell.
+    /// The assumed length of an interruption, in nanoseconds, where the kernel does not report it.
     private static let guess: Int64 = 500_000
 
     private var switches: Int64 = 0

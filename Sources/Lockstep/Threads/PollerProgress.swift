@@ -1,6 +1,7 @@
 import Synchronization
 
-/// What a poller is at, for those who watch it from another thread. Only who turns its loop writes it, with plain stores.
+/// A poller's current activity, for other threads to watch. Only the thread turning its loop writes it, with plain
+/// stores.
 final class PollerProgress: Sendable {
     private let steps = Atomic<UInt64>(0)
     private let isParked = Atomic<Bool>(false)
@@ -8,7 +9,7 @@ final class PollerProgress: Sendable {
     private let method = Atomic<UInt32>(0)
     private let size = Atomic<Int>(0)
 
-    /// What it was at when somebody looked.
+    /// The poller's activity at the time it was read.
     struct Snapshot: Sendable, Equatable {
         fileprivate static let noShard = -1
 
@@ -16,7 +17,7 @@ final class PollerProgress: Sendable {
         let steps: UInt64
         /// True if it sleeps, or is about to.
         let isParked: Bool
-        /// What it delivers to, nil if it does something else.
+        /// The shard that the poller delivers to; nil if it does something else.
         let shard: Int?
         /// The number of the method that it runs or ran last, 0 if there was none in this shard.
         let method: UInt32

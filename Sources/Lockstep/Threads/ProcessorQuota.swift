@@ -3,9 +3,9 @@ import Glibc
 /// Whether a control group rations the processor time of this process.
 ///
 /// Under a quota, time spent waiting is missing later: the kernel stops all threads of the group for the rest of the
-/// period. So nobody spins under one.
+/// period. So no thread spins under a quota.
 enum ProcessorQuota {
-    /// What cannot be read counts as no quota.
+    /// True if a quota applies. A file that cannot be read counts as no quota.
     static var exists: Bool {
         guard let memberships = text(of: "/proc/self/cgroup") else { return false }
         return files(for: memberships).contains { file in text(of: file).map(isLimit) ?? false }

@@ -1,11 +1,11 @@
 /// When a thread spins, when it parks, and when it tries to own a core: arithmetic on times that the caller reads, in
 /// nanoseconds of the monotonic clock.
 struct SpinPolicy {
-    /// How long a thread spins after its last work: several times what putting it to sleep and waking it costs. Who
-    /// is still waited for after that is late for another reason, and the thread's sleep adds little to it.
+    /// How long a thread spins after its last work: several times the cost of sleeping and being woken. A peer that
+    /// takes longer is late for another reason, and the thread's sleep adds little to the delay.
     static let spinLimit: Int64 = 100_000
-    /// The time between two looks at how undisturbed the core is. One costs half a microsecond, and whoever shares
-    /// the core gets it for milliseconds.
+    /// The time between two samples of how undisturbed the core is. A sample costs half a microsecond, and a thread
+    /// that shares the core gets it for milliseconds.
     static let sampleInterval: Int64 = 100_000
     /// A core without work for so long is given back.
     static let idleLimit: Int64 = 1_000_000_000
@@ -13,7 +13,7 @@ struct SpinPolicy {
     /// as those that send the heartbeats of the nodes of this host. (Ten nodes on one core take one in a hundred.) A busy
     /// thread takes a half.
     static let lostShare: Int64 = 50
-    /// Time lost at once that is forgiven all the same: somebody's few slices.
+    /// The time that may be lost at once without giving up the core: a few time slices of another thread.
     static let lostForgiven: Int64 = 10_000_000
     static let backoffMin: Int64 = 10_000_000
     static let backoffMax: Int64 = 1_000_000_000
@@ -48,7 +48,7 @@ struct SpinPolicy {
     /// When a thread that parks must look again, to give back its core; nil if it has none.
     var idleDeadline: Int64? { ownership == nil ? nil : lastWork + Self.idleLimit }
 
-    /// What to do after a turn without work; `hasWorked` says whether there was some since the last step.
+    /// Returns the next step after an idle turn; `hasWorked` is true if there was work since the last step.
     mutating func step(at now: Int64, hasWorked: Bool) -> Step {
         if hasWorked {
             lastWork = now

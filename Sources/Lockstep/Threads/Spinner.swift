@@ -3,11 +3,11 @@ import Glibc
 
 /// Decides, on a poller's thread, whether it may spin when it has nothing to do.
 ///
-/// It spins only while it owns its core: nobody else has claimed the core, no quota rations its time, the kernel
-/// does not give the core to others for long, and there is one for each peer that is awake. Otherwise it gives way to them
-/// a few times and then parks, because a thread that spins keeps those from running whom it waits for: on its own core, or
-/// on another one that they share because of it. All that ends a moment after the last work, so an idle node uses no
-/// processor time.
+/// The thread spins only while it owns its core: no other thread has claimed the core, no quota rations its time, the
+/// kernel does not give the core to other threads for long, and there is a core for each peer that is awake. Otherwise
+/// it yields a few times and then parks, because spinning keeps the threads that it waits for from running: on its own
+/// core, or on another that they share because of it. Spinning and yielding end a moment after the last work, so an
+/// idle node uses no processor time.
 struct Spinner: ~Copyable {
     /// Turns between two looks at the clock.
     private static let turnsPerLook = 32
@@ -41,7 +41,7 @@ struct Spinner: ~Copyable {
         yields.noteWork()
     }
 
-    /// What ``Fabric/coresWantedByPeers(beside:)`` says.
+    /// A function that returns the result of ``Fabric/coresWantedByPeers(beside:)``.
     typealias Peers = (_ core: Int) -> [Int]
 
     /// After a turn that did nothing: true if it shall look again, after a pause of the core; false if it shall park.
@@ -109,9 +109,9 @@ struct Spinner: ~Copyable {
     private mutating func claimPlace(beside peers: Peers) -> Bool {
         let here = CoreSet.current
         let wanted = peers(here)
-        // Who owns a core has two or more to run on, so a single peer has one too, and the kernel need not be asked.
+        // A core's owner may run on two or more cores, so a single peer has one too, and the kernel need not be asked.
         if core == here, wanted.count < 2 { return true }
-        // On its only core, a thread that spins would keep everybody else of its process waiting.
+        // On its only core, a spinning thread would keep all other threads of its process waiting.
         guard let allowed = CoreSet.ofThisThread, allowed.count > 1,
             wanted.count(where: allowed.contains) < allowed.count
         else { return false }

@@ -1,14 +1,14 @@
 /// How often a thread that shares its core lets others run before it parks, and when it parks at once: arithmetic on
 /// times that the caller reads, in nanoseconds of the monotonic clock.
 ///
-/// Whom it waits for is often next in line on the same core, and then nobody has to be woken. (Three members on two
-/// cores, 10 KB messages: twice the throughput of parking at once.) But if somebody else's work has the core, giving way
-/// takes as long as the scheduler lets that run, and whoever sleeps instead is given the core as soon as it is woken.
+/// The awaited thread is often next in line on the same core, and then no thread has to be woken. (Three members on two
+/// cores, 10 KB messages: twice the throughput of parking at once.) But if unrelated work has the core, a yield lasts
+/// as long as the scheduler lets that work run, whereas a parked thread gets the core as soon as it is woken.
 struct YieldPolicy {
     /// More than so many brought nothing.
     static let yieldsMax = 20
-    /// Longer waits are for somebody else's work. The other members of a group have the core for shorter: they fill or
-    /// read a ring.
+    /// A longer wait means that unrelated work has the core. The other members of a group keep it for less time: they
+    /// fill or read a ring.
     static let waitLimit: Int64 = 1_000_000
     /// Long waits in a row after which it parks at once for a while; after that while, the first is enough.
     static let longWaitsMax = 2

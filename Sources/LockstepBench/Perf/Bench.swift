@@ -15,7 +15,7 @@ struct Bench {
     private var meeting: Meeting
     private var wake = LatencyHistogram()
     private var latency = LatencyHistogram()
-    /// What the awaited messages have cost.
+    /// The RDMA cost of the awaited messages.
     private var latencyWrites = WriteFigures()
 
     /// Hosts the groups.
@@ -26,7 +26,7 @@ struct Bench {
         ends = stream.makeAsyncIterator()
         var options = GroupOptions()
         options.ringBytes = setup.ringBytes
-        // What is measured runs there.
+        // The measurement runs on poller 0.
         options.poller = 0
         options.sends = memory.rank < setup.senders
         let size = setup.size
@@ -37,13 +37,13 @@ struct Bench {
         sequence = UInt64(memory.rank) << 48
     }
 
-    /// What the first member has measured.
+    /// The wake limit and the latency, as measured by the first member.
     var limits: LimitFigures {
         LimitFigures(
             rank: UInt64(memory.rank), wake: Percentiles(wake), latency: Percentiles(latency), writes: latencyWrites)
     }
 
-    /// What this member has asked of its RDMA device.
+    /// The counts of this member's RDMA operations so far.
     var writesSoFar: WriteFigures { WriteFigures(of: node) }
 
     /// One round of all parts.

@@ -40,7 +40,7 @@ struct BenchmarkMemory: Sendable {
     /// Where a word lies.
     func offset(of word: Word) -> Int { base + word.rawValue * Word.stride }
 
-    /// True if all are there that have begun: nobody has a mirror of those that are not.
+    /// Returns true if all initial members are in the view: a departed member's memory has no mirror.
     fileprivate func isComplete(in view: View) -> Bool { incarnations.isSubset(of: view.members.map(\.incarnation)) }
 }
 
@@ -94,7 +94,7 @@ struct BenchmarkWords {
     /// Wakes those of the peers that sleep.
     func wake(_ peers: PeerSet) { fabric.notify(peers, of: Bell.all) { true } }
 
-    /// Sleeps until something is so; whoever makes it so wakes this member.
+    /// Sleeps until a condition holds; the member that makes it true wakes this one.
     func sleep(until isSo: () -> Bool) {
         while !isSo() { fabric.park(until: nil, unless: isSo) }
     }

@@ -1,7 +1,7 @@
 import Distributed
 import Lockstep
 
-/// What is called: adds up, so that a call that is lost, doubled or out of order changes it.
+/// The actor under measurement. It adds up its calls, so that a lost, repeated or reordered call changes its state.
 @Replicated
 distributed actor CallCounter {
     private var count: UInt64 = 0

@@ -10,7 +10,7 @@ enum CallerPlace: String, ExpressibleByArgument, CaseIterable {
 
     static let help: ArgumentHelp = "Where the callers run: poller, the thread that delivers; or task, any other."
 
-    /// What the tasks of a node's callers prefer.
+    /// Returns the executor that a node's calling tasks prefer.
     func executor(of node: Node) -> (any TaskExecutor)? { self == .poller ? node.executor : nil }
 
     /// For headings.

@@ -13,7 +13,7 @@ struct CallsBench {
     /// Calls made so far.
     private var sequence: UInt64
     private var latency = LatencyHistogram()
-    /// What the awaited calls have cost.
+    /// The RDMA cost of the awaited calls.
     private var latencyWrites = WriteFigures()
     private var known = Tally()
 
@@ -28,7 +28,7 @@ struct CallsBench {
         counter = try await node.host("calls", options: options) { CallCounter(actorSystem: $0) }
     }
 
-    /// What the first member has measured: its raw messages in the place of the wake limit.
+    /// The first member's measurements, with the latency of raw messages in place of the wake limit.
     var limits: LimitFigures {
         LimitFigures(
             rank: UInt64(rank), wake: raw.limits.latency, latency: Percentiles(latency), writes: latencyWrites)
@@ -118,7 +118,7 @@ struct CallsBench {
         return CallMarks.shared.end
     }
 
-    /// What the replica has executed since it was asked last.
+    /// Returns the tally of the calls that the replica has executed since the previous tally.
     private mutating func newTally() async throws -> Tally {
         let all = try await counter.tally()
         let new = Tally(messages: all[0] - known.messages, sum: all[1] &- known.sum)

@@ -67,7 +67,7 @@ struct CallsCommand: AsyncParsableCommand {
         )
     }
 
-    /// What all members have found; nil if another of them has it.
+    /// Returns the results of all members; nil if another member collects them.
     private func measure(_ setup: CallsSetup) async throws -> PerfFindings? {
         if let host = try hosts.member(of: members, over: fabric, pollers: node.pollers) {
             return try await host.measure(["calls"] + setup.arguments, regionBytes: setup.raw.regionBytes) {

@@ -1,7 +1,7 @@
 import LockstepFleet
 
-/// What a measurement of calls has found: that of messages, of which the calls have the place, and the raw messages
-/// that of the bare ring.
+/// The results of measuring calls: a multicast report with calls in place of messages, and raw messages in place of the
+/// bare ring.
 struct CallsReport {
     let setup: CallsSetup
     private let figures: MulticastReport
@@ -27,15 +27,15 @@ struct CallsReport {
     /// Of all members together, for one call.
     var cpuNanosecondsPerCall: Double { figures.cpuNanosecondsPerMessage }
 
-    /// Of an awaited call, when nobody else calls.
+    /// The latency of an awaited call, with no other caller.
     var latency: Percentiles { limits.latency }
 
     var rawMessagesPerSecond: Double { figures.rawMessagesPerSecond }
 
-    /// Of an awaited raw message, when nobody else sends.
+    /// The latency of an awaited raw message, with no other sender.
     var rawAwaited: Percentiles { limits.wake }
 
-    /// How often the view changed meanwhile, which it does not do as long as nobody suspects anybody.
+    /// The number of view changes during the measurement; 0 unless a member was suspected.
     var viewChanges: UInt64 { limits.viewChanges }
 
     var rawRatio: Double { callsPerSecond / max(1, rawMessagesPerSecond) }

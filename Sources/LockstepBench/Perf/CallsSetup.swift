@@ -8,7 +8,7 @@ enum CallMode: String, ExpressibleByArgument, CaseIterable {
     case awaited
 }
 
-/// What is measured: the options of the parent, as it hands them on to the members.
+/// The options of a measurement of calls, as the parent passes them to the members.
 struct CallsSetup: Equatable {
     var members: Int
     var callers: Int

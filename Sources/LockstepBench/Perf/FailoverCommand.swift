@@ -1,7 +1,7 @@
 import ArgumentParser
 import LockstepFleet
 
-/// Measures for how long nobody gets results when a member fails, leaves or joins.
+/// Measures how long updates pause when a member fails, leaves or joins.
 struct FailoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "failover",
@@ -62,7 +62,7 @@ struct FailoverCommand: ParsableCommand {
             progress.show("Trial \(number) of \(trials)")
             quiet.append(try fleet.longestPause(within: .milliseconds(100)))
             pauses.append(try kind.tryOnce(with: fleet, number: number))
-            // With much state that takes time, and after the last trial nobody needs it.
+            // Restoring a large state takes time, and is unnecessary after the last trial.
             if number < trials { try kind.restore(fleet, to: members, number: number) }
         }
         progress.show("Comparing the replicas")

@@ -22,7 +22,7 @@ enum FailoverKind: String, ExpressibleByArgument, CaseIterable {
         try happen(to: victims, in: fleet)
         try fleet.settle()
         let pause = fleet.longestPause
-        // Whoever was stopped finds out that the others have gone on without it.
+        // A stopped member finds out that the others have continued without it.
         for victim in victims { victim.resume() }
         try fleet.waitForEnds()
         return pause

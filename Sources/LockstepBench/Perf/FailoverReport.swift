@@ -1,6 +1,6 @@
 import LockstepFleet
 
-/// What a measurement of failovers has found.
+/// The results of measuring failovers.
 struct FailoverReport {
     let kind: FailoverKind
     let members: Int
@@ -62,7 +62,7 @@ struct FailoverReport {
         return "p50 \(time(50))   p99 \(time(99))   max \(time(100))"
     }
 
-    /// What so many of a hundred did not exceed.
+    /// Returns the duration that `part` percent of the pauses did not exceed.
     private static func percentile(_ part: Int, of pauses: [UInt64]) -> UInt64 {
         pauses.sorted()[max(0, (pauses.count * part + 99) / 100 - 1)]
     }

@@ -34,7 +34,7 @@ struct IdleMember: AsyncParsableCommand {
         try await member.stay(saying: .idle(figures))
     }
 
-    /// Everybody sends one message, and waits for those of all.
+    /// Sends one message, and waits for one from every member.
     private func exchangeMessages(_ node: Node) async throws -> RawGroup<CountingReceiver> {
         let (stream, ended) = AsyncStream.makeStream(of: Void.self)
         let members = member.expecting

@@ -1,6 +1,6 @@
 import LockstepFleet
 
-/// What nodes with nothing to do have used.
+/// The resource usage of idle nodes.
 struct IdleReport {
     let groups: Int
     let seconds: Double

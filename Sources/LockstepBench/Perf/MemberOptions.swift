@@ -5,7 +5,7 @@ import Lockstep
 import LockstepFleet
 import Logging
 
-/// What every member of a measurement or a fleet is told by its parent.
+/// The options that the parent passes to every member of a measurement or a fleet.
 struct MemberOptions: ParsableArguments {
     @Option var cluster: String
     @Option var name: String

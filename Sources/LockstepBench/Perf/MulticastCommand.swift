@@ -83,7 +83,7 @@ struct MulticastCommand: AsyncParsableCommand {
         )
     }
 
-    /// What all members have found; nil if another of them has it.
+    /// Returns the results of all members; nil if another member collects them.
     private func measure(_ setup: MulticastSetup) async throws -> PerfFindings? {
         if let host = try hosts.member(of: members, over: fabric, pollers: node.pollers) {
             return try await host.measure(["multicast"] + setup.arguments, regionBytes: setup.regionBytes) {

@@ -31,7 +31,7 @@ struct MulticastPlan {
         )
     }
 
-    /// What to show while it runs.
+    /// Returns the progress text to show during the measurement.
     func progress(roundsDone: Int) -> String {
         roundsDone == 0 ? "Warming up" : "Round \(min(roundsDone, Self.rounds)) of \(Self.rounds)"
     }

@@ -1,7 +1,7 @@
 import LockstepFleet
 
 extension MulticastReport {
-    /// What one message costs, for each peer, in units that do not depend on how fast the machine is.
+    /// The cost of one message per peer, in units that do not depend on the machine's speed.
     struct WriteCost {
         var requests, doorbells, completions: Double
 

@@ -1,12 +1,12 @@
 import LockstepFleet
 
-/// What a measurement has found, from the figures of all members.
+/// The results of a multicast measurement, computed from the figures of all members.
 struct MulticastReport {
     let setup: MulticastSetup
     /// The rounds that count.
     fileprivate let rounds: [Round]
     let limits: LimitFigures
-    /// What the awaited messages have cost the first member, and all others together.
+    /// The RDMA cost of the awaited messages for the first member, and for all others together.
     let awaitedWrites: (first: WriteFigures, others: WriteFigures)
 
     /// One round, of all members together.
@@ -64,7 +64,7 @@ struct MulticastReport {
         setup.members > 1 && setup.fabric == .sharedMemory ? rawMessagesPerSecond : nil
     }
 
-    /// What a plain connection has given where there is no bare ring.
+    /// The throughput of a plain connection, on fabrics that have no bare ring.
     var streamLimitBytesPerSecond: Double? {
         setup.members > 1 && setup.fabric.isStream ? rawMessagesPerSecond * Double(setup.size) : nil
     }
@@ -74,7 +74,7 @@ struct MulticastReport {
         streamLimitBytesPerSecond.map { bytesPerSecond * Double(setup.members - 1) / max(1, $0) }
     }
 
-    /// What was measured in the place of the bare ring.
+    /// The message rate of the baseline measured in place of the bare ring.
     var rawMessagesPerSecond: Double {
         rate(rounds.reduce(0) { $0 + $1.ringMessages }, rounds.reduce(0) { $0 + $1.ringNanoseconds })
     }
@@ -91,7 +91,7 @@ struct MulticastReport {
     /// Of the bare ring.
     var roundRingRates: [Double] { rounds.map { rate($0.ringMessages, $0.ringNanoseconds) } }
 
-    /// What the messages of all rounds have asked of the members' RDMA devices.
+    /// The RDMA operations of all members for the messages of all rounds.
     var sentWrites: WriteFigures { rounds.reduce(WriteFigures()) { $0 + $1.writes } }
 
     private func rate(_ count: UInt64, _ nanoseconds: UInt64) -> Double {

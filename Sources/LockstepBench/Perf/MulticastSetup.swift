@@ -1,4 +1,4 @@
-/// What is measured: the options of the parent, as it hands them on to the members.
+/// The options of a multicast measurement, as the parent passes them to the members.
 struct MulticastSetup: Equatable {
     var members: Int
     var senders: Int
@@ -20,8 +20,8 @@ struct MulticastSetup: Equatable {
         ]
     }
 
-    /// What each sender has if nobody says: with three members on two cores a single one is twice as fast with 8 MiB as with
-    /// 1 MiB, and several are fastest if the caches hold the rings of all of them.
+    /// Returns the default ring size per sender. With three members on two cores, a single sender is twice as fast with
+    /// 8 MiB as with 1 MiB; several senders are fastest if all their rings fit in the caches.
     static func ringBytes(senders: Int) -> Int {
         let share = (8 << 20) / max(1, senders)
         return max(1 << 20, 1 << (Int.bitWidth - 1 - share.leadingZeroBitCount))

@@ -83,9 +83,9 @@ final class PerfCluster {
     private func read() throws {
         takeLines()
         guard members.contains(where: \.process.isAtEnd) else { return }
-        // Again: whoever was killed is why others, whose end was seen in the same look, have given up.
+        // Read again: a killed member may be the reason why others, whose end was just seen, have given up.
         takeLines()
-        // Who has said everything may end, as a leader does that is killed to see who comes next.
+        // A member that has reported everything may end, such as a leader that is killed to see its successor.
         let ended = members.filter { $0.process.isAtEnd && !$0.isDone }
         let killed = ended.first { if case .signal = $0.process.waitForExit() { true } else { false } }
         if let first = killed ?? ended.first { throw ProgramFailure(obituary(of: first)) }
@@ -115,7 +115,7 @@ final class PerfCluster {
     }
 }
 
-/// What the members of a measurement have said, in one order.
+/// The names and messages of a measurement's members, in matching order.
 struct PerfFindings {
     let names: [String]
     let messages: [[PerfMessage]]

@@ -22,7 +22,7 @@ package struct PerfCommand: ParsableCommand {
 enum PerfLimits {
     /// For all members to find each other.
     static let join = Duration.seconds(20)
-    /// The same where people start them, on one host after the other.
+    /// The time for members to find each other when they are started by hand, one host after another.
     static let joinByHand = Duration.seconds(300)
     /// For the next report of any member, beyond the time that it measures.
     static let answer = Duration.seconds(60)

@@ -2,12 +2,12 @@ import ArgumentParser
 import Lockstep
 import LockstepFabric
 
-/// What moves the bytes in a measurement.
+/// The fabric that a measurement uses.
 package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
     case sharedMemory = "shared-memory"
     /// On one host through its loopback network, without encryption.
     case tcp
-    /// The same with TLS.
+    /// TCP with TLS.
     case tls
     /// By the RDMA devices of this host: the members take turns with them.
     case verbs
@@ -30,7 +30,7 @@ package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
     /// True if a plain connection is the limit.
     var isStream: Bool { self == .tcp || self == .tls }
 
-    /// What a member on the same host as the others is told, who has its certificate in a folder if it needs one.
+    /// Returns the fabric for a member on the same host as the others; `credentials` is its TLS certificate folder.
     func choice(forMember number: Int, credentials: String?) -> FabricChoice {
         let devices = self == .verbs ? RDMAPort.all().compactMap { try? RDMAChoice($0).port.device } : []
         return choice(
@@ -38,7 +38,7 @@ package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
             self == .tls ? .tls(.folder(credentials ?? "")) : .plaintext)
     }
 
-    /// What a member is told.
+    /// Returns the fabric choice to configure a member with.
     func choice(device: String?, _ security: FabricChoice.Security) -> FabricChoice {
         switch self {
         case .sharedMemory: .sharedMemory
@@ -57,6 +57,6 @@ package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
         }
     }
 
-    /// How much memory members share. What a device moves is locked, for a member itself and for each of its peers.
+    /// Returns the size of the shared region. With RDMA it is locked, for the member itself and for each peer.
     func regionBytes(atLeast bytes: Int) -> Int { self == .verbs ? bytes : max(1 << 30, bytes) }
 }

@@ -1,7 +1,7 @@
 import Lockstep
 import LockstepFleet
 
-/// What a member tells the parent of a measurement.
+/// A message from a member to the parent of a measurement.
 enum PerfMessage: MemberMessage {
     case round(RoundFigures)
     case limits(LimitFigures)
@@ -45,7 +45,7 @@ enum PerfMessage: MemberMessage {
     }
 }
 
-/// What one member did and saw in one round.
+/// One member's measurements of one round.
 struct RoundFigures: Equatable {
     /// 0 for the one that warms up.
     var round: UInt64 = 0
@@ -60,11 +60,11 @@ struct RoundFigures: Equatable {
     var ringNanoseconds: UInt64 = 0
     /// The hash of the replica's state after the round; 0 where there is none.
     var state: UInt64 = 0
-    /// What the messages of the multicast have asked of the RDMA device.
+    /// The RDMA operations for the multicast's messages.
     var writes = WriteFigures()
 }
 
-/// What a member has asked of its RDMA device for something; nothing over other fabrics.
+/// Counts of a member's RDMA operations; zero on other fabrics.
 struct WriteFigures: Equatable {
     var requests: UInt64 = 0
     var doorbells: UInt64 = 0
@@ -84,7 +84,7 @@ struct WriteFigures: Equatable {
 }
 
 extension WriteFigures {
-    /// What a node has asked for since it joined.
+    /// Reads the counts of a node's RDMA operations since it joined.
     init(of node: Node) {
         guard let counts = node.membership.rdmaCounts else { return }
         requests = UInt64(counts.requests)
@@ -104,14 +104,14 @@ struct Tally: Equatable {
     }
 }
 
-/// What the first member saw of the wake limit and of the latency, which is nothing at the others, and what that cost each.
+/// The wake limit and the latency, which only the first member measures, and each member's cost for them.
 struct LimitFigures: Equatable {
     var rank: UInt64 = 0
     var wake = Percentiles()
     var latency = Percentiles()
-    /// How often the view changed, which it does not do as long as nobody suspects anybody.
+    /// The number of view changes; 0 unless a member was suspected.
     var viewChanges: UInt64 = 0
-    /// What the awaited messages have asked of this member's RDMA device.
+    /// This member's RDMA operations for the awaited messages.
     var writes = WriteFigures()
 }
 
@@ -132,7 +132,7 @@ extension Percentiles {
     }
 }
 
-/// What a member that had nothing to do has used.
+/// The resource usage of an idle member.
 struct IdleFigures: Equatable {
     var nanoseconds: UInt64 = 0
     var processorNanoseconds: UInt64 = 0

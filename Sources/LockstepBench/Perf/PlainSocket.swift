@@ -20,7 +20,7 @@ struct PlainSocket: ~Copyable {
         return socket
     }
 
-    /// Calls somebody.
+    /// Returns a socket connected to an address.
     static func connected(to place: NodeAddress) throws -> PlainSocket {
         let address = try SocketAddress(place)
         let socket = try PlainSocket.make(address, at: place)

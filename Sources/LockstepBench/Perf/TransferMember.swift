@@ -65,7 +65,7 @@ struct TransferMember: AsyncParsableCommand {
         try await Task.sleep(for: .seconds(PerfLimits.secondsMax))
     }
 
-    /// What no transfer can be faster than: memory that was not in use is filled with copies of a little that was.
+    /// Measures a transfer's lower bound: the time to fill fresh memory with copies of a small buffer in use.
     private func timeToFillMemory() -> UInt64 {
         let source = [UInt8](repeating: 0x5A, count: 1 << 20)
         let start = lockstep_monotonic_ns()
@@ -88,7 +88,7 @@ struct TransferMember: AsyncParsableCommand {
     }
 }
 
-/// What the state is.
+/// The data structure of the transferred state.
 enum TransferShape: String, ExpressibleByArgument, CaseIterable {
     case bytes
     case map

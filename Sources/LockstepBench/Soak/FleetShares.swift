@@ -5,8 +5,8 @@ import LockstepCoordination
 import LockstepFleet
 import Synchronization
 
-/// Clients at one member of what all members share, some for each kind of it. What they call and what they are answered is
-/// told as it comes.
+/// One member's clients of the coordination primitives, a few for each kind. Their calls and answers are reported as
+/// they happen.
 final class FleetShares: FleetActivity {
     private let coordination: Coordination
     private let jobs: WorkQueue<UInt64>
@@ -26,7 +26,7 @@ final class FleetShares: FleetActivity {
     private static let keysOfRound: UInt64 = 3
     /// Those who meet need others, who may be in the next round.
     private static let patience = Duration.milliseconds(300)
-    /// What may happen to those who meet, and to those who are stopped.
+    /// The transient errors expected by clients that meet at a barrier or are stopped.
     private static let passing: Set<CoordinationError.Code> = [.lost, .broken, .full]
 
     init(_ coordination: Coordination, of node: Node) {
@@ -66,11 +66,11 @@ final class FleetShares: FleetActivity {
 
     private enum Ending {
         case good, timedOut, out
-        /// It did not come to be, or nobody knows, and it may be tried again.
+        /// The call had no effect, or its outcome is unknown; it may be retried.
         case passing
     }
 
-    /// What becomes of something.
+    /// Runs `body` and classifies its outcome.
     private func ending(of body: () async throws -> Void) async throws -> Ending {
         do {
             try await body()
@@ -106,7 +106,7 @@ final class FleetShares: FleetActivity {
         }
     }
 
-    /// Stays for a moment, or gives its thread to somebody else.
+    /// Continues at once or yields the thread to another task, at random.
     private static func linger() async {
         if Bool.random() { await Task.yield() }
     }
@@ -300,7 +300,7 @@ final class FleetShares: FleetActivity {
                     if message == lastMessage.load(ordering: .relaxed) { return }
                 }
             } catch let error as CoordinationError where error.code == .lost {
-                // What comes from now on is without gaps again.
+                // Messages from here on have no gaps again.
             }
         }
     }

@@ -1,6 +1,6 @@
 import LockstepFleet
 
-/// What a soak has found.
+/// The results of a soak.
 struct SoakReport {
     let members: Int
     /// Of the first cluster.
@@ -17,7 +17,7 @@ struct SoakReport {
     private(set) var wrong: UInt64 = 0
     /// Calls of locks, barriers, queues and what else members share.
     private(set) var checked: UInt64 = 0
-    /// What was wrong in the last cluster, if anything was.
+    /// The violation found in the last cluster, if any.
     private(set) var violation: String?
     private var story: [String] = []
 

@@ -5,7 +5,7 @@ import LockstepTesting
 /// One cluster of a soak: waves of events, one after the other, and then the account.
 final class SoakRun {
     private(set) var counts = SoakCounts()
-    /// What has happened, the last of it.
+    /// The most recent events of the run.
     private(set) var story: [String] = []
     private let fleet: Fleet
     private let members: Int
@@ -46,7 +46,7 @@ final class SoakRun {
         for step in wave.steps {
             try fleet.wait(until: start + .milliseconds(step.start))
             tell("    after \(step.start) ms \(step.event.sentence(names))")
-            // Whoever was left out meanwhile has ended by itself.
+            // A member that was excluded meanwhile has exited by itself.
             if let name = step.event.victim.map({ names[$0] }), !fleet.isRunning(name) { continue }
             switch step.event {
             case .kill(let rank): fleet.dismiss(names[rank], allowing: [.signal(SIGKILL)]).kill()

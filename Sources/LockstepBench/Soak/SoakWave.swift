@@ -1,6 +1,6 @@
 import LockstepTesting
 
-/// What happens to the members of a fleet at about the same time, drawn from a seed.
+/// Events that hit the members of a fleet at about the same time, drawn from a seed.
 struct SoakWave: Equatable {
     /// In the order in which it happens.
     let steps: [Step]
@@ -11,7 +11,7 @@ struct SoakWave: Equatable {
         let event: Event
     }
 
-    /// What happens, and to whom: the member of a rank.
+    /// An event, with the rank of the member that it affects.
     enum Event: Equatable {
         case kill(Int)
         case stop(Int)
@@ -29,8 +29,8 @@ struct SoakWave: Equatable {
 
     /// Draws for a fleet of so many members, all at work, which shall have about `wanted`.
     ///
-    /// - Parameter isOverTCP: True if the members are as on hosts of their own. Their connections are cut too, and the dead count for
-    ///   the majority, since nobody knows that they are dead.
+    /// - Parameter isOverTCP: True if the members act as on separate hosts. Their connections are cut too, and dead
+    ///   members count for the majority, since the others cannot know that they are dead.
     init(members: Int, wanted: Int, isOverTCP: Bool = false, using random: inout SeededRandom) {
         var victims = random.shuffled(Array(0..<members))
         var (killed, away, joining) = (0, 0, 0)

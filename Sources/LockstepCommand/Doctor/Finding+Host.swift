@@ -2,7 +2,7 @@ import CLockstep
 import Glibc
 import LockstepFabric
 
-/// What concerns every node, whatever its fabric is.
+/// Checks that apply to every node, on any fabric.
 extension Finding {
     static func ofHost() -> [Finding] {
         var allowed = lockstep_cores()
@@ -51,7 +51,7 @@ extension Finding {
             : .good("There are \(nodes) NUMA nodes: a member has a poller on each that its process may use.")
     }
 
-    /// - Parameter source: What the kernel reads the time from; nil if it does not say.
+    /// - Parameter source: The kernel's clock source; nil if the kernel does not report it.
     static func clock(_ source: String?) -> Finding {
         let slow = ["hpet", "acpi_pm", "jiffies", "refined-jiffies"]
         guard let source else { return .good("The kernel does not say what it reads the time from.") }

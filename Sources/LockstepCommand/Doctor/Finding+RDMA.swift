@@ -2,7 +2,7 @@ import CLockstep
 import Glibc
 import LockstepFabric
 
-/// What concerns nodes that speak RDMA with other hosts.
+/// Checks for nodes that use RDMA between hosts.
 extension Finding {
     /// - Parameter root: The folder under which the kernel shows its files.
     static func ofRDMA(root: String = "/") -> [Finding] {

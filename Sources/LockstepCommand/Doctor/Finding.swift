@@ -26,7 +26,7 @@ struct Finding: Equatable {
 
     let grade: Grade
     let fact: String
-    /// What to do about it.
+    /// The suggested remedy.
     let mend: String?
 
     static func good(_ fact: String) -> Finding { Finding(grade: .good, fact: fact, mend: nil) }

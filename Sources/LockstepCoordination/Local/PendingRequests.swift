@@ -17,7 +17,7 @@ final class PendingRequests: Sendable {
 
     /// Calls `whenOut` each time that an incarnation of this node is out of its cluster, or a client has lost its session.
     ///
-    /// - Parameter executor: What is published is read there.
+    /// - Parameter executor: The executor on which published changes are read.
     init(_ group: Group<Coordinator>, on executor: (any TaskExecutor)?, whenOut: @escaping @Sendable () -> Void) {
         (self.group, self.executor, self.whenOut) = (group, executor, whenOut)
     }
@@ -41,7 +41,7 @@ final class PendingRequests: Sendable {
             return state.isReading ? nil : group.changes
         }
         guard let changes else { return }
-        // It must not keep the requests: a client that nobody has any more ends its session.
+        // The task must not retain the requests: a client that is no longer referenced ends its session.
         Task(executorPreference: executor) { [weak self] in
             do {
                 for try await news in changes { self?.take(news) }
@@ -51,7 +51,7 @@ final class PendingRequests: Sendable {
         }
     }
 
-    /// Nobody waits for it any more. False if it has ended.
+    /// Closes a request that no task awaits any more. Returns false if it has already ended.
     @discardableResult
     func close(_ ticket: Ticket) -> Bool { state.withLock { $0.turns.removeValue(forKey: ticket.number) } != nil }
 

@@ -1,7 +1,7 @@
 import Lockstep
 import Synchronization
 
-/// What runs in this process because it holds something. All of it is cancelled when the others may have given that away.
+/// The tasks that run under this process's holds. All are cancelled when the holds may have passed to another process.
 final class Scopes: Sendable {
     /// For how long this process may be out of touch: less than the others wait with what belongs to who is silent.
     private let patience: Duration
@@ -22,8 +22,8 @@ final class Scopes: Sendable {
 
     /// Runs something for as long as this process holds a ticket.
     ///
-    /// - Throws: What `body` throws, or ``CoordinationError/Code/lost`` if the ticket may be somebody else's, for which
-    ///   `body` was cancelled unless it had ended.
+    /// - Throws: The error of `body`, or ``CoordinationError/Code/lost`` if the hold may have passed to another
+    ///   process. In that case `body` was cancelled, unless it had ended.
     func run<Value: Sendable>(
         _ ticket: Ticket, of key: String, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
@@ -50,7 +50,7 @@ final class Scopes: Sendable {
         if hasEnded { cancelAll() }
     }
 
-    /// True if it was not cancelled for all. Who was stopped is not, because nobody could watch.
+    /// Ends a scope; false if its hold may be lost. Checks `isLost` too, since a stopped process cannot watch.
     private func end(_ ticket: Ticket) -> Bool {
         let isKnown = state.withLock { state in
             state.runningCount -= 1
@@ -90,7 +90,7 @@ final class Scopes: Sendable {
         }
     }
 
-    /// What this process holds may be somebody else's.
+    /// Cancels all scopes, because their holds may have passed to another process.
     func cancelAll() {
         let cancellations = state.withLock { state in
             defer { state.cancellations = [:] }

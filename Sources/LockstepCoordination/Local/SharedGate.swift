@@ -1,6 +1,6 @@
 /// Something with room for few, as this node comes to it.
 struct SharedGate: Sendable {
-    /// What tasks of this node hold, as far as they and their children must not ask again.
+    /// The gates that the current task holds, which it and its children must not enter again.
     @TaskLocal private static var held: [Key] = []
 
     private struct Key: Sendable, Hashable {

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// What one task waits for: its turn, which may come before it waits.
+/// The turn that one task awaits. It may come before the task begins to wait.
 final class Turn: Sendable {
     private enum State {
         case open
@@ -8,7 +8,7 @@ final class Turn: Sendable {
         case over(Result<UInt64, any Error>)
     }
 
-    /// What it is a turn at.
+    /// The key of the awaited primitive.
     let key: String
     private let state = Mutex(State.open)
 

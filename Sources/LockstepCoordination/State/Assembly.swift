@@ -10,7 +10,7 @@ struct Assembly: Codable, Sendable, Equatable {
 
     var isEmpty: Bool { inside.isEmpty && leaving.isEmpty }
 
-    /// Somebody comes; returns all once they are complete.
+    /// Adds a party. Returns all parties once the last has entered.
     mutating func enter(_ party: Party) -> [Party] {
         inside.append(party)
         guard inside.count == parties else { return [] }
@@ -18,7 +18,7 @@ struct Assembly: Codable, Sendable, Equatable {
         return inside
     }
 
-    /// Somebody is done, and waits under another ticket than the one that it came with.
+    /// Marks a party as done. It then waits under a different ticket from the one it entered with.
     mutating func leave(_ ticket: Ticket, as party: Party) -> [Party] {
         inside.removeAll { $0.ticket == ticket }
         leaving.append(party)

@@ -7,7 +7,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     enum Change: Codable, Sendable, Equatable {
         /// These have what they waited for, under a token.
         case admitted([Ticket], token: UInt64)
-        /// These wait in vain: somebody whom they waited for has gone.
+        /// These requests have failed: a party that they waited for has gone.
         case broken([Ticket])
         /// An office has another holder, or none.
         case leads(office: String, Leader?)
@@ -31,7 +31,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     // MARK: - Gates
 
-    /// Lets somebody in, who gets the token, or puts them behind those who wait.
+    /// Admits the caller and returns its token, or queues it behind the waiting claims.
     distributed func enter(
         _ key: String, capacity: Int, weight: Int, label: String?, ticket: Ticket
     ) throws -> UInt64? {
@@ -47,7 +47,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// That of a turn which this update gives.
     private var token: UInt64 { tokenBase + context.version }
 
-    /// Takes back what somebody holds or waits for.
+    /// Withdraws a ticket's claim, whether held or waiting.
     distributed func leave(_ key: String, ticket: Ticket) {
         guard gates[key]?.remove(ticket) == true else { return }
         _ = admit(key)
@@ -74,7 +74,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     @Query
     distributed func arrivals(at key: String) -> Int { gatherings[key]?.arrived.count ?? 0 }
 
-    /// True if nobody holds anything or waits.
+    /// Returns true if no party holds or waits for anything.
     @Query
     distributed func isIdle() -> Bool {
         gates.isEmpty && gatherings.isEmpty && assemblies.isEmpty && queues.values.allSatisfy(\.isIdle)
@@ -111,7 +111,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return context.version
     }
 
-    /// Somebody waits no longer.
+    /// Withdraws a waiting party from a barrier.
     distributed func depart(_ key: String, ticket: Ticket) { departGathering(key) { $0.ticket == ticket } }
 
     private func departGathering(_ key: String, where isGone: (Party) -> Bool) {
@@ -147,7 +147,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return all.isEmpty ? nil : context.version
     }
 
-    /// Somebody waits no longer, or will not come to the end.
+    /// Withdraws a party that stops waiting at a double barrier, or will not finish.
     distributed func quit(_ key: String, ticket: Ticket) { quitAssembly(key) { $0.ticket == ticket } }
 
     private func quitAssembly(_ key: String, where isGone: (Party) -> Bool) {
@@ -181,7 +181,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return passing.contains { $0.ticket == asking } ? context.version : nil
     }
 
-    /// Somebody waits no longer.
+    /// Withdraws a waiting party from a latch.
     distributed func unattend(_ key: String, ticket: Ticket) {
         latches[key]?.remove { $0.ticket == ticket }
         if latches[key]?.isUnused == true { latches[key] = nil }
@@ -298,7 +298,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     // MARK: - Death
 
     func viewChanged(_ view: GroupView) {
-        // Who has left or died does nothing any more. Who fell silent may not know yet that it is out.
+        // A member that left or died has stopped. A silent member may not know yet that it is excluded.
         takeBack(from: (view.change.left + view.change.failed).map { .member($0.incarnation) })
         let silent = view.change.silent.map(\.incarnation)
         guard !silent.isEmpty else { return }

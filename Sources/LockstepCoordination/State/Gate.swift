@@ -1,15 +1,15 @@
 import DequeModule
 
-/// What few hold at a time, and others wait for in the order in which they came: a lock, a semaphore, an office.
+/// A resource with limited capacity and a first-in, first-out queue: a lock, a semaphore, an election.
 ///
-/// Nobody overtakes: who needs little waits behind who needs much and came before.
+/// No claim overtakes another: a light claim waits behind an earlier heavy one.
 struct Gate: Codable, Sendable, Equatable {
-    /// Somebody who is in, or wants to be.
+    /// A party's request for capacity, admitted or waiting.
     struct Claim: Codable, Sendable, Equatable {
         let party: Party
         /// How much of the capacity it takes.
         let weight: Int
-        /// What others know it by, where that matters.
+        /// The name under which other processes see the claim, if it needs one.
         let label: String?
     }
 
@@ -29,10 +29,10 @@ struct Gate: Codable, Sendable, Equatable {
 
     var waitingCount: Int { waiting.count }
 
-    /// True if nobody is in or waits.
+    /// True if no claim is admitted or waiting.
     var isIdle: Bool { holds.isEmpty && waiting.isEmpty }
 
-    /// Puts somebody behind those who wait.
+    /// Appends a claim to the queue.
     mutating func add(_ claim: Claim) { waiting.append(claim) }
 
     /// Lets in who comes next, as long as there is room, and returns them.
@@ -49,7 +49,7 @@ struct Gate: Codable, Sendable, Equatable {
 
     /// Takes out one; false if it is not there.
     mutating func remove(_ ticket: Ticket) -> Bool {
-        // Mostly it is in, and then nobody looks at those who wait.
+        // The claim is usually admitted, and then the queue is not searched.
         guard let place = holds.firstIndex(where: { $0.claim.party.ticket == ticket }) else {
             return remove { $0.ticket == ticket }
         }
@@ -57,7 +57,7 @@ struct Gate: Codable, Sendable, Equatable {
         return true
     }
 
-    /// Takes out everybody of whom something is true; false if there was nobody.
+    /// Removes the claims of all matching parties. Returns false if there were none.
     mutating func remove(where isGone: (Party) -> Bool) -> Bool {
         let before = holds.count + waiting.count
         holds.removeAll { hold in

@@ -7,7 +7,7 @@ struct Gathering: Codable, Sendable, Equatable {
 
     init(parties: Int, breaks: Bool) { (self.parties, self.breaks) = (parties, breaks) }
 
-    /// True if everybody is there.
+    /// True if all parties have arrived.
     var isComplete: Bool { arrived.count >= parties }
 
     mutating func add(_ party: Party) { arrived.append(party) }

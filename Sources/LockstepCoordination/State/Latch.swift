@@ -8,7 +8,7 @@ struct Latch: Codable, Sendable, Equatable {
     private(set) var counted = 0
     private(set) var waiting: [Waiter] = []
 
-    /// True if it is as one that nobody knows.
+    /// True if the latch is in its initial state.
     var isUnused: Bool { counted == 0 && waiting.isEmpty }
 
     /// Counts, up to the greatest number there is.

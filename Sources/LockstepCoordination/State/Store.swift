@@ -21,7 +21,7 @@ distributed actor Store {
         let entry: Entry
     }
 
-    /// What a shelf has, and at which version.
+    /// The items of a shelf, and the version at which they were read.
     struct Listing: Codable, Sendable, Equatable {
         let items: [Item]
         let version: UInt64
@@ -65,6 +65,6 @@ distributed actor Store {
         return Listing(items: items, version: context.version)
     }
 
-    /// Says something to everybody who listens.
+    /// Publishes a message to all subscribers of a topic.
     distributed func say(_ message: [UInt8], on topic: String) { publish(.said(topic: topic, message)) }
 }

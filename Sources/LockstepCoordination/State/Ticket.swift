@@ -16,11 +16,11 @@ enum Owner: Codable, Sendable, Hashable {
 }
 
 extension UpdateContext {
-    /// Who asks.
+    /// The client or member that sent the update.
     var owner: Owner { client.map(Owner.client) ?? .member(caller.incarnation) }
 }
 
-/// Somebody who holds something, or waits for it.
+/// A holder of a primitive, or a waiter for it.
 struct Party: Codable, Sendable, Hashable {
     let ticket: Ticket
     let owner: Owner

@@ -1,7 +1,7 @@
 /// The memory of a peer with which the way to it is agreed on: both sides tell each other what they have made for it, over a
 /// connection that they have.
 package protocol AgreedMemory: RemoteMemory {
-    /// What the peer must be told.
+    /// The connection details to send to the peer.
     var offer: [UInt8] { get }
 
     /// Connects to the peer, which has told this. From here on it may write.

@@ -8,7 +8,7 @@ package protocol RemoteMemory: PeerMemory {
     /// False when nothing can be sent to the peer any more, and nothing comes.
     var isOpen: Bool { get }
 
-    /// Nothing more is expected of the peer. What it has sent before still arrives, if that is soon.
+    /// Closes the connection to the peer. Data that the peer has already sent is still received if it arrives soon.
     func close()
 }
 
@@ -19,10 +19,10 @@ extension RemoteMemory {
 
 /// The way of one channel to a peer whose memory is not shared: pushes are copied into the peer's mirror of my region.
 ///
-/// It keeps the promise of ``Fabric`` for one peer. All calls come from the one thread that owns the channel. Who puts
-/// what arrives into the mirror is the link's own business: hardware, a thread, or ``poll()``. What arrives after a
-/// ``flush(waking:)`` that wakes must end the sleep of the channel's thread: ``FabricWaker/wake()`` does that from any
-/// thread, and costs little if nobody sleeps.
+/// A link keeps the guarantees of ``Fabric`` for one peer. All calls come from the thread that owns the channel. The
+/// link chooses how incoming data reaches the mirror: by hardware, a thread, or ``poll()``. Data that arrives after a
+/// waking ``flush(waking:)`` must wake the channel's thread: ``FabricWaker/wake()`` does that from any thread, and
+/// costs little if the thread is awake.
 ///
 /// A broken link says nothing: pushes have no effect, nothing arrives any more, and the peer's silence decides.
 package protocol RemoteLink: AnyObject {

@@ -38,7 +38,7 @@ struct RemotePeer {
         hasPushed = true
     }
 
-    /// What was pushed leaves, and wakes nobody.
+    /// Sends pending pushes without waking the peer.
     mutating func flush() {
         link.flush(waking: false)
         hasPushed = false

@@ -7,10 +7,10 @@ package struct FabricWaker: Sendable {
     /// Keeps the words mapped.
     let region: SharedMemoryRegion
 
-    /// Somebody does what the thread would, which goes on sleeping.
+    /// Marks the channel as awake. Its thread may sleep on while another thread runs its loop.
     package func noteAwake() { parked.store(0) }
 
-    /// Nobody does any more. What there is has to be looked at once more after this.
+    /// Marks the channel as asleep again. The caller must check for work once more afterwards.
     package func noteAsleep() {
         parked.store(1)
         atomicMemoryFence(ordering: .sequentiallyConsistent)

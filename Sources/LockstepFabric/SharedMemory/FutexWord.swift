@@ -16,7 +16,7 @@ struct FutexWord: @unchecked Sendable {
     /// Raises the word: who is about to sleep on it sees another value than the expected one.
     func raise() { atomic.pointee.wrappingAdd(1, ordering: .acquiringAndReleasing) }
 
-    /// Wakes everybody who sleeps on it, in any process.
+    /// Wakes all threads that sleep on the word, in any process.
     func wake() { lockstep_futex_wake(address.assumingMemoryBound(to: UInt32.self)) }
 
     private var atomic: UnsafeMutablePointer<Atomic<UInt32>> {

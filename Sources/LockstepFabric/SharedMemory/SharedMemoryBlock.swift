@@ -46,7 +46,7 @@ package final class SharedMemoryBlock: Sendable {
         if let descriptor { close(descriptor) }
     }
 
-    /// The bytes, for whoever made the block to write; they are valid as long as it is here.
+    /// Returns bytes for the block's creator to write. They are valid as long as the block lives.
     package func bytesToWrite(_ range: Range<Int>) -> UnsafeMutableRawBufferPointer {
         guard let made else { preconditionFailure("only who made a block may write it") }
         return made.bytes(range)

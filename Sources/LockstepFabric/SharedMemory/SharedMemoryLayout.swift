@@ -9,7 +9,7 @@ enum SharedMemoryLayout {
 
     static let magicOffset = 0
     static let versionOffset = 8
-    /// What the number of the thread that holds the words of life means, and to whom.
+    /// The owner's PID namespace, in which the thread ID in the life words is valid.
     static let namespaceOffset = 16
     /// How many pollers the owner has.
     static let pollersOffset = 24
@@ -21,7 +21,7 @@ enum SharedMemoryLayout {
         FabricChannel.all(pollers: PollerPartition.count).map { $0.offset + FabricChannel.size }.max() ?? 0
 }
 
-/// Who uses the fabric on a node. Each has words of its own to park on and to wake with, and bells of its own.
+/// A user of the fabric on a node. Each channel has its own words for parking and waking, and its own bells.
 package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
     /// Its place among the channels of a node.
     package let number: Int

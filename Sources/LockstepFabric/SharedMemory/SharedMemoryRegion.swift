@@ -48,7 +48,7 @@ package final class SharedMemoryRegion: Sendable {
         (1...PollerPartition.count).contains(count) && count.nonzeroBitCount == 1
     }
 
-    /// What other threads wake the thread with that does the work of a channel.
+    /// Returns the waker with which other threads wake the thread that serves a channel.
     package func waker(of channel: FabricChannel = .polling) -> FabricWaker {
         let channel = channel.thread(pollers: pollers)
         return FabricWaker(

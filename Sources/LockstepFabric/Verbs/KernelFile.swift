@@ -1,6 +1,6 @@
 import Glibc
 
-/// What the kernel shows in small files.
+/// A reader of the small files that the kernel provides.
 package enum KernelFile {
     /// The first line; nil if there is none to be read.
     package static func line(_ path: String) -> String? {

@@ -18,7 +18,7 @@ struct ParkPromise: Equatable {
     private var owesWake = false
     private var isSpent = false
 
-    /// What the other is to know.
+    /// The word to publish to the peer.
     var word: UInt64 { UInt64(number) << 32 | UInt64(seen) }
 
     /// Takes what the other says. True if it must be told that it was seen.

@@ -1,4 +1,4 @@
-/// What a node tells others of its RDMA port, from which both know whether one leads to the other.
+/// The description of an RDMA port that nodes exchange to learn whether they can reach each other.
 package struct RDMAReach: Sendable, Hashable {
     /// In what network an address is. Nothing leads from one to another.
     package enum Network: UInt8, Sendable, CaseIterable {
@@ -36,7 +36,7 @@ package struct RDMAReach: Sendable, Hashable {
         guard network == other.network else {
             return "one has \(network.text) and the other \(other.network.text)"
         }
-        // Routers of RoCE are those of IP. Between subnets of InfiniBand it would take a path record, which nobody asks for.
+        // RoCE uses IP routers. Crossing InfiniBand subnets needs a path record, which Lockstep does not request.
         guard network != .infiniBand || subnet == other.subnet else {
             return "they are in different subnets of InfiniBand"
         }

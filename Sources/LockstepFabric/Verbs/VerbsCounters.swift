@@ -1,7 +1,7 @@
 import Synchronization
 
-/// What a node has asked of its RDMA device since it was opened: the cost of its traffic, in units that do not depend on how
-/// fast the machine is.
+/// The operations that a node has asked of its RDMA device since opening it: the cost of its traffic, in units that do
+/// not depend on the machine's speed.
 package struct VerbsCounts: Sendable, Equatable {
     /// Writes.
     package var requests = 0

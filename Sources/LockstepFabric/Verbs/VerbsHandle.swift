@@ -1,7 +1,7 @@
 import CLockstep
 
-/// Something that the RDMA library has made. It is given back when nobody holds it any more, and holds what it was made
-/// of: so whatever fails half-way, all is given back in the right order.
+/// An object of the RDMA library, freed with its last reference. It retains the objects that it was made from, so all
+/// are freed in the right order even if setup fails half-way.
 ///
 /// `@unchecked Sendable`: the library's objects may be used by several threads.
 final class VerbsHandle: @unchecked Sendable {
@@ -18,7 +18,7 @@ final class VerbsHandle: @unchecked Sendable {
     deinit { free(pointer) }
 
     /// - Parameters:
-    ///   - what: What fails, for people.
+    ///   - what: The operation, as the error message names it.
     ///   - make: The call, which fills the pointer or returns an error.
     private static func made(
         _ what: String, mend: String, of parts: [AnyObject], free: @escaping @Sendable (OpaquePointer) -> Void,

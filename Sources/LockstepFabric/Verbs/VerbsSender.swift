@@ -2,9 +2,9 @@ import CLockstep
 
 /// Posts one channel's writes to one peer.
 ///
-/// Writes are collected and posted as one linked list, so that the device is told once. What may change afterwards is
-/// copied to the slot of its request when it is added. One request in many asks for a completion, which frees all before
-/// it; when the queue is full, the sender waits for one. That ends at the latest when the device gives the peer up.
+/// Writes are collected and posted as one linked list, so that the device is told once. Data that may change later is
+/// copied to its request's slot when it is added. One request in many asks for a completion, which frees all before it.
+/// When the queue is full, the sender waits for a completion, at most until the device gives the peer up.
 final class VerbsSender {
     static let slotBytes = 256
     /// How long the last words may take, in nanoseconds.

@@ -28,7 +28,7 @@ package final class VerbsWaker: Sendable {
         close(leave)
     }
 
-    /// Wakes whoever is to be woken until ``end()``. It blocks: run it on a thread of its own.
+    /// Wakes the thread that each device event is for, until ``end()``. It blocks: run it on a thread of its own.
     package func serve() {
         while true {
             var waits = [
@@ -42,7 +42,7 @@ package final class VerbsWaker: Sendable {
         }
     }
 
-    /// Makes ``serve()`` return, now or when it is called. The port does so when nobody holds it any more.
+    /// Makes a current or later call of ``serve()`` return. The port calls this when its last reference goes.
     package func end() {
         var byte: UInt8 = 0
         // A full pipe says so already.

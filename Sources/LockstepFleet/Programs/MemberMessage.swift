@@ -1,5 +1,4 @@
-/// What a member process tells its parent, one line each, among the lines of its log: a mark, a kind, and `name=value`
-/// words.
+/// A message from a member process to its parent, as one line of its log: a mark, a kind, and `name=value` words.
 package protocol MemberMessage: Equatable {
     /// The first word. No line of a log begins like this.
     static var mark: String { get }
@@ -7,7 +6,7 @@ package protocol MemberMessage: Equatable {
     /// Reads the fields of a kind; nil if there is no such kind.
     init?(_ kind: Substring, _ fields: inout MessageFields)
 
-    /// What the line says behind the mark.
+    /// The kind and the fields that follow the mark.
     var content: (kind: String, fields: [(String, UInt64)]) { get }
 }
 

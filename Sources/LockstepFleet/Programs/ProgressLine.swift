@@ -1,6 +1,6 @@
 import Glibc
 
-/// A line that is written over and over, if somebody watches: only to a terminal, and not into the output.
+/// A status line that is rewritten in place on standard error, only if that is a terminal.
 package struct ProgressLine {
     private let isShown = isatty(STDERR_FILENO) == 1
 

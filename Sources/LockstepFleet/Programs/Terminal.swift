@@ -1,6 +1,6 @@
 import Glibc
 
-/// What a command writes to.
+/// The destination of a command's output.
 package enum Terminal {
     /// True if people look at the output, and have not asked for plain text.
     package static var isLive: Bool { isatty(STDOUT_FILENO) == 1 && allowsColor && !isDumb }

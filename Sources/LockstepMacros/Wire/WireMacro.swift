@@ -6,8 +6,8 @@ import SwiftSyntaxMacros
 /// Adds to a struct or an enum what writes and reads it without `Codable` in between.
 struct WireMacro {}
 
-// What goes into the body sees the types as they are spelled there, and so do the values of cases. An initializer in
-// the body of a struct would take its memberwise one away: a struct has everything in the extension.
+// Code generated in the body sees types as they are spelled there, as the values of cases do. An initializer in a
+// struct's body would remove its memberwise one, so all code for a struct goes in the extension.
 
 extension WireMacro: MemberMacro {
     /// The members come formatted.

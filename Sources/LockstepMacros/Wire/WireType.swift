@@ -1,6 +1,6 @@
 import SwiftSyntax
 
-/// What the macro has read of a struct or an enum, and from which it writes the encoding.
+/// A struct or an enum as the macro has parsed it, from which the encoding is generated.
 struct WireType {
     /// The access modifier of what the macro adds, with a space after it, or nothing.
     let access: String

@@ -69,7 +69,7 @@ extension WireTypeReader {
             }
             for (name, binding) in variable.names where !binding.isComputed {
                 let plain = name.text.withoutBackticks
-                // What has no key is not encoded.
+                // A property without a key is not encoded.
                 guard let key = keys.map({ $0[plain] }) ?? plain else { continue }
                 fields.append(
                     WireField(

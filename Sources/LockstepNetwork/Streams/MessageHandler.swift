@@ -6,11 +6,11 @@ final class MessageHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Nobody has the connection any more when this is gone.
+    /// The socket; nil once the connection has no owner.
     private weak var socket: TCPSocket?
     /// Called with the first message of a connection that has come in; nil for one that goes out.
     private var onPurpose: ((_ purpose: [UInt8]) -> Bool)?
-    /// Called with what somebody has to mend.
+    /// Called with the description of a problem that an operator must fix.
     private let onFlaw: (_ sentence: String) -> Void
     private var received = ByteBuffer()
     private var isPassingOn = false

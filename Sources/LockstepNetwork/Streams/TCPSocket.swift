@@ -8,7 +8,7 @@ import Synchronization
 /// One end of a connection between hosts, for a thread that polls. Messages travel behind their length, in 4 bytes,
 /// little-endian; descriptors cannot.
 final class TCPSocket: StreamSocket {
-    /// What waits for a thread that does not take it, before nothing more is read.
+    /// The limit of bytes waiting for the polling thread, above which reading pauses.
     private static let inboxBytesMax = 1 << 20
     /// How long the other side may take to read the last messages.
     private static let lastWordsMax = TimeAmount.seconds(1)
@@ -29,7 +29,7 @@ final class TCPSocket: StreamSocket {
         var flaw: String?
         /// The names that the other side has shown a certificate for; nil if it has shown none.
         var names: Set<String>?
-        /// What goes on with the connection instead of this.
+        /// The closure that takes the connection over from this socket.
         var successor: (@Sendable (any Channel) -> Void)?
     }
 
@@ -44,8 +44,8 @@ final class TCPSocket: StreamSocket {
         wake = try PollWake()
     }
 
-    // What is being sent keeps this until it has left. The other side closes when it has read that: closing first would
-    // drop what it has not.
+    // A pending write retains the socket until it is sent. The peer closes when it has read the data: closing first
+    // would drop the unread part.
     deinit {
         guard let channel = state.withLock(\.channel) else { return }
         channel.close(mode: .output, promise: nil)
@@ -182,7 +182,7 @@ final class TCPSocket: StreamSocket {
 
     /// The connection has ended.
     ///
-    /// - Parameter flaw: What somebody has to mend.
+    /// - Parameter flaw: The description of a problem that an operator must fix.
     func end(isTooLong: Bool = false, because flaw: String? = nil) {
         state.withLock { state in
             guard !state.isClosed else { return }

@@ -1,7 +1,7 @@
 import Lockstep
 import NIOCore
 
-/// What a connection without TLS knows of TLS: enough to say what is wrong. No message of a node begins like this.
+/// The TLS records that a plain connection recognizes, to report the mismatch. No message of a node begins like them.
 enum TLSRecord: UInt8 {
     case alert = 21
     case handshake

@@ -16,7 +16,7 @@ final class TCPConnection: Sendable {
 
     fileprivate struct State {
         var channel: (any Channel)?
-        /// What has been flushed and not been given to the socket.
+        /// The buffers that are flushed but not yet given to the socket.
         var waiting: [ByteBuffer] = []
         var waitingBytes = 0
         /// Has been sent, and can be filled again: fresh memory costs more than the copy into it.
@@ -32,7 +32,7 @@ final class TCPConnection: Sendable {
         var isClosed = false
     }
 
-    /// Nobody changes the mirror but under this lock, and only as long as it says so.
+    /// True while the mirror may be changed. Every change to the mirror is made under this lock.
     private let mayArrive = Mutex(true)
 
     /// - Parameter isCalled: True at the side that must hear from the other first.
@@ -80,7 +80,7 @@ final class TCPConnection: Sendable {
         channel.writeAndFlush(last).whenSuccess { [self] in
             state.withLock { state in
                 state.reuse(buffers)
-                // All has left now that anybody has written before.
+                // All earlier writes have been sent by now.
                 if state.isPlain, !state.isClosed, state.direct == nil { state.direct = DirectSocket(of: channel) }
             }
             // Not called here: a write that completes at once would recurse, and overflow the stack.
@@ -128,7 +128,7 @@ final class TCPConnection: Sendable {
         state.withLock { $0.isFenced = true }
     }
 
-    /// Ends the connection. What was flushed before still leaves, and what the peer has sent arrives, if that is soon.
+    /// Ends the connection. Flushed data is still sent, and the peer's data received, if that happens soon.
     func close() {
         let (channel, isSending): ((any Channel)?, Bool) = state.withLock { state in
             guard !state.isClosed else { return (nil, false) }
@@ -146,7 +146,7 @@ final class TCPConnection: Sendable {
 }
 
 extension TCPConnection.State {
-    /// What is kept to be filled again: as many buffers, none of which is larger.
+    /// The limits on buffers kept for reuse: their number, and the capacity of each.
     private static let (spareMax, spareBytesMax) = (4, 4 << 20)
     /// So few bytes are copied behind those that wait.
     private static let smallMax = 4 << 10
@@ -189,7 +189,7 @@ extension TCPConnection.State {
     fileprivate mutating func reuse(_ buffers: consuming [ByteBuffer]) {
         while spare.count < Self.spareMax, var buffer = buffers.popLast() {
             guard buffer.capacity <= Self.spareBytesMax else { continue }
-            // Not `clear()`, which takes other memory as long as somebody holds this.
+            // Not `clear()`, which allocates new memory while the storage has another reference.
             buffer.moveReaderIndex(to: 0)
             buffer.moveWriterIndex(to: 0)
             spare.append(buffer)

@@ -1,5 +1,5 @@
-/// What travels on a connection of the fabric: frames, each a head of one little-endian word and then the bytes for the
-/// receiver's mirror. The head has the number of bytes in its upper 24 bits and their offset in the lower 40.
+/// The unit sent on a fabric connection: a head of one little-endian word, then the bytes for the receiver's mirror.
+/// The head has the number of bytes in its upper 24 bits and their offset in the lower 40.
 ///
 /// A frame without bytes asks the receiver to wake its thread, behind everything before it.
 enum TCPFrame {

@@ -1,7 +1,7 @@
 import LockstepFabric
 import NIOCore
 
-/// The way of one channel to a peer over TCP. What a turn pushes is gathered here, and leaves with its flush.
+/// One channel's link to a peer over TCP. It gathers the pushes of a turn, and sends them with the turn's flush.
 final class TCPLink: RemoteLink {
     private let region: Region
     private let channel: FabricChannel

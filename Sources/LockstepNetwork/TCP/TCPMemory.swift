@@ -6,7 +6,7 @@ import Synchronization
 
 /// The memory of a peer that is connected over TCP, by a connection for each channel.
 ///
-/// If one of them ends, all do: a peer that is heard and sends no messages would hold up everybody.
+/// If one connection ends, all do: a peer that is heard but sends no messages would delay all members.
 package final class TCPMemory: StreamMemory {
     private let memory: MirrorMemory
     private let connections: [TCPConnection]

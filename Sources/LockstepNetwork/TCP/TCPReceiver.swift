@@ -11,7 +11,7 @@ final class TCPReceiver: ChannelInboundHandler {
     private let onEnd: @Sendable () -> Void
     /// Bytes that do not make a word yet; of its own, so that what was read can be read into again.
     private var rest = ByteBuffer()
-    /// What is missing of the frame that has begun.
+    /// The range of the current frame that has not arrived yet.
     private var missing = 0..<0
     /// The connection knows that the other side listens; to say it again would be to wait for a thread that sends.
     private var hasHeard = false

@@ -6,14 +6,14 @@
     struct PEMFile {
         private static let bytesMax = 1 << 20
 
-        /// What it is, to the reader of an error.
+        /// The file's description in error messages.
         let what: String
         let path: String
         /// True if only its owner may be able to read it.
         var isSecret = false
 
         func read() throws(LockstepError) -> [UInt8] {
-            // Without waiting for anybody who may write, if it is a pipe.
+            // Non-blocking, so that opening a pipe does not wait for a writer.
             let number = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
             guard number >= 0 else {
                 guard errno == ENOENT else { throw failed("opened") }

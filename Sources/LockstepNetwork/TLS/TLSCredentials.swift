@@ -5,7 +5,7 @@
     import NIOCore
     import NIOSSL
 
-    /// What a node shows to the others, and by what it knows them: read and checked when it joins.
+    /// The credentials with which a node identifies itself and verifies its peers: read and checked when it joins.
     struct TLSCredentials: StreamCredentials {
         private static let secondsADay = 86_400
         /// From how many days before the end of the certificate on the log says so.
@@ -24,7 +24,7 @@
             log(logger)
         }
 
-        /// Reads the files. What the certificate says is not looked at.
+        /// Reads the files without checking the certificate's contents.
         init(reading files: NodeCertificate.Files, of node: NodeIdentity) throws(LockstepError) {
             self.node = node
             self.files = files
@@ -60,7 +60,7 @@
 
         private static func key(_ file: PEMFile) throws(LockstepError) -> NIOSSLPrivateKey {
             let bytes = try file.read()
-            // Without a passphrase to ask for, nobody is asked for one.
+            // The callback gives an empty passphrase, so that the user is not prompted for one.
             let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) { (give: NIOSSLPassphraseSetter<[UInt8]>) in
                 give([])
             }

@@ -4,10 +4,10 @@
     import NIOSSL
 
     extension TLSCredentials {
-        /// What is wrong with a connection, and how to mend it; nil if nothing is known that anybody could mend.
+        /// Describes a connection's problem and its remedy; nil if no remedy is known.
         ///
         /// - Parameters:
-        ///   - error: What TLS says.
+        ///   - error: The error that TLS reported.
         ///   - peer: The certificate of the other side, if it has shown one.
         ///   - whom: The other side, in words.
         func flaw(_ error: any Error, of peer: PeerCertificate?, whom: String) -> String? {
@@ -18,7 +18,7 @@
             }
         }
 
-        /// What the words of BoringSSL mean, of which the alerts are the other side's.
+        /// Explanations of BoringSSL's error names. The alerts among them come from the peer.
         private static let sentences: [(signs: [String], sentence: @Sendable (_ certificate: String) -> String)] = [
             (
                 ["PROTOCOL_VERSION", "UNSUPPORTED_PROTOCOL", "WRONG_VERSION_NUMBER"],
@@ -58,8 +58,8 @@
                 """
         }
 
-        /// What is wrong with a certificate that the authority has signed; nil if it is for a node of this cluster, and
-        /// for the one that was called.
+        /// Describes the problem with a certificate that the authority has signed; nil if it is for a node of this
+        /// cluster, and for the one that was called.
         func flaw(of peer: PeerCertificate, expecting name: String?, whom: String) -> String? {
             let own = peer.identities.filter { $0.cluster == node.cluster }
             if own.isEmpty {

@@ -22,7 +22,7 @@
 
         /// - Parameters:
         ///   - onOpen: Called with the names that the other side's certificate is for.
-        ///   - onFlaw: Called with what somebody has to mend.
+        ///   - onFlaw: Called with the description of a problem that an operator must fix.
         init(
             _ credentials: TLSCredentials, whom: String, expecting expected: String?,
             onOpen: @escaping (_ names: Set<String>) -> Void, onFlaw: @escaping (_ sentence: String) -> Void
@@ -35,7 +35,7 @@
         }
 
         func channelActive(context: ChannelHandlerContext) {
-            // Whoever says nothing is cut off.
+            // A peer that stays silent is disconnected.
             let channel = context.channel
             limit = context.eventLoop.scheduleTask(in: .nanoseconds(ControlLimit.silenceNanoseconds)) {
                 channel.close(promise: nil)

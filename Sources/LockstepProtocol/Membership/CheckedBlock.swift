@@ -9,7 +9,7 @@ struct CheckedBlock {
     /// How many words fit.
     let capacity: Int
 
-    /// What the words belong to.
+    /// The view and number that a block's words belong to.
     struct Key {
         let view: UInt64
         let number: UInt64

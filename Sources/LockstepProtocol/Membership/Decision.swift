@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// What one view decides about the next: who goes on, who is new, and how far each shard got.
+/// One view's decision on the next: the surviving members, the new members, and how far each shard got.
 package struct Decision: Hashable, Sendable {
     /// The members that go on. They were all wedged, so they hold everything that was delivered.
     package var survivors: PeerSet
@@ -8,7 +8,7 @@ package struct Decision: Hashable, Sendable {
     package var leavers: PeerSet
     /// The survivors that have the state of the view.
     package var holders: PeerSet
-    /// Those whose death the kernel told a member that took part. Who else is gone was not heard.
+    /// The members whose death the kernel reported to a participant. Any other missing member was silent.
     package var dead: PeerSet
     /// The time, by the clock of the host that proposed it: ``MembershipMachine/hostTime``.
     package var time: UInt64

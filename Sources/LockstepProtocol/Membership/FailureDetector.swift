@@ -1,11 +1,11 @@
 import LockstepFabric
 
-/// Who is heard: a peer whose row keeps echoing my heartbeats, so that a link that is cut in one direction is noticed
-/// at both ends.
+/// Tracks which peers are heard. A peer is heard while its row echoes this node's heartbeats, so that a link that is
+/// cut in one direction is noticed at both ends.
 ///
-/// It counts the time that this node was awake, not the time that passed: a node that was stopped, or woke up late,
-/// accuses nobody for what it did not listen to. Nor does it accuse a peer of which the kernel says that it only waits
-/// for a processor, for a while.
+/// The detector counts the time that this node was awake, not elapsed time: a node that was stopped, or woke up late,
+/// accuses no peer for that gap. For a while it also excuses a peer that, according to the kernel, only waits for a
+/// processor.
 struct FailureDetector {
     private let settings: MembershipSettings
     private let rules: Rules
@@ -103,8 +103,8 @@ struct FailureDetector {
     /// As much time as a node that is awake may miss between two steps.
     private var wakefulMax: Int64 { 2 * settings.heartbeatInterval }
 
-    /// Who comes later than that was stopped, and perhaps the others with it: that counts as one heartbeat, so that there
-    /// are some left until a peer that wakes up later is accused.
+    /// Returns the time awake. A gap above `wakefulMax` means that this node was stopped, perhaps with its peers. The
+    /// gap counts as one heartbeat, so that some remain before a peer that wakes up later is accused.
     private func awake(at now: Int64) -> Int64 {
         let gap = max(0, now - lastStep)
         return awake + (gap > wakefulMax ? settings.heartbeatInterval : gap)
@@ -170,7 +170,7 @@ struct FailureDetector {
     /// The row of a member, also if it is not heard: what it says is true. Nil if there is no mirror of it.
     func row(of member: MemberRecord) -> MembershipRow? { state(of: member)?.row }
 
-    /// What the first row that has an answer says, among the rows of everybody who was ever connected, members or not.
+    /// Returns the first non-nil answer from the rows of all known peers, members or not, connected now or earlier.
     func firstAnswer<Answer>(_ answer: (MembershipRow) -> Answer?) -> Answer? {
         for state in replaced { if let answer = answer(state.row) { return answer } }
         for peer in known {
@@ -191,7 +191,7 @@ struct FailureDetector {
 
 /// The times by which a membership goes, in nanoseconds.
 package struct MembershipSettings: Hashable, Sendable {
-    /// Who has not been heard for so long is suspected.
+    /// The length of silence after which a peer is suspected.
     package var timeout: Int64
     package var heartbeatInterval: Int64
     /// Longer than a ballot takes: who is outbid waits for so long, or for a multiple, before it tries again.

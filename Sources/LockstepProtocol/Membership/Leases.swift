@@ -1,11 +1,11 @@
 import LockstepFabric
 
-/// What lets a member answer queries without asking anybody: the others have promised not to go on without it for a
+/// The leases that let a member answer queries locally: the other members have promised not to go on without it for a
 /// while. A member gives that promise, a **grant**, with the echo of a heartbeat.
 ///
 /// A lease counts from when the heartbeat was sent that every other member has granted, by the holder's clock; a grant
 /// from when it was given at the latest, by the grantor's, and it lasts longer by as much as clocks may differ
-/// (Gray and Cheriton, *Leases*, 1989). Nobody needs to know who leads: a lease needs the grants of all.
+/// (Gray and Cheriton, *Leases*, 1989). No member needs to know the leader: a lease needs the grants of all.
 struct Leases {
     private let settings: MembershipSettings
     private var now: Int64
@@ -61,7 +61,7 @@ struct Leases {
 
     // MARK: - The grantor
 
-    /// Grants a heartbeat. What was granted before gives nothing more.
+    /// Grants a heartbeat. Granting the same heartbeat again has no effect.
     mutating func give(_ beat: UInt64, to member: MemberRecord) {
         guard grants(of: member)?.givenBeat != beat else { return }
         change(member) { $0.givenBeat = beat }
@@ -89,7 +89,7 @@ struct Leases {
     }
 }
 
-/// How a row echoes a heartbeat of a peer: in one word, so that nobody sees an echo with an older grant.
+/// A row's echo of a peer's heartbeat. It is one word, so that no reader sees an echo with an older grant.
 struct Echo {
     /// The heartbeat, 0 if there was none.
     let beat: UInt64

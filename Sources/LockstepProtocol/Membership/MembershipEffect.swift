@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// What a membership wants its host to do, in this order.
+/// An action that the membership machine asks of its host. The host performs the actions in order.
 package enum MembershipEffect: Hashable, Sendable {
     /// Push these ranges, one after the other.
     case push([Range<Int>], to: PeerSet)
@@ -17,7 +17,7 @@ package enum MembershipEffect: Hashable, Sendable {
     case excluded(Exclusion)
     /// Whether a majority of the view is heard. Without one, deliver and acknowledge nothing new.
     case majority(Bool)
-    /// Who in the view is not heard, when that changes.
+    /// The members of the view that are not heard, reported when the set changes.
     case suspects(PeerSet)
     /// The silent members that the next view waits for, because the state of some group is with them alone, when that changes.
     case awaits(PeerSet)
@@ -52,6 +52,6 @@ package enum Exclusion: Hashable, Sendable {
     case left
     /// The members of a view decided on the next without it.
     case replaced(view: UInt64)
-    /// It was away for so long that nobody can tell it any more what was decided in its view.
+    /// The node was away for so long that no member still has the decision of its view.
     case forgotten(view: UInt64)
 }

@@ -37,7 +37,7 @@ package struct MembershipLayout: Hashable, Sendable {
     /// The last heartbeat that this node has seen of a peer: an ``Echo``.
     func echo(of peer: Peer) -> Int { start + 64 + peer.index * 8 }
 
-    /// What a heartbeat changes.
+    /// The range that a heartbeat changes.
     package var pulse: Range<Int> { start..<start + 64 + Peer.countMax * 8 }
 
     var record: CheckedBlock {

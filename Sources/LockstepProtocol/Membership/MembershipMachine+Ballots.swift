@@ -26,7 +26,7 @@ extension MembershipMachine {
         return true
     }
 
-    /// Takes a ballot of its own, and proposes in it when everybody it hears has promised it.
+    /// Takes a ballot for this member, and proposes in it when every member that is heard has promised it.
     mutating func lead() -> Bool {
         guard leader == rank else { return false }
         let promised = ownSlot.promised
@@ -49,8 +49,8 @@ extension MembershipMachine {
         return true
     }
 
-    /// Everybody that this member hears, if all of them are wedged and have promised exactly this ballot, and they are a
-    /// majority.
+    /// Returns the members that this member hears, if all of them are wedged and have promised exactly this ballot, and
+    /// they are a majority.
     func followers(in ballot: UInt64) -> [MemberRecord]? {
         let heard = view.members.filter { hears($0) }
         let areReady = heard.allSatisfy { member in

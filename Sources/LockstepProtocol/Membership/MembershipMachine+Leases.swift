@@ -3,7 +3,7 @@ import LockstepFabric
 // Leased reads: the rules of `Leases`, in the machine.
 extension MembershipMachine {
     /// Until when, by the clock of ``step(now:)``, no later view can have begun without this member: `.max` if it is
-    /// alone. Who has wedged its view must not rely on it.
+    /// alone. A member that has wedged its view must not rely on the lease.
     ///
     /// To be looked at after what is read has been waited for.
     package var leaseEnd: Int64 {
@@ -26,8 +26,8 @@ extension MembershipMachine {
         return view.members.first { $0.peer == peer && detector.row(of: $0) != nil }
     }
 
-    /// True if somebody who would be left out may still hold a lease; the machine looks again when it is over. Who is
-    /// dead, or has wedged, answers nothing.
+    /// Returns true if a member that would be left out may still hold a lease; the machine checks again when the lease
+    /// ends. A dead or wedged member answers no queries.
     mutating func mayBeRead(without survivors: [MemberRecord]) -> Bool {
         guard rules.contains(.grant) else { return false }
         let ends = view.members.filter { !survivors.contains($0) }.compactMap { member in

@@ -2,7 +2,7 @@ import LockstepFabric
 
 // Rule 5: what a leader proposes when nothing was accepted before.
 extension MembershipMachine {
-    /// True if the leader has reason to change a view in which nobody is missing.
+    /// True if the leader has reason to change a view in which no member is missing.
     var wantsChange: Bool {
         isChangeWanted || !leavers(among: view.members).isEmpty || !newcomers(besides: view.members).isEmpty
     }
@@ -13,11 +13,11 @@ extension MembershipMachine {
             && view.members.allSatisfy { $0.votes == ($0 == me) } && leavers(among: view.members).isEmpty
     }
 
-    /// Nil if it would be less than a majority, or nobody who has the state, or if somebody who is left out may still
-    /// answer queries.
+    /// Returns a new proposal; nil if it would lack a majority or a member with the state, or if a member that is left
+    /// out may still answer queries.
     mutating func fresh(from followers: [MemberRecord]) -> Decision? {
         let compatible = compatible(followers)
-        // Who leaves of its own will has its say in this decision, so it counts.
+        // A member that leaves voluntarily takes part in this decision, so it counts.
         guard isMajority(besides: dead, { compatible.contains($0) }) || !rules.contains(.quorum) else { return nil }
         guard let reports = reports(of: compatible) else { return nil }
         note(awaited: holders(of: reports, missingIn: compatible))
@@ -43,8 +43,8 @@ extension MembershipMachine {
 
     // MARK: - Survivors
 
-    /// Those who leave of their own will and are heard. If nobody stays who votes, the leader does until the others have
-    /// left.
+    /// Returns the members that leave voluntarily and are heard. If no voter would stay, the leader stays until the
+    /// others have left.
     private func leavers(among members: [MemberRecord]) -> PeerSet {
         let leavers = members.reduce(into: PeerSet()) { if row(of: $1)?.isLeaving == true { $0.insert($1.peer) } }
         let hasHeirs = leavers.isEmpty || members.contains { $0.votes && !leavers.contains($0.peer) }
@@ -72,8 +72,8 @@ extension MembershipMachine {
         suspects(of: one).contains(other.peer) || suspects(of: other).contains(one.peer)
     }
 
-    /// True if some of them accuse others, and have not for a whole timeout. Members that were paused are suspected until they have been
-    /// heard again: nobody is left out for that.
+    /// Returns true if followers accuse each other, and have done so for less than a timeout. A paused member is
+    /// suspected until it is heard again: no member is left out for that.
     mutating func mayBeReconciled(_ followers: [MemberRecord]) -> Bool {
         let isAccused = followers.contains { one in followers.contains { isAccusation(between: one, and: $0) } }
         ballots.accusedSince = isAccused ? ballots.accusedSince ?? detector.awake : nil
@@ -108,8 +108,8 @@ extension MembershipMachine {
 
     // MARK: - Newcomers
 
-    /// The learners that are ready and connected with everybody; of those who vote, no more than there are survivors with
-    /// the state that do: any majority of the next view has one of those.
+    /// Returns the learners that are ready and connected to all survivors and each other. New voters never outnumber
+    /// the voting survivors with the state: any majority of the next view includes one of those survivors.
     private func newcomers(besides survivors: [MemberRecord]) -> [MemberRecord] {
         let others = detector.connected.subtracting(PeerSet(survivors.lazy.map(\.peer)))
         // In every step of a leader at rest.
@@ -126,7 +126,7 @@ extension MembershipMachine {
         return Array(all.dropFirst(survivors.count))
     }
 
-    /// True if one of them has the state of the view, or nobody has it any more. Who is only silent may come back.
+    /// Returns true if a survivor has the state of the view, or all its holders are dead. A silent holder may return.
     private func hasHolder(_ survivors: [MemberRecord]) -> Bool {
         !rules.contains(.holder) || !holders(survivors).isEmpty
             || view.members.allSatisfy { !holds($0) || detector.isDead($0) }
@@ -178,7 +178,7 @@ extension MembershipMachine {
 
     // MARK: - Trims
 
-    /// What each reported as it wedged. Nil if something cannot be read yet.
+    /// Returns the report that each member made as it wedged; nil if one cannot be read yet.
     private func reports(of members: [MemberRecord]) -> [Peer: WedgeReport]? {
         var reports: [Peer: WedgeReport] = [:]
         for member in members {

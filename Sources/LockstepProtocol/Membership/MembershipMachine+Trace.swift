@@ -1,6 +1,6 @@
 import LockstepFabric
 
-// What a host can tell people of a change of views. Nothing here decides anything.
+// Traces view changes, for the host's diagnostics. The trace affects no decision.
 extension MembershipMachine {
     /// Takes note of how far a change of views has come.
     mutating func observe() {

@@ -36,7 +36,7 @@ extension MembershipMachine {
         return true
     }
 
-    /// True if everybody that is heard has begun a view.
+    /// Returns true if every member of `next` that is heard has begun that view.
     func isKnown(_ next: MembershipView) -> Bool {
         next.members.allSatisfy { !hears($0) || row(of: $0)?.slot(next.number).tagged ?? 0 >= next.number }
     }
@@ -61,7 +61,8 @@ extension MembershipMachine {
 
     var rank: Int { view.rank(of: me) ?? view.members.count }
 
-    /// More than half of all, or of those besides the dead. Who leaves out the dead has to look at their rows, which stay as they are.
+    /// Returns true if more than half of all members match, or of those besides the dead. A caller that leaves out the
+    /// dead must read their rows, which no longer change.
     func isMajority(besides dead: PeerSet, _ isLikeThis: (MemberRecord) -> Bool) -> Bool {
         isMajority(isLikeThis) || !dead.isEmpty && view.isMajority(besides: dead, isLikeThis)
     }
@@ -85,7 +86,7 @@ extension MembershipMachine {
 
     var ownSlot: MembershipSlot { own.reader.slot(view.number) }
 
-    /// Rule 8: a view so much later that nobody keeps what was decided in this one.
+    /// Rule 8: returns a view so much later that this view's decision is no longer kept.
     func laterView() -> UInt64? {
         detector.firstAnswer { row in
             let tagged = row.slot(view.number).tagged
@@ -93,8 +94,8 @@ extension MembershipMachine {
         }
     }
 
-    /// Rule 6: what any row says was decided in this view. All members of it who knew may be dead, and only somebody who
-    /// came after it left.
+    /// Rule 6: returns this view's decision from any row. All members of the view that knew it may be dead, with only a
+    /// node that joined later remaining.
     func publishedDecision() -> Decision? {
         detector.firstAnswer { $0.slot(view.number).decision }
     }

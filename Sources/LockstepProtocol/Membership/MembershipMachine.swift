@@ -2,13 +2,12 @@ import LockstepFabric
 
 /// One node's part in the agreement on views: quorum epochs.
 ///
-/// Members that suspect anybody, or want a change, **wedge** the view: they freeze what they have received. Then they
+/// Members that suspect a peer, or want a change, **wedge** the view: they freeze what they have received. Then they
 /// take one decision, on the next members and on the trims together, by ballots and a majority of the view: Paxos,
 /// once an epoch, over rows that one node writes and the others read. `docs/membership.md` has the rules.
 ///
-/// This is a plain value, which nobody copies: it does no I/O, owns no thread and reads no clock. The host calls
-/// ``step(now:)`` when a peer has pushed, when something was noted, and at the ``deadline``, and does what the effects
-/// say.
+/// The machine is a plain, noncopyable value: it does no I/O, owns no thread and reads no clock. The host calls
+/// ``step(now:)`` when a peer has pushed, when an event was noted, and at the ``deadline``, and performs the effects.
 package struct MembershipMachine: ~Copyable {
     /// Where a member is in its view.
     enum Phase: Equatable {
@@ -45,7 +44,7 @@ package struct MembershipMachine: ~Copyable {
     var phase = Phase.installing
     var detector: FailureDetector
     var leases: Leases
-    /// A leader waits until then, by the clock of ``step(now:)``, for a lease of somebody whom it is about to leave out.
+    /// The time, by the clock of ``step(now:)``, until which a leader awaits the leases of members it will leave out.
     var grantsEnd: Int64?
     /// Silent members that this leader waits for, because the state of some group is with them alone.
     var awaitedHolders = PeerSet()
@@ -144,7 +143,7 @@ package struct MembershipMachine: ~Copyable {
         detector.forget(peer, incarnation: incarnation)
     }
 
-    /// Something that a view decides is to change, though nobody joins or leaves. All members know it.
+    /// Notes that a new view is needed although no member joins or leaves. All members know of the change.
     package mutating func noteChangeWanted(in number: UInt64) {
         if number == view.number { isChangeWanted = true }
     }

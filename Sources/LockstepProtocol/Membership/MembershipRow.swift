@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// A node's row, as somebody reads it who has a mirror of the node's region; the node itself too.
+/// A node's row, read through a mirror of its region by a peer or by the node itself.
 struct MembershipRow {
     let layout: MembershipLayout
     let mirror: Mirror
@@ -26,7 +26,7 @@ struct MembershipRow {
     }
 }
 
-/// What a row says about one view; nothing as long as its place is another view's.
+/// A row's data for one view; empty while the slot belongs to another view.
 struct MembershipSlot {
     let layout: MembershipSlotLayout
     let view: UInt64
@@ -62,7 +62,7 @@ struct OwnMembershipRow {
     private let region: Region
     private var blocks: [Range<Int>] = []
     private var heads: [Range<Int>] = []
-    /// What was accepted since the last push.
+    /// The ranges of the acceptances written since the last push.
     private var acceptances: [Range<Int>] = []
     /// That of it to which a promise has come since.
     private var vouched: [Range<Int>] = []
@@ -117,7 +117,7 @@ struct OwnMembershipRow {
         blocks.append(layout.slot(view)[keyPath: block].write(words, key: key, to: region))
     }
 
-    /// Writes what is about to be accepted in a ballot. What was accepted before stays: whoever dies now leaves that.
+    /// Writes a proposal about to be accepted in a ballot. The last accepted one stays, in case this node dies now.
     mutating func write(proposal words: [UInt64], _ ballot: UInt64, of view: UInt64, besideTheLast: Bool) {
         let slot = reader.slot(view)
         let last = CheckedBlock.Key(view: view, number: slot.accepted)
@@ -133,8 +133,8 @@ struct OwnMembershipRow {
         if !heads.contains(head) { heads.append(head) }
     }
 
-    /// What has changed since the last call: blocks first, because words in the heads vouch for them. A promise vouches for
-    /// what was accepted before it, and within one push nothing has an order; so that goes ahead of it.
+    /// Returns the ranges changed since the last call: blocks first, because words in the heads vouch for them. A
+    /// promise vouches for earlier acceptances, and one push has no internal order, so those go ahead of the promise.
     mutating func takePublications() -> [Range<Int>] {
         defer { heads = [] }
         // A heartbeat alone, nearly always.

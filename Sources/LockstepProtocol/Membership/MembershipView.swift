@@ -8,7 +8,7 @@ package struct MemberRecord: Hashable, Sendable {
     package let incarnation: UInt64
     /// False for a member that has the state and no vote: majorities are made without it.
     package let votes: Bool
-    /// What the host wants all members to know of it: a name, an address, labels.
+    /// The host's data about the member, shared with all members: a name, an address, labels.
     package let info: [UInt8]
 
     /// The longest ``info``, in bytes.

@@ -2,13 +2,13 @@ import LockstepFabric
 
 /// How one view became the next, as one node saw it: for people, who want to know why and what took how long.
 package struct ViewChangeTrace: Hashable, Sendable {
-    /// What a change goes through. Times are those of the steps of this node that saw it first.
+    /// A phase of a view change. Its time is that of the step in which this node first saw it.
     package enum Phase: String, CaseIterable, Sendable {
         /// There is a reason for it.
         case began
         /// This node has frozen its shards and published how far they got.
         case wedged
-        /// So has everybody whom this node hears, a majority, and all have promised the same ballot.
+        /// All members that this node hears, a majority, have wedged and promised the same ballot.
         case promised
         /// This node has proposed the next view, or accepted a proposal.
         case proposed
@@ -32,15 +32,15 @@ package struct ViewChangeTrace: Hashable, Sendable {
         package let isDeath: Bool
     }
 
-    /// What this node saw of it, in order of time: no phase twice, and perhaps not all.
+    /// The phases that this node saw, in order of time: none twice, and perhaps not all.
     package private(set) var marks: [Mark] = []
     package private(set) var accusations: [Accusation] = []
     /// The last ballot that this node promised, 0 if none.
     package private(set) var ballot: UInt64 = 0
-    /// What came of it; nil until it is decided.
+    /// The outcome of the change; nil until it is decided.
     package internal(set) var installation: Installation?
 
-    /// Who led the change: the owner of the ballot.
+    /// The member that led the change: the owner of the ballot.
     package var leader: MemberRecord? {
         guard ballot > 0, let previous = installation?.previous else { return nil }
         return previous.members[previous.owner(of: ballot)]
@@ -60,7 +60,7 @@ package struct ViewChangeTrace: Hashable, Sendable {
 
     mutating func note(_ accusation: Accusation) {
         let known = accusations.firstIndex { $0.accuser == accusation.accuser && $0.accused == accusation.accused }
-        // Who is silent first may be found dead later.
+        // A silent member may be found dead later.
         if let known { accusations[known] = accusation } else { accusations.append(accusation) }
     }
 }

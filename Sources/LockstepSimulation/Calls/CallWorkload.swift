@@ -53,7 +53,7 @@ final class CallProgram: Program, @unchecked Sendable {
 
     private typealias Call = @Sendable (Chronicle.Handle) async throws -> Void
 
-    /// What calls one of the groups.
+    /// The caller of one group.
     private struct Caller {
         let group: GroupID
         let placement: ReplicaPlacement

@@ -4,7 +4,7 @@ import Lockstep
 @Replicated
 distributed actor Chronicle {
     private var calls: [UInt64] = []
-    /// What happens to the process while it runs a call. A bad one ends it.
+    /// A hook that acts on the process while it runs a call. A bad call ends the process.
     @Local private var run: @Sendable (_ call: UInt64, _ isBad: Bool) -> Void
 
     init(actorSystem: LockstepSystem, run: @escaping @Sendable (_ call: UInt64, _ isBad: Bool) -> Void) {

@@ -1,4 +1,4 @@
-/// What may go wrong in a simulated cluster, and what may change in it.
+/// The faults and changes that may occur in a simulated cluster.
 package struct ClusterFaults: OptionSet, Hashable, Sendable {
     package let rawValue: Int
 

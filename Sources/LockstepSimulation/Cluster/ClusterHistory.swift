@@ -13,7 +13,7 @@ package struct ClusterHistory {
     /// The members that live and were left out.
     private var leftOut: Set<MemberRecord> = []
 
-    /// The latest view that anybody decided on.
+    /// The latest view that any member decided on.
     var latest: MembershipView? { views.values.max { $0.number < $1.number } }
 
     /// The first view behind one that a member is not in.

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-// What a process does as its view changes.
+// A process's handling of view changes.
 extension ClusterProcess {
     func perform(_ effect: MembershipEffect) throws {
         switch effect {

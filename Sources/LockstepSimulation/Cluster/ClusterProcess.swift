@@ -27,7 +27,7 @@ final class ClusterProcess {
     private var nextTurn = Int64.max
     /// How many more pushes this process will live.
     private var pushesLeft: Int?
-    /// What begins when it wedges a view: pushes, and then it is cut off for a time, or dies.
+    /// The failure that starts when the process wedges a view: after `pushes` it is cut off for a time, or dies.
     private var failureInChange: (pushes: Int, cutOff: Int64?)?
     private var cutOff: Int64?
     /// True if the others on its host know at once when it dies.
@@ -37,7 +37,7 @@ final class ClusterProcess {
     /// When it last heard a majority again.
     var servesSince: Int64 = 0
 
-    /// What it will notice at its next turn.
+    /// An event that the process notices at its next turn.
     enum Inbox {
         case connected(ClusterProcess)
         case broken(ClusterProcess)

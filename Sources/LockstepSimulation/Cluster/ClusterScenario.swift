@@ -1,21 +1,21 @@
 import Lockstep
 import LockstepProtocol
 
-/// What happens in one simulated cluster, drawn from the seed.
+/// The setup and events of one simulated cluster, drawn from the seed.
 package struct ClusterScenario: Sendable {
     /// Something that happens at a time.
     package enum Event: Hashable, Sendable {
         /// A node dies, after so many more pushes; the others know it at once, or only from its silence.
         case crash(node: Int, pushes: Int, isKnown: Bool)
-        /// The same, but the pushes are counted from when the node next wedges a view; or then it is not dead, but cut off
-        /// from everybody for a time.
+        /// A node dies after `pushes` pushes, counted from when it next wedges a view. With `cutOff` it is instead cut
+        /// off from all other nodes for that time.
         case failInChange(node: Int, pushes: Int, cutOff: Int64?)
         /// A node that is not running starts, as a new incarnation.
         case start(node: Int)
         case pause(node: Int, duration: Int64)
         /// A node is stopped in the middle of the next update that it runs.
         case pauseInUpdate(node: Int, duration: Int64)
-        /// A node gets no processor, and whoever reaches it knows that.
+        /// A node gets no processor time, and the nodes that reach it know that.
         case starve(node: Int, duration: Int64)
         case leave(node: Int)
         /// The channel between two nodes breaks; another opens at once.
@@ -60,7 +60,7 @@ package struct ClusterScenario: Sendable {
     /// The nodes that do not vote.
     package var readers: Set<Int> = []
 
-    /// A calm cluster of which everybody has the one shard, and in which only the events happen.
+    /// Creates a calm cluster in which every member holds the single shard, and only `events` happen.
     package init(founders: Int, nodes: Int? = nil, events: [Timed]) {
         var delays = SimulatedNetwork.Delays()
         (delays.least, delays.most) = (20, 30)

@@ -3,7 +3,7 @@ import LockstepProtocol
 import LockstepTesting
 
 extension ClusterScenario {
-    /// Draws a scenario with some of the faults. What it leaves of the generator belongs to the run.
+    /// Draws a scenario with some of the faults. The run continues with the generator's remaining state.
     package static func draw(_ random: inout SeededRandom, faults: ClusterFaults) -> ClusterScenario {
         let founderCount = random.pick([1, 2, 3, 3, 3, 4, 5, 5])
         let nodeCount = founderCount + (faults.contains(.join) ? random.pick(0...2) : 0)
@@ -97,7 +97,7 @@ extension ClusterScenario {
         }
     }
 
-    /// What leases are afraid of: a node that is stopped and cut off, and asked when the others may have gone on.
+    /// Draws the hazard for leases: a node is stopped and cut off, then queried when the others may have moved on.
     private mutating func drawStaleReader(_ random: inout SeededRandom) {
         let node = random.pick(0...nodeCount - 1)
         let others = (0..<nodeCount).filter { $0 != node }

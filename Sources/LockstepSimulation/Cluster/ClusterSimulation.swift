@@ -3,11 +3,11 @@ import Lockstep
 import LockstepProtocol
 import LockstepTesting
 
-/// A run of a cluster of whole nodes through crashes, pauses, partitions, joins and leaves, decided by a seed alone: the engine
-/// that ships, with programs whose every answer is compared with what all others are told.
+/// A run of a cluster of whole nodes through crashes, pauses, partitions, joins and leaves, decided by a seed alone. It
+/// uses the production engine, and compares every answer to a program with the answers to all others.
 ///
-/// First everything may go wrong, and nothing that was promised may be broken. Then the faults end: if a majority of
-/// the last view is alive, everybody must come together in one view, and all updates must be done.
+/// At first any fault may occur, and every guarantee must hold. Then the faults end: if a majority of the last view is
+/// alive, all live nodes must join one view, and all updates must complete.
 package struct ClusterSimulation: Sendable {
     private let seed: UInt64
     private let draw: @Sendable (inout SeededRandom) -> ClusterScenario
@@ -33,7 +33,7 @@ package struct ClusterSimulation: Sendable {
         }
     }
 
-    /// A scenario that somebody wrote; the seed decides about everything else.
+    /// Creates a run of a hand-written scenario; the seed decides everything else.
     package init(_ scenario: ClusterScenario, seed: UInt64 = 1, rules: Rules = .all, isTraced: Bool = false) {
         self.init(seed: seed, rules: rules, isTraced: isTraced) { _ in
             scenario
@@ -51,7 +51,7 @@ package struct ClusterSimulation: Sendable {
         (self.draw, makeWorkload) = (draw, workload)
     }
 
-    /// What came of it.
+    /// The result of a run.
     package struct Result: Sendable {
         package let seed: UInt64
         package let scenario: ClusterScenario
@@ -104,7 +104,7 @@ package struct ClusterSimulation: Sendable {
         tick(world)
         runTo(scenario.healTime, world) { false }
         world.heal()
-        // Who died shortly before may still be taken into a view, which then may have no majority.
+        // A node that has just died may still be taken into a view, which may then have no majority.
         let settled = scenario.healTime + 2 * scenario.settings.timeout
         runTo(settled, world) { false }
         guard world.violation == nil, world.hasMajority else {
@@ -146,8 +146,8 @@ package struct ClusterSimulation: Sendable {
 }
 
 extension ClusterWorld {
-    /// True if the cluster can go on: a majority is alive of the last view that a member knows, and of the last one that
-    /// was decided, and with it somebody who has the state.
+    /// True if the cluster can continue: the last view that a member knows and the last decided view each have a live
+    /// majority, and a live member that holds the state.
     fileprivate var hasMajority: Bool {
         let members = alive.filter(\.isMember)
         let known = members.compactMap(\.view).max { $0.number < $1.number }
@@ -174,7 +174,7 @@ extension ClusterWorld {
         check { try workload.finish(isAtRest: isAtRest) }
     }
 
-    /// Everybody is a member of one view, and there is nothing left to do.
+    /// True if all live processes are members of one view, and have no work left.
     fileprivate var isAtRest: Bool {
         let alive = alive
         guard let view = alive.first?.view, view.members.count == alive.count else { return false }

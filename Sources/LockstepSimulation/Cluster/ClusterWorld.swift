@@ -83,7 +83,7 @@ final class ClusterWorld {
     /// True if nodes read each other's memory as it is.
     var sharesMemory: Bool { scenario.isCoherent }
 
-    /// What clocks show at a time: ten thousand times as much, because those who use the replicas count in milliseconds.
+    /// Returns the clock reading for a time: 10,000 times as much, as users of replicas count in milliseconds.
     static func stamp(_ time: Int64) -> Int64 { time * 10_000 }
 
     /// Starts the founders, all connected.
@@ -123,7 +123,7 @@ final class ClusterWorld {
             }.map(\.peer))
     }
 
-    /// Who left is gone; who was left out comes back as a new incarnation.
+    /// Stops a process that is out of the view. Unless it left voluntarily, it restarts as a new incarnation.
     func noteExclusion(of process: ClusterProcess) {
         process.stop()
         guard process.machine?.role != .out(.left) else { return }
@@ -133,7 +133,7 @@ final class ClusterWorld {
         }
     }
 
-    /// A process has ended at an update. Somebody starts it again.
+    /// Schedules the restart of a process that an update has ended.
     func noteEnd(of process: ClusterProcess) {
         lastBadUpdate = clock.now
         let index = process.index
@@ -159,7 +159,7 @@ final class ClusterWorld {
         processes[member.incarnation].flatMap { channel(process, $0) }
     }
 
-    /// The channel to whoever runs at a node now.
+    /// Returns the channel to the process that currently runs at a node.
     func channel(_ process: ClusterProcess, at index: Int) -> ClusterChannel? {
         nodes[index].flatMap { channel(process, $0) }
     }
@@ -185,7 +185,7 @@ final class ClusterWorld {
 
     static let tickInterval = 400
 
-    /// What happens by itself: channels break and open, learners find somebody to ask, and somebody looks around.
+    /// Runs the periodic work: channels break and open, learners find a member to ask, and the cluster is checked.
     func tick() {
         for channel in channels { channel.check() }
         channels.removeAll { !$0.isOpen }
@@ -247,7 +247,7 @@ final class ClusterWorld {
         cut(from: Array(nodes.indices), to: [process.index], for: duration)
     }
 
-    /// From here on nothing goes wrong any more, and everybody has something to do.
+    /// Ends all faults, and gives every live process work to do.
     func heal() {
         trace.note(at: clock.now, "all faults end")
         isHealed = true

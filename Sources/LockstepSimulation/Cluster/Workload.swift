@@ -1,6 +1,6 @@
 import Lockstep
 
-/// What the programs of a simulated cluster do, and what is known of it.
+/// The work of a simulated cluster's programs, and the record of it.
 protocol Workload: AnyObject {
     /// The groups that every node hosts.
     var groups: [GroupID] { get }
@@ -17,7 +17,7 @@ protocol Workload: AnyObject {
     /// True if everything is done, at the nodes and elsewhere.
     var isAtRest: Bool { get }
 
-    /// What is not done, for people.
+    /// A readable description of the unfinished work.
     var summary: String { get }
 
     /// Looks at everything that was done, at last.

@@ -52,7 +52,7 @@ final class CoordinationClient: @unchecked Sendable {
         }
     }
 
-    /// What its clocks show.
+    /// The client's clock reading.
     private var stamp: Int64 { ClusterWorld.stamp(world.clock.now) + 1 }
 
     // MARK: - The program

@@ -1,4 +1,4 @@
-/// What can be made wrong in a simulation of coordination, to see that its checkers notice.
+/// A defect that can be injected into a simulation of coordination, to see that its checkers notice.
 package enum CoordinationFlaw: String, CaseIterable, Sendable {
     /// A lock has room for two.
     case twoHolders = "two-holders"
@@ -12,7 +12,7 @@ package enum CoordinationFlaw: String, CaseIterable, Sendable {
     case kept
     /// A process that is out of touch goes on with what it holds.
     case untold
-    /// What a silent member holds is given to others at once.
+    /// A silent member's holds are given to others at once.
     case noGrace = "no-grace"
     /// An item counts as done before its consumer has done it.
     case earlyFinish = "early-finish"

@@ -1,7 +1,7 @@
 import LockstepProtocol
 import LockstepTesting
 
-/// Who uses the primitives in one simulated cluster, and what happens to them, drawn from the seed.
+/// The users of the primitives in one simulated cluster, and the events that affect them, drawn from the seed.
 struct CoordinationScenario: Sendable {
     /// Something that happens to a client at a time.
     enum Event: Sendable {
@@ -17,7 +17,7 @@ struct CoordinationScenario: Sendable {
         let event: Event
     }
 
-    /// What users do.
+    /// A kind of task that a user performs.
     enum Errand: CaseIterable, Sendable {
         case lock
         case readWrite
@@ -39,7 +39,7 @@ struct CoordinationScenario: Sendable {
     let clientCount: Int
     let usersPerMember: Int
     let usersPerClient: Int
-    /// What the users of this run do, one errand chosen at a time.
+    /// The errands from which the users of this run choose, one at a time.
     let errands: [Errand]
     /// How many things of each kind there are.
     let keyCount: Int

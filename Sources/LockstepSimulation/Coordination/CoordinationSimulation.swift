@@ -1,8 +1,9 @@
 import LockstepProtocol
 
-/// A run of a whole cluster whose members and clients use everything of coordination through every fault, decided by a seed alone.
+/// A run of a whole cluster whose members and clients use every coordination primitive through every fault, decided by
+/// a seed alone.
 ///
-/// What they are told is recorded in simulated time, and compared with what locks, barriers and the rest promise.
+/// Their answers are recorded in simulated time, and checked against the guarantees of locks, barriers and the rest.
 package struct CoordinationSimulation {
     private let simulation: ClusterSimulation
 

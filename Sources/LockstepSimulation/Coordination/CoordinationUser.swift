@@ -27,7 +27,7 @@ struct CoordinationUser: Sendable {
         }
     }
 
-    /// What others had, or have given up, must be there to be had; and at last nothing is held or waited for.
+    /// Checks that everything other users held or gave up can be acquired, and that finally nothing is held or awaited.
     private func finish() async throws {
         var hasLocked = false
         while !hasLocked {

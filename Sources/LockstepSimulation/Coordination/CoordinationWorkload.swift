@@ -49,7 +49,7 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
         clients[timed.client].happen(timed.event, until: world.scenario.healTime)
     }
 
-    /// What a process holds is lost when it is out of touch for too long.
+    /// Records the loss of the holds of each process that has been out of touch for too long.
     private func tick() {
         for party in parties where party.isLost { holds.noteLoss(of: party, at: now) }
         world.clock.schedule(after: ClusterWorld.tickInterval) { [weak self] in self?.tick() }

@@ -26,7 +26,7 @@ final class CoordinationHold: @unchecked Sendable {
     fileprivate var lasts: Bool { endedAt == nil && party.keeps }
 }
 
-/// What users have had: never more at a time than there is room for, and with tokens that grow.
+/// The record of users' holds. Concurrent holds must not exceed the capacity, and tokens must grow.
 final class HoldBook {
     private var holds: [String: [CoordinationHold]] = [:]
     private(set) var count = 0
@@ -78,10 +78,10 @@ final class HoldBook {
 
     func dissolve() { holds = [:] }
 
-    /// Compares what was done to each lock and office with a lock.
+    /// Checks the operations on each lock and election against the model of a lock.
     ///
-    /// A turn counts from when its user knows of it: until then nobody else may have one either, and of the many that wait at
-    /// a time, the search need not try who comes first.
+    /// A hold counts from when its user learns of it. Until then no other user may have one either, so the search need
+    /// not try every order of the many concurrent waiters.
     func finish() throws {
         for (_, holds) in holds.sorted(by: { $0.key < $1.key }) where holds[0].capacity == 1 {
             var operations: [HistoryOperation<LockModel.Input, UInt64>] = []

@@ -1,8 +1,8 @@
 import LockstepCoordination
 
-/// What was published, as everybody has read it: the same for all, in one order, without gaps.
+/// The publications as readers saw them. All readers must see the same ones, in one order, without gaps.
 final class NewsBook {
-    /// What one task reads without a gap.
+    /// The publications that one task reads without a gap.
     final class Reader: @unchecked Sendable {
         fileprivate var last: UInt64?
         fileprivate var seen: Set<UInt64> = []

@@ -1,7 +1,7 @@
 import LockstepCoordination
 import LockstepTesting
 
-/// What was done to counters and to values with versions, to be compared with what they promise.
+/// The operations on counters and versioned values, to be checked against their guarantees.
 final class ValueBook {
     /// An operation that was begun.
     enum Begun {

@@ -1,6 +1,6 @@
 /// A counter that is zero at first; adding returns the sum.
 public struct CounterModel: SequentialModel {
-    /// What is added.
+    /// The amount to add.
     public typealias Input = Int
 
     /// The first sum.

@@ -13,10 +13,10 @@ public final class History<Model: SequentialModel>: Sendable {
     /// Begins with nothing.
     public init() {}
 
-    /// What was recorded so far.
+    /// The operations recorded so far.
     public var operations: [HistoryOperation<Model.Input, Model.Output>] { state.withLock(\.operations) }
 
-    /// Does something, and records it. If it throws, nobody knows whether it took effect.
+    /// Runs an operation and records it. If it throws, its outcome is recorded as unknown.
     @discardableResult
     public func record(
         _ input: Model.Input, _ body: () async throws -> Model.Output
@@ -32,7 +32,7 @@ public final class History<Model: SequentialModel>: Sendable {
         }
     }
 
-    /// Records something that may happen from now on, though nobody does it: as when a member dies that held a lock.
+    /// Records an operation that may take effect from now on without a call, such as releasing a dead member's lock.
     public func expect(_ input: Model.Input) {
         let now = tick()
         note(HistoryOperation(input, nil, at: now...now))

@@ -5,18 +5,18 @@
 /// try checkLinearizability(of: operations, against: ItemModel(), partitionedBy: \.item)
 /// ```
 public struct ItemModel: SequentialModel {
-    /// What is done with an item.
+    /// An operation on one item.
     public struct Input: Hashable, Sendable {
         /// Which item it is.
         public let item: UInt64
-        /// What is done with it.
+        /// The action on the item.
         public let action: Action
 
         /// Makes an input.
         public init(_ action: Action, _ item: UInt64) { (self.action, self.item) = (action, item) }
     }
 
-    /// What is done with an item, by clients that are told by their numbers.
+    /// An action on an item. Clients are identified by number.
     public enum Action: Hashable, Sendable {
         case add
         /// Returns when the client is given the item.
@@ -25,24 +25,24 @@ public struct ItemModel: SequentialModel {
         case finish(Int)
         /// The client that has it gives it back.
         case giveBack(Int)
-        /// The queue is seen to be empty while nobody has anything of it.
+        /// The queue is seen to be empty while no client holds any of its items.
         case miss
     }
 
-    /// What has become of an item.
+    /// The state of an item.
     public enum State: Hashable, Sendable {
         case unknown, waiting, done
         case taken(Int)
     }
 
-    /// Nobody has added it.
+    /// The initial state: the item has not been added.
     public let initial = State.unknown
 
     /// Makes the model.
     public init() {}
 
-    /// Refuses that somebody is given what was not added, what somebody else has, and what is done; and that what was added
-    /// is missing before it is done.
+    /// Refuses taking an item that was not added, is already taken, or is done. Also refuses missing an item that was
+    /// added and is not done.
     public func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
         switch input.action {
         case .add: state == .unknown ? .waiting : nil

@@ -1,6 +1,6 @@
 /// A latch that opens when it has been counted down: what histories of countdown latches are compared with.
 public struct LatchModel: SequentialModel {
-    /// What is done with the latch.
+    /// An operation on the latch.
     public enum Input: Hashable, Sendable {
         /// Returns how often it has to be counted yet.
         case countDown

@@ -19,7 +19,7 @@ public func checkLinearizability<Model: SequentialModel, Part: Hashable>(
     }
 }
 
-/// The same for a thing that has no parts.
+/// Checks that a history is linearizable, without partitioning it.
 public func checkLinearizability<Model: SequentialModel>(
     of operations: [HistoryOperation<Model.Input, Model.Output>], against model: Model
 ) throws {

@@ -4,7 +4,7 @@
 /// try checkLinearizability(of: history.operations, against: LockModel())
 /// ```
 public struct LockModel: SequentialModel {
-    /// What a client, told by its number, does. Acquiring returns the token, releasing anything.
+    /// An operation of a client, identified by number. Acquiring returns the token; releasing may return any value.
     public enum Input: Hashable, Sendable {
         /// Returns when the client has the lock.
         case acquire(Int)
@@ -12,19 +12,19 @@ public struct LockModel: SequentialModel {
         case release(Int)
     }
 
-    /// Who has it, and the last token that anybody got.
+    /// The holder of the lock, and the last token issued.
     public struct State: Hashable, Sendable {
         var holder: Int?
         var token: UInt64 = 0
     }
 
-    /// Nobody has it.
+    /// The initial state: the lock is free.
     public let initial = State()
 
     /// Makes the model.
     public init() {}
 
-    /// Refuses a token that does not grow, and one that is given while somebody has the lock.
+    /// Refuses a token that does not grow, and one that is issued while the lock is held.
     public func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
         switch input {
         case .acquire(let client):

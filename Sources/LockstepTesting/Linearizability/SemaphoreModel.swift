@@ -1,7 +1,7 @@
 /// Permits that clients take and give back, and whose tokens do not shrink: what histories of semaphores are compared with,
 /// and those of read-write locks, where a writer takes all permits.
 public struct SemaphoreModel: SequentialModel {
-    /// What a client, told by its number, does. Acquiring returns the token, releasing anything.
+    /// An operation of a client, identified by number. Acquiring returns the token; releasing may return any value.
     public enum Input: Hashable, Sendable {
         /// Returns when the client has so many permits.
         case acquire(Int, permits: Int)
@@ -9,13 +9,13 @@ public struct SemaphoreModel: SequentialModel {
         case release(Int)
     }
 
-    /// Who has how many permits, and the last token that anybody got.
+    /// The number of permits that each client holds, and the last token issued.
     public struct State: Hashable, Sendable {
         var permits: [Int: Int] = [:]
         var token: UInt64 = 0
     }
 
-    /// Nobody has any.
+    /// The initial state: all permits are free.
     public let initial = State()
     private let permits: Int
 

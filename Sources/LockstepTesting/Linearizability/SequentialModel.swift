@@ -1,4 +1,4 @@
-/// What something does when its operations come one after the other: what histories are compared with.
+/// The behavior of an object whose operations run one at a time, against which histories are checked.
 ///
 /// ```swift
 /// struct RegisterModel: SequentialModel {
@@ -14,26 +14,26 @@
 /// }
 /// ```
 public protocol SequentialModel: Sendable {
-    /// What the thing is between two operations.
+    /// The state of the object between two operations.
     associatedtype State: Hashable & Sendable
     /// An operation with its arguments.
     associatedtype Input: Hashable & Sendable
-    /// What an operation returns.
+    /// The result of an operation.
     associatedtype Output: Sendable
 
     /// The state before the first operation.
     var initial: State { get }
 
-    /// The state after an operation; nil if it cannot have returned that in this state. An output of nil means that nobody
-    /// knows what it returned.
+    /// Returns the state after an operation; nil if it cannot have returned `output` in this state. An output of nil
+    /// means that the result is unknown.
     func step(_ state: State, _ input: Input, _ output: Output?) -> State?
 }
 
 /// One operation of a history.
 public struct HistoryOperation<Input: Sendable, Output: Sendable>: Sendable {
-    /// What was asked.
+    /// The operation and its arguments.
     public let input: Input
-    /// What it returned; nil if nobody knows, and then it may have taken effect at any time after it began, or not at all.
+    /// The result; nil if unknown, and then the operation may have taken effect at any time after it began, or never.
     public let output: Output?
     /// When it began and ended, on one clock for the whole history.
     public let time: ClosedRange<UInt64>

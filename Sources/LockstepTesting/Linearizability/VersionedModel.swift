@@ -4,7 +4,7 @@
 /// try checkLinearizability(of: operations, against: VersionedModel(), partitionedBy: \.key)
 /// ```
 public struct VersionedModel: SequentialModel {
-    /// What is done with the value of a key.
+    /// An operation on the value of a key.
     public enum Input: Hashable, Sendable {
         /// Returns the value and its version.
         case get(String)
@@ -20,7 +20,7 @@ public struct VersionedModel: SequentialModel {
         }
     }
 
-    /// What is there, 0 for no value; or the version that was put, nil if none was.
+    /// The result of an operation: the value read, 0 for none; or the version that was put, nil if none was.
     public struct Output: Sendable {
         /// The number of the value, 0 for none.
         public let value: UInt64
@@ -34,7 +34,7 @@ public struct VersionedModel: SequentialModel {
     /// The value of a key.
     public struct State: Hashable, Sendable {
         var value: UInt64 = 0
-        /// Nil if nobody has been told.
+        /// The version; nil if no operation has returned it.
         var version: UInt64? = 0
     }
 

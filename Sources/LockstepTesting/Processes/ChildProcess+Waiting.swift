@@ -41,7 +41,7 @@ extension ChildProcess {
     public func finish(within limit: Duration) async throws -> (status: ProcessStatus, lines: [String]) {
         var lines: [String] = []
         let status = try await Self.look(within: limit) {
-            // A process that cannot write, because nobody reads, does not end.
+            // A process that is blocked on unread output does not end.
             lines += self.newLines()
             return self.isAtEnd ? self.status : nil
         }

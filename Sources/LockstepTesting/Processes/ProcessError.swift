@@ -2,7 +2,7 @@ import Glibc
 
 /// Why a child process could not be started or watched.
 public struct ProcessError: Error, CustomStringConvertible, Sendable {
-    /// What was tried and what the system answered.
+    /// The attempted operation and the system's error.
     public let description: String
 
     init(_ description: String) { self.description = description }

@@ -17,7 +17,7 @@ public enum ProcessStatus: Sendable, Hashable {
 }
 
 extension ProcessStatus: CustomStringConvertible {
-    /// What happened, as the end of a sentence that begins with the name of the process.
+    /// The outcome, as the end of a sentence that begins with the name of the process.
     public var description: String {
         switch self {
         case .code(let code): "ended with exit code \(code)"

@@ -27,7 +27,7 @@ struct FleetHistoryTests {
             answers = [(FleetAnswer(output: output, version: found), time.upperBound)]
         }
 
-        /// One of which nobody knows what became of it.
+        /// Creates a step whose outcome is unknown.
         init(
             _ client: UInt64, _ part: FleetCall.Part, _ action: FleetCall.Action, _ argument: UInt64 = 0,
             put value: UInt64 = 0,
@@ -48,7 +48,7 @@ struct FleetHistoryTests {
         }
     }
 
-    /// What is wrong with what some members told that are there to the end, and others that are not.
+    /// Returns the violation in the steps of members that stay to the end (`present`) and of those that do not (`out`).
     private func flaw(_ present: [Step]..., out: [Step] = []) -> String? {
         var history = FleetHistory()
         for (place, steps) in (present + [out]).enumerated() {
@@ -182,7 +182,7 @@ struct FleetHistoryTests {
         for sum: UInt64 in 1...3 {
             let second = [Step(0, .counter, .add, gives: sum, at: 3...4)]
             #expect((flaw([Step(0, .counter, .add, gives: 1, at: 1...2)], second) == nil) == (sum == 2))
-            // What nobody was answered may have run, once.
+            // An unanswered call may have run, once.
             #expect((flaw(second, out: [Step(0, .counter, .add, from: 1)]) == nil) == (sum < 3))
         }
     }

@@ -19,7 +19,7 @@ extension VerbsHost {
         }
     }
 
-    /// Opens a device, and serves its announcements until nobody holds it.
+    /// Opens a device, and serves its announcements until its last reference is released.
     static func open(
         _ index: Int, _ own: SharedMemoryRegion, _ settings: VerbsSettings = VerbsSettings(),
         _ choices: [RDMAChoice] = choices
@@ -47,7 +47,7 @@ extension VerbsHost {
         return memories
     }
 
-    /// What the kernel says is in use of all devices.
+    /// Returns the kernel's report of the resources in use on all devices.
     static func resources() throws -> String {
         let output = Pipe()
         let process = Process()

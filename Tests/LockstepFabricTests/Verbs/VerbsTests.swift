@@ -141,7 +141,7 @@ struct VerbsTests {
     }
 }
 
-/// What may fail, in the order of the steps.
+/// The setup steps that may fail, in order.
 enum SetupFailure: CaseIterable {
     case device, port, completions, room, region, path
 
@@ -187,6 +187,6 @@ private struct LinkedPair {
         second = memories[0].open(channel, from: regions[1])
     }
 
-    /// What the first has asked of its device.
+    /// The counts of the first node's RDMA operations.
     var counts: VerbsCounts { port.counts }
 }

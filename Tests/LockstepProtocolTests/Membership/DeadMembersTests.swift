@@ -41,7 +41,7 @@ struct DeadMembersTests {
             machine.noteInstalled(1)
         }
 
-        /// Freezes the view for everybody, with a promise of the others.
+        /// Wedges the view in every member's row, with a promise of `ballot`.
         mutating func wedge(promising ballot: UInt64) {
             for index in rows.indices {
                 rows[index].write(WedgeReport(finals: []).words, to: \.report, number: 0, of: 1)

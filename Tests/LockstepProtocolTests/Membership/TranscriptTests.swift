@@ -94,7 +94,7 @@ struct TranscriptTests {
         #expect(result.viewCount > 1)
     }
 
-    /// Those who were there leave as somebody comes, and cannot talk to each other for a while.
+    /// The founders leave as a node joins, and cannot reach each other for a while.
     @Test("end well when all leave as a node joins", arguments: 0..<30 as Range<Int64>)
     func everybodyLeaves(delay: Int64) {
         let time = 1_700 + 10 * delay

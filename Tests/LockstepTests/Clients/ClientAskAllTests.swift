@@ -9,7 +9,7 @@ private func hold(_ latch: String) { Latch.named(latch).pass() }
 distributed actor Panel {
     private var count = 0
     @Local private let isLate: Bool
-    /// What this member alone was told.
+    /// The notes sent to this member alone.
     @Local private var notes: [String] = []
 
     init(actorSystem: LockstepSystem, isLate: Bool = false) {

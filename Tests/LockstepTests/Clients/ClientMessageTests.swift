@@ -69,7 +69,7 @@ struct ClientMessageTests {
         }
     }
 
-    /// What is read is what would be written: nothing is made up, and nothing takes more memory than the bytes that came.
+    /// A decoded message encodes to the same bytes: nothing is made up, or takes more memory than the input.
     @Test(arguments: 0..<50)
     func mayHoldAnything(seed: Int) {
         var random = SeededRandom(seed: UInt64(seed))

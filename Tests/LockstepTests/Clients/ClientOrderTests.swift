@@ -75,7 +75,7 @@ private final class Stage: @unchecked Sendable {
         return ledger
     }
 
-    /// Begins a task of the client, and lets everybody go on until nothing happens any more.
+    /// Starts a task of the client, and runs the client and all members until they are idle.
     func run(_ body: @escaping @Sendable () async throws -> Void) {
         client?.process.enter(at: time)
         Task { try await body() }
@@ -100,7 +100,7 @@ private final class ScriptedMember {
     private unowned let stage: Stage
     private var connection: ClientConnection?
     private var view: ClientMessage?
-    /// What the client asked for, by the number of the update, as it came.
+    /// The client's requests, with the numbers of their updates, in order of arrival.
     private var requests: [(number: UInt64, sequence: UInt64)] = []
 
     init(_ index: Int, on stage: Stage) {

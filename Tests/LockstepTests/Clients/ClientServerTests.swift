@@ -87,7 +87,7 @@ struct ClientServerTests {
             isRefused = code == LockstepError.Code.notExecuted.description
         }
         #expect(isRefused)
-        // Others wait for nobody.
+        // Other clients are not delayed.
         let client = try await cluster.connect()
         await client.close()
         _ = try await nodes[1].host("ledger") { Ledger(actorSystem: $0) }

@@ -100,7 +100,7 @@ struct ClientSessionsTests {
         #expect(sessions.note(alive: key, at: start) == false)
     }
 
-    /// What is proposed at a time.
+    /// Returns the proposals that are due at `time`.
     private func proposed(_ sessions: inout ClientSessions, at time: Int64) -> [SessionKey: UInt64] {
         var all: [SessionKey: UInt64] = [:]
         sessions.proposeDue(at: time) { key, heard in
@@ -130,7 +130,7 @@ struct ClientSessionsTests {
         #expect(sessions.nextDue() == start + 2 * timeout - timeout / 8)
     }
 
-    /// What clients have sent meanwhile is read soon after the pause.
+    /// Messages that clients sent during the pause are read soon after it.
     @Test(arguments: [0, 1, 3, 100]) func aMemberThatWasPausedEndsNoSessionBeforeItHasReadWhatCame(times: Int64) throws
     {
         var sessions = opened(key)
@@ -164,7 +164,7 @@ struct ClientSessionsTests {
             sessions.note(.result(Array(repeating: 0, count: resultBytes)), of: call(sequence))
         }
         #expect(sessions.admit(call(ClientSessions.windowMax), at: start) == .tooEarly)
-        // What was not kept has run all the same.
+        // A call whose result was not kept has still run.
         let kept = (0..<ClientSessions.windowMax).filter { sequence in
             guard case .known(let outcome) = sessions.admit(call(sequence), at: start) else { return false }
             return outcome != .notKept

@@ -279,7 +279,7 @@ struct ClientTests {
         let first = try await cluster.connect()
         let second = try await cluster.connect()
         #expect(try await first.group(Seats.self, "seats").take(1) == true)
-        // Nobody has that handle any more.
+        // No reference to that handle remains.
         while try await seats[0].taken() > 0 { await Task.yield() }
         let handles = [
             try await first.group(Seats.self, "seats"), try await second.group(Seats.self, "seats", through: .key("x")),
@@ -388,7 +388,7 @@ distributed actor CallerTeller {
 @Replicated
 distributed actor Seats: ClientAware {
     enum Change: Codable, Sendable, Equatable {
-        /// Whoever has the seat is to come.
+        /// A summons for the holder of a seat.
         case called(Int)
         case closed
     }
@@ -434,7 +434,7 @@ extension TestCluster {
 }
 
 extension Publication {
-    /// What was published; nil if something was missed.
+    /// The published change; nil if changes were missed.
     fileprivate var change: Change? {
         if case .change(let change, _) = self { change } else { nil }
     }

@@ -1,7 +1,7 @@
 import LockstepTesting
 import Testing
 
-/// What may become of bytes before they reach a parser, which must stand all of it.
+/// Corruptions of a parser's input, all of which the parser must withstand.
 struct Damage {
     /// How many times bytes are damaged in several places at once.
     var seeds = 300

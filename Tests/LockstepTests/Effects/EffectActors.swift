@@ -89,7 +89,7 @@ distributed actor Till {
 
 struct NegativeAmount: Error {}
 
-/// What a till has sold.
+/// The record of a till's sales.
 @Replicated
 distributed actor Books {
     private var posted: [Int] = []

@@ -25,7 +25,7 @@ private func withTills(
 }
 
 extension Books.Handle {
-    /// What was posted when it is at least so much.
+    /// Waits until at least `count` amounts are posted, and returns them.
     fileprivate func posted(atLeast count: Int) async throws -> [Int] {
         while try await all().count < count { await Task.yield() }
         return try await all()
@@ -44,7 +44,7 @@ extension Till.Handle {
     }
 }
 
-/// What was done outside, in the order in which it was.
+/// The external effects that were performed, in order.
 private final class Outside: Sendable {
     private let state = Mutex<[(effect: Till.Effect, id: EffectID)]>([])
 
@@ -259,7 +259,7 @@ struct OutsideEffectTests {
     @Test func areState() async throws {
         try await checkDeterminism(of: { Till(actorSystem: $0) }) { till in
             for number in 0..<60 {
-                // Nobody hosts the books, so that the calls stay.
+                // No node hosts the books, so the calls stay in the outbox.
                 try await till.sell(number)
                 _ = try await till.sendReceipt(number)
             }

@@ -13,7 +13,7 @@ private func withLocks(_ body: ([Locks.Handle]) async throws -> Void) async thro
 }
 
 extension Locks.Handle {
-    /// What has expired when it is at least so much.
+    /// Waits until at least `count` locks have expired, and returns them.
     fileprivate func expired(atLeast count: Int) async throws -> [String] {
         while try await allExpired().count < count { await Task.yield() }
         return try await allExpired()
@@ -79,7 +79,7 @@ struct TimerTests {
             try await locks[2].group.setRunsEffects(true)
             for number in 0..<50 { try await locks[1].take("\(number)", for: "b", milliseconds: number % 5) }
             _ = try await locks[1].expired(atLeast: 50)
-            // What was proposed twice comes before this.
+            // Any duplicate proposal is ordered before these updates.
             _ = try await locks[2].release("")
             _ = try await locks[0].release("")
             #expect(try await locks[1].allExpired().count == 50)

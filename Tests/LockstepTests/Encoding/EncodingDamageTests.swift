@@ -7,7 +7,7 @@ import Testing
 extension EncodingTests {
     @Suite("Damaged bytes give an error or a value, never a crash")
     struct DamageTests {
-        /// Reads the bytes as several types. What comes back must encode again.
+        /// Decodes the bytes as several types. Every decoded value must encode again.
         func readAll(_ bytes: [UInt8]) {
             read(Everything.self, bytes)
             read([Shape].self, bytes)

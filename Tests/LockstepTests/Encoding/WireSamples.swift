@@ -54,7 +54,7 @@ enum WireSamples {
         }
     }
 
-    /// What the macro adds is public, too.
+    /// A public type, whose generated members are public too.
     @Wire
     public struct Box<Value: Codable & Hashable & Sendable>: Codable, Hashable, Sendable {
         /// One.

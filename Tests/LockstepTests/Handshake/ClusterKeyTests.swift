@@ -34,7 +34,7 @@ private func write(_ bytes: [UInt8], to path: String, mode: mode_t = 0o600) {
     #expect(fchmod(number, mode) == 0 && close(number) == 0)
 }
 
-/// What is said about a key that cannot be had.
+/// Returns the error message for a key that cannot be obtained.
 private func objection(to body: () throws -> some Any) -> String {
     do {
         _ = try body()

@@ -46,13 +46,13 @@ extension ProcessTests {
                 let child = try await Child(in: "back-\(getppid())", rejoin: .automatically)
                 let incarnation = child.node.membership.view.members.first { $0.name == "c" }?.incarnation
                 let (acknowledged, unknown) = try await child.depositUntilExcluded()
-                // The same handle, and the same sequence of views.
+                // The handle and the sequence of views remain valid after the rejoin.
                 while (try? await child.ledger.balance(of: "c")) == nil { await Task.yield() }
                 _ = try await child.ledger.deposit(1, to: "done")
                 let view = try await child.node.view { $0.members.count == 3 }
                 try check(view.members.last?.name == "c" && view.members.last?.incarnation != incarnation)
                 try check(try await child.ledger.balance(of: "parent") == 7)
-                // What was acknowledged has run once, what was on its way at most once.
+                // Acknowledged updates have run once, updates in flight at most once.
                 let balance = try await child.ledger.balance(of: "c")
                 try check((acknowledged...acknowledged + unknown).contains(balance))
                 // References lead on, too.

@@ -10,15 +10,16 @@ struct TestCluster: Sendable {
     var seeds: [NodeAddress] = []
     /// True if nodes of this host share memory all the same.
     var sharesMemory = false
-    /// What protects connections if they do not share memory.
+    /// The security of a node's connections, if the nodes do not share memory.
     var security: @Sendable (_ node: String) -> FabricChoice.Security = { _ in .plaintext }
-    /// Nil: whoever is starved by other tests must not look dead. Among those who share memory the kernel knows who is.
+    /// The failure timeout; nil for one so long that a node starved by other tests does not look dead. With shared
+    /// memory, the kernel knows which nodes are dead.
     var failureTimeout: Duration?
     var callTimeout = Duration.seconds(30)
     var stallTimeout: Duration?
     /// How many pollers a node has.
     var pollers: @Sendable (_ node: String) -> PollerPlan = { _ in .automatic }
-    /// What all nodes log.
+    /// The log lines of all nodes.
     let log = LogLines()
 
     func join(_ node: String) async throws -> Node {
@@ -47,7 +48,7 @@ struct TestCluster: Sendable {
     }
 }
 
-// What every cluster of three does, whatever moves its bytes.
+// Scenarios for every cluster of three, on any fabric.
 extension TestCluster {
     /// All members send updates at once, and every one has run all of them.
     func runUpdatesOfAll() async throws {
@@ -76,7 +77,7 @@ extension TestCluster {
 }
 
 extension NodeAddress {
-    /// Addresses of this host that nobody else has: connections that go out take ports of 127.0.0.1.
+    /// Returns unused addresses of this host, avoiding 127.0.0.1, whose ports outgoing connections take.
     static func free(_ count: Int) -> [NodeAddress] {
         let host = "127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined()
         return (0..<count).map { NodeAddress(host, port: 7400 + $0) }

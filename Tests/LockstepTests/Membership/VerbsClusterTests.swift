@@ -66,7 +66,7 @@ struct VerbsClusterTests {
         await leave(nodes)
     }
 
-    /// Nobody has a majority meanwhile. Whoever is reached late is left out, and comes back.
+    /// No member has a majority during the outage. A member that is reached late is excluded, and rejoins.
     @Test func allGoOnWhenANetworkThatWasGoneIsBack() async throws {
         let rig = Rig()
         let nodes = try await rig.found(rejoin: .automatically)
@@ -111,7 +111,7 @@ struct VerbsClusterTests {
         #expect(error?.code == .invalidConfiguration && error?.message.contains("rdma1:1") == true)
     }
 
-    /// What is counted does not depend on how fast the guest is.
+    /// The counts do not depend on the guest's speed.
     @Test func anAwaitedUpdateTakesFewWrites() async throws {
         // So that there are few heartbeats meanwhile.
         let nodes = try await Rig(failureTimeout: .seconds(60)).found()
@@ -123,7 +123,7 @@ struct VerbsClusterTests {
         let perUpdateAndPeer = zip(nodes, before).map { node, before in
             Double((node.membership.rdmaCounts?.requests ?? 0) - before) / Double(count * 2)
         }
-        // Two of the caller and one of each other; whoever sleeps meanwhile says so, which takes more.
+        // Two writes by the caller and one by each other member; a member that sleeps announces it, which takes more.
         print("writes for each update and peer: \(perUpdateAndPeer)")
         #expect(perUpdateAndPeer[0] < 3 && perUpdateAndPeer[1] < 2 && perUpdateAndPeer[2] < 2)
         await leave(nodes)

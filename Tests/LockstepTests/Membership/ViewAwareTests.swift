@@ -95,7 +95,7 @@ struct ViewAwareTests {
         await leave(nodes)
     }
 
-    /// Whoever is new gets a state in which the others have heard of it.
+    /// A new member receives a state that already records its joining.
     @Test func areEqualOnNewcomers() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()

@@ -38,7 +38,7 @@ struct ViewChangeReportTests {
 
     @Test func saysWhoDied() async throws {
         let nodes = try await TestCluster(size: 3).found()
-        // It goes without asking anybody, as a process does that ends.
+        // The node leaves without notice, like a process that exits.
         await nodes[2].membership.leave(isAbrupt: true)
         for (node, name) in zip(nodes.prefix(2), ["a", "b"]) {
             let view = try await node.view { $0.members.count == 2 }

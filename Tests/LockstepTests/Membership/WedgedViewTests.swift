@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lockstep
 
-/// What is delivered when a view is over already, and the next has not begun.
+/// Deliveries after one view has ended and before the next has begun.
 @Suite("A wedged view", .timeLimit(.minutes(2)))
 struct WedgedViewTests {
     /// Members that are held up must not look dead; those who go say so.

@@ -46,7 +46,7 @@ extension Mesh {
     }
 }
 
-/// Somebody who says to a mesh whatever the test wants.
+/// A peer that sends a mesh any messages that the test chooses.
 struct RawMeshPeer {
     let socket: RawPeer
     let id = UInt64.random(in: 1 ... .max)

@@ -82,7 +82,7 @@ struct MeshRDMATests {
         try await members(gids) { device, _ in use(device) }
     }
 
-    /// As the kernel would show the device "nobody".
+    /// Returns the choice of a made-up device, described as the kernel would show it.
     private func choice(_ gid: String) throws -> RDMAChoice {
         let root = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString)
         defer { try? FileManager.default.removeItem(at: root) }

@@ -42,7 +42,7 @@ struct PlacementStateTests {
         return "\(placement?.replicas.joined() ?? "")+\(placement?.restoring.joined() ?? "")"
     }
 
-    /// What the functions of members give.
+    /// Supplies the results of the members' placement functions.
     private func answer(_ state: inout CatalogueState, _ answers: [Character: String], in view: View) {
         for member in view.members {
             guard let answer = answers[Character(member.name)],

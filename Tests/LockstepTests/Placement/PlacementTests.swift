@@ -151,7 +151,7 @@ struct PlacementTests {
     }
 
     @Test func aGroupOnFewNodesGoesOnThroughViews() async throws {
-        // What one of five nodes acknowledges needs a lease: see `mayDeliver`.
+        // A single replica among four nodes needs a lease to acknowledge an update: see `mayDeliver`.
         let cluster = TestCluster(size: 4)
         let nodes = try await cluster.found()
         let ledgers = try await host(.replicas(1), on: nodes)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-/// The number of a core that no host has, so that a test claims what nobody else does.
+/// Returns the number of a core that no host has, so that a test's claim conflicts with no other.
 private func unusedCore() -> Int { Int.random(in: 1_000_000...Int(Int32.max)) }
 
 /// Such a number that a process and those it starts agree on.

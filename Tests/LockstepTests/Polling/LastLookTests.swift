@@ -14,12 +14,12 @@ private final class ScriptedFabric: Fabric {
     private var bells: [Int] = []
     private var line = Catalogue.layout(of: twoMembers).members[1].line
 
-    /// What the peer does, one step each time that the node is about to sleep.
+    /// The peer's actions, one each time that the node is about to sleep.
     enum Step: CaseIterable {
         case receive, release
     }
 
-    /// What came of it.
+    /// The observations of a run.
     struct Log: Sendable {
         let steps = Box([Step]())
         /// How often the node was told to sleep on work.
@@ -52,7 +52,7 @@ private final class ScriptedFabric: Fabric {
             return step
         }
         if let step { take(step) }
-        // The poller is awake while this looks, so nobody else leaves work without waking it.
+        // The poller is awake during this check, so no other thread leaves work without waking it.
         if !hasWork() && poller.isWorkLeft { log.mistakes.value.withLock { $0 += 1 } }
     }
 

@@ -18,7 +18,7 @@ struct LeaseTests {
         let end = now() - 5_000_000_000
         _ = lease.set(until: end)
         #expect(!lease.holds && lease.age >= 5_000_000_000)
-        // Who has no lease any more knows nothing newer.
+        // Giving up an expired lease does not reset its age.
         _ = lease.set(until: .min)
         _ = lease.set(until: .min)
         #expect(lease.age >= 5_000_000_000)

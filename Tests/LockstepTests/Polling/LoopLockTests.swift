@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-/// Who turns a poller's loop.
+/// Tests of the lock that decides which thread runs a poller's loop.
 @Suite("LoopLock", .timeLimit(.minutes(1)))
 struct LoopLockTests {
     @Test func belongsToTheThreadUntilThatSleeps() {
@@ -43,7 +43,7 @@ struct LoopLockTests {
     }
 }
 
-/// What only whoever has the loop lock may touch.
+/// State that only the thread holding the loop lock may touch.
 private final class Ship: Sendable {
     let loopLock = LoopLock()
     let isOver = Atomic<Bool>(false)

@@ -53,7 +53,7 @@ struct SpinnerTests {
         second.release()
     }
 
-    /// Then a core that it spins on is one that somebody needs whom it waits for.
+    /// Any core that the spinner took would be needed by a peer that it waits for.
     @Test func ownsNothingWhereAllCoresAreWantedByPeers() throws {
         let cores = try Array(#require(CoreSet.ofThisThread))
         var spinner = Spinner()

@@ -10,7 +10,7 @@ private enum Caller {
 
 private let seen = Mutex<[String]>([])
 
-/// What is bound to the task that calls is bound on one member only.
+/// An actor for testing task-local values: those of the calling task are bound on one member only.
 @Replicated
 distributed actor Forgetful {
     enum Effect: Codable, Sendable { case remember }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Lockstep
 
-/// What happened to one node, written down as it happens.
+/// The events of one node, recorded as they happen.
 final class RendezvousJournal: Sendable {
     struct Entries {
         var connected: [String] = []
@@ -78,7 +78,7 @@ final class RendezvousNode: Sendable {
 }
 
 extension SecretKey {
-    /// What all nodes know unless a test says otherwise.
+    /// The key of all nodes, unless a test sets another.
     static let test = SecretKey([UInt8](repeating: 7, count: 32))
     static let other = SecretKey([UInt8](repeating: 8, count: 32))
 }
@@ -117,7 +117,7 @@ struct RawPeer {
         try await self.init(at: LocalSocket.address(of: cluster))
     }
 
-    /// Connects to an address as soon as somebody listens there.
+    /// Connects to an address as soon as a socket listens there.
     init(at address: String) async throws {
         var result = LocalSocket.connect(to: address)
         while case .failure(let failure) = result, [ECONNREFUSED, EAGAIN].contains(failure.errno) {
@@ -162,7 +162,7 @@ struct RawPeer {
         #expect(socket.send(bytes, numbers: [region.descriptor]) == 0)
     }
 
-    /// What comes next, or nil at the end of the connection.
+    /// Returns the next message, or nil at the end of the connection.
     func nextBytes() async throws -> [UInt8]? {
         while true {
             switch socket.receive() {
@@ -215,7 +215,7 @@ struct RawRegistrar {
 
 private let clusters = Atomic(0)
 
-/// A cluster name that nobody else uses.
+/// Returns a cluster name that no other test uses.
 func freshCluster() -> String {
     "test-\(getpid())-\(clusters.add(1, ordering: .relaxed).newValue)"
 }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-/// What the entries of a folder of /proc are called.
+/// Returns the names of the entries in a folder of /proc.
 private func entries(of path: String) -> [String] {
     guard let folder = opendir(path) else { return [] }
     defer { closedir(folder) }
@@ -38,7 +38,7 @@ private func threads(named name: String) -> Int {
 
 @Suite("Rendezvous: what is left", .timeLimit(.minutes(2)))
 struct RendezvousLeakTests {
-    /// In a process of its own, where nobody else opens anything.
+    /// Runs in its own process, where no other test opens descriptors.
     @Test func nothingIsLeftOpen() async {
         await #expect(processExitsWith: .success) {
             let before = openDescriptors()

@@ -108,7 +108,7 @@ struct RendezvousRobustnessTests {
     }
 
     @Test func tooManyWhoKnowTheKeyAreRefused() async throws {
-        // Nobody makes room by being silent for long.
+        // No silent peer times out and frees a slot.
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3, silenceNanoseconds: .max / 2)
         let joining = Task { try await node.join() }
         try await node.journal.until { !$0.waiting.isEmpty }

@@ -38,27 +38,27 @@ distributed actor Archive {
     distributed func visitCount() -> Int { visits }
 }
 
-/// The same actor in a later version: without the tags, with an index.
+/// A later version of `Archive`: without the tags, with an index.
 @Replicated
 distributed actor LaterArchive {
     var books: [String: Int] = [:]
     var index: [Int] = [1, 2]
 }
 
-/// The same actor in a version that calls the books by another name.
+/// A version of `Archive` that renames the books.
 @Replicated
 distributed actor RenamedArchive {
     @Renamed(from: "books") var titles: [String: Int] = [:]
 }
 
-/// The same actor in a version whose books have other values.
+/// A version of `Archive` whose books have another value type.
 @Replicated
 distributed actor OtherArchive {
     var changes = 5
     var books: [String: String] = [:]
 }
 
-/// What breaks when a snapshot is taken.
+/// An actor whose snapshot fails.
 @Replicated
 distributed actor Unwritable {
     var fine = 1

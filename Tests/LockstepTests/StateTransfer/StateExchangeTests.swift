@@ -21,7 +21,7 @@ struct StateExchangeTests {
             sent.withLock { $0.append((message, node)) }
         }
 
-        /// Who was asked for a state, in order.
+        /// The nodes that were asked for a state, in order.
         var asked: [UInt64] {
             sent.withLock { sent in
                 sent.compactMap { if case .giveState = $0.message { $0.node } else { nil } }

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Who is asked for a state")
 struct StateSearchesTests {
-    /// Whom the next question goes to, and its number.
+    /// Returns the member that receives the next request, and the request's number.
     private func ask(_ searches: inout StateSearches, _ shard: Int) -> (source: UInt64, request: UInt64)? {
         guard case .ask(let question) = searches.next(shard) else { return nil }
         return (question.source, question.request)

@@ -164,7 +164,7 @@ struct StateTransferTests {
         while try await quarry.group.status().transfer.map({ $0.bytes < 3_000_000 || $0.fraction < 0.7 }) == true {
             try await Task.sleep(for: .milliseconds(1))
         }
-        // Whoever was asked before it was in the view has sent the question on.
+        // A member that was asked before it was in the view has passed the request on.
         let giver = try #require(try await quarry.group.status().transfer?.source)
         let (source, other) = giver == nodes[0].membership.view.members[0].name ? (0, 1) : (1, 0)
         #expect(try await quarries[other].add(1) == 4_000_001)

@@ -5,7 +5,7 @@
     @testable import Lockstep
     @testable import LockstepNetwork
 
-    /// What comes to a port at which TLS is spoken.
+    /// Tests of the input that reaches a TLS port.
     @Suite("A port with TLS", .timeLimit(.minutes(2)))
     struct TLSStrangerTests {
         private let certificates: TestCertificates
@@ -123,7 +123,7 @@
     }
 
     extension StreamSocket {
-        /// What is said when the connection has ended.
+        /// Waits for the connection to end, and returns the reported flaw.
         fileprivate func ending() async -> String {
             while await next() != nil {}
             return flaw ?? "nothing"

@@ -34,7 +34,7 @@
             return NodeCertificate.Files(in: place)
         }
 
-        /// What a node shows, whatever is wrong with it.
+        /// Returns the credentials that a node presents, even invalid ones.
         func credentials(
             _ name: String, for identity: NodeIdentity? = nil, from: Int = -1, until: Int = 1
         ) throws -> TLSCredentials {

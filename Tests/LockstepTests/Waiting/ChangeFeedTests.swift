@@ -7,7 +7,7 @@ struct ChangeFeedTests {
     private let one = SessionKey(opened: 1, nonce: 1)
     private let other = SessionKey(opened: 2, nonce: 2)
 
-    /// What there is to read, as text.
+    /// Returns the feed's next item as text.
     private func read(
         _ feed: ChangeFeed, _ position: inout ChangeFeed.Position, for client: SessionKey?
     ) throws -> String {
@@ -51,7 +51,7 @@ struct ChangeFeedTests {
         feed.append("mine", size: 1, version: 6, for: [one])
         position = try reply.outcome()
         #expect(try read(feed, &position, for: one) == "6: mine")
-        // Who did not wait cannot know.
+        // A reader that was not waiting cannot know whether it missed a change.
         #expect(try read(feed, &late, for: one) == "lagged 4")
     }
 

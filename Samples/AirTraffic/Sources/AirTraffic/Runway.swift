@@ -15,7 +15,7 @@ distributed actor Runway: ViewAware {
         let incarnation: UInt64
     }
 
-    /// Gives the runway to the terminal that calls, if nobody has it. Returns who has it now.
+    /// Gives the runway to the calling terminal if it is free. Returns the name of the current owner.
     distributed func claim() -> String {
         let owner = owner ?? Owner(name: context.caller.name, incarnation: context.caller.incarnation)
         self.owner = owner
@@ -29,7 +29,7 @@ distributed actor Runway: ViewAware {
         return landings
     }
 
-    /// Who is gone owns nothing. This runs on every copy at the same place, before any call of the new view.
+    /// Frees a departed owner's runway. Runs on every replica at the same position, before any call of the new view.
     func viewChanged(_ view: GroupView) {
         if view.gone.contains(where: { $0.incarnation == owner?.incarnation }) { owner = nil }
     }

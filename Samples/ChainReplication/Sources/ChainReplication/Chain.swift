@@ -13,7 +13,7 @@ struct Update: Codable, Sendable {
     var request: UInt64
 }
 
-/// What a member has, for one that comes later.
+/// A member's data, copied for a member that joins later.
 @Wire
 struct Copy: Codable, Sendable {
     var values: [String: Int]
@@ -26,7 +26,7 @@ enum ChainError: Error {
     case notTheHead, notTheTail, notMyNeighbour
     /// This member came later, and has not been given the data yet.
     case noData
-    /// The chain has changed, and nobody knows whether the write is in it.
+    /// The chain has changed, and may or may not contain the write.
     case unknown
 }
 
@@ -42,7 +42,7 @@ distributed actor Chain: ViewAware {
     private var members: [UInt64] = []
     @Local private let link: Link
 
-    // What this member has of the data.
+    // This member's copy of the data.
     @Local private var values: [String: Int] = [:]
     @Local private var applied: UInt64 = 0
     /// Applied here, and perhaps not yet at the tail: the paper's "Sent".
@@ -63,7 +63,7 @@ distributed actor Chain: ViewAware {
         link.follow(self.members)
     }
 
-    /// Whoever is gone leaves a gap, which its neighbours close, and whoever is new comes behind the tail.
+    /// Closes the gaps that departed members leave in the chain, and appends new members behind the tail.
     func viewChanged(_ view: GroupView) {
         guard !members.isEmpty else { return }
         let gone = Set(view.gone.map(\.incarnation))
@@ -72,7 +72,7 @@ distributed actor Chain: ViewAware {
         if isTail { settle(upTo: applied) } else { link.settled.replace([settled]) }
         members += view.joined.map(\.incarnation)
         link.follow(members)
-        // Nobody knows what the next one lacks: it drops what it has.
+        // The successor may lack any pending update, so all are sent again; it drops duplicates.
         link.updates.replace(pending)
     }
 
@@ -88,7 +88,7 @@ distributed actor Chain: ViewAware {
 
     // MARK: - Data for a new member
 
-    /// What the member behind this one begins with. All that comes here later is sent to it.
+    /// Returns the initial data for this member's successor. Later updates are forwarded to the successor.
     @Query
     distributed func copy() throws -> Copy {
         guard isCaller(behind: 1) else { throw ChainError.notMyNeighbour }
@@ -163,7 +163,7 @@ distributed actor Chain: ViewAware {
         return values[key, default: 0]
     }
 
-    /// What this member has, whoever it is: a mistake that the checker has to find.
+    /// Reads this member's value, even if it is not the tail: a mistake that the checker has to find.
     @Query
     distributed func peek(_ key: String) -> Int { values[key, default: 0] }
 }

@@ -9,7 +9,7 @@ struct ChainMember: Store {
 
     /// Takes part in the chain, behind those that have formed it.
     ///
-    /// - Parameter readsAnywhere: Makes the mistake of reading from whoever asks.
+    /// - Parameter readsAnywhere: Makes the mistake of reading from the calling member.
     static func join(on node: Node, readsAnywhere: Bool = false) async throws -> ChainMember {
         let view = node.membership.view
         let link = Link(me: view.members[view.rank].incarnation)

@@ -2,7 +2,7 @@ import Lockstep
 import LockstepCoordination
 import LockstepTesting
 
-/// The same writes and reads by a chain and by the ordered multicast, measured.
+/// A measurement of identical writes and reads through a chain and through the ordered multicast.
 enum Comparison {
     private static let members = ["a", "b", "c"]
     private static let single = 500

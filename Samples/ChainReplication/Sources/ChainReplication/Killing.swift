@@ -13,8 +13,8 @@ enum Killing {
 
     // MARK: - In a member
 
-    /// Lets clients write and read until somebody ends this process, and prints what they do: when, before they do it,
-    /// and what came of it.
+    /// Lets clients write and read until this process is killed. Prints each operation and its time before it begins,
+    /// and its outcome afterwards.
     static func work(as name: String, on node: Node, readsAnywhere: Bool) async throws {
         let chain = try await ChainMember.join(on: node, readsAnywhere: readsAnywhere)
         await withDiscardingTaskGroup { group in
@@ -36,7 +36,7 @@ enum Killing {
                 let read = isWrite ? value : try await chain.read("\(key)")
                 say("\(client) \(number) ends \(now()) \(read)")
             } catch {
-                // Nobody knows what came of it. The chain has changed, or is about to.
+                // The outcome is unknown. The chain has changed, or is about to.
                 try? await Task.sleep(for: .milliseconds(1))
             }
         }
@@ -88,7 +88,7 @@ enum Killing {
         print("\(record.history.count) operations, of which \(unknown) have an unknown outcome, are linearizable")
     }
 
-    /// What the clients have said.
+    /// The operations that the clients have reported.
     private struct Record {
         private var begun: [String: (input: RegisterModel.Input, time: UInt64)] = [:]
         private var done: [HistoryOperation<RegisterModel.Input, Int>] = []

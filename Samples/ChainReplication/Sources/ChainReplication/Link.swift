@@ -1,6 +1,6 @@
 import Synchronization
 
-/// What a member's replica has to tell the others, and the clients of this member that wait.
+/// The outgoing messages of a member's replica, and the member's waiting clients.
 final class Link: Sendable {
     /// This member's incarnation.
     let me: UInt64
@@ -23,7 +23,7 @@ final class Link: Sendable {
 
     // MARK: - The chain
 
-    /// Whoever waits for a write does not know any more whether it is in the chain, if somebody is gone.
+    /// Adopts the chain's new members. If a member is gone, the outcome of every awaited write becomes unknown.
     func follow(_ members: [UInt64]) {
         let waiting = state.withLock { state in
             let isWhole = Set(state.members).isSubset(of: members)
@@ -79,7 +79,7 @@ final class Link: Sendable {
     var calls: Int { state.withLock(\.calls) }
 }
 
-/// What waits to be sent. All of it goes together when the call before has come back.
+/// Items waiting to be sent. They go as a batch when the previous call has returned.
 final class Outbox<Item: Sendable>: Sendable {
     private let items = Mutex<[Item]>([])
     private let (signals, signal) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))

@@ -1,7 +1,7 @@
 import Distributed
 import Lockstep
 
-/// What can be written and read, whatever keeps it.
+/// Values that can be written and read by key, however they are stored.
 protocol Store: Sendable {
     var name: String { get }
 
@@ -10,7 +10,7 @@ protocol Store: Sendable {
     func read(_ key: String) async throws -> Int
 }
 
-/// The same data as a plain replicated actor: each write is one message in the order of the group.
+/// The chain's data as a plain replicated actor: each write is one message in the order of the group.
 @Replicated
 distributed actor Registers {
     private var values: [String: Int] = [:]

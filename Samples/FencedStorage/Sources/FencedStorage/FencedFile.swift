@@ -20,7 +20,7 @@ struct FencedFile {
         (self.path, self.checksTokens) = (path, checksTokens)
     }
 
-    /// Appends a line, unless somebody has written under a newer token.
+    /// Appends a line, unless the file has been written under a newer token.
     func append(_ text: String, token: FencingToken) throws {
         let file = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw SampleError("\(path) cannot be opened: \(String(cString: strerror(errno)))") }

@@ -2,8 +2,8 @@ import Foundation
 import LockstepCoordination
 import LockstepTesting
 
-/// `FencedStorage` stops a process in the middle of its turn at a lock, and lets it go on when somebody else has had the
-/// lock: the storage refuses it. With `--any-token` the storage does not look, and the story ends badly.
+/// `FencedStorage` stops a process that holds a lock, and resumes it after another process has held the lock: the
+/// storage refuses its write. With `--any-token` the storage does not check tokens, and accepts the stale write.
 ///
 /// The processes that take turns are its own children.
 @main
@@ -50,7 +50,7 @@ struct FencedStorage {
         } else {
             print(try await first.line(within: .seconds(30)) { $0.contains("has written") })
         }
-        // Nobody may be in the middle of a line.
+        // No process may be in the middle of a line when the file is read.
         for process in [first] + writers.values {
             process.kill()
             process.waitForExit()

@@ -43,7 +43,7 @@ struct CoordinationBench {
 
     private var deadline: Int64 { lockstep_monotonic_ns() + Int64(seconds * 1e9) }
 
-    // MARK: - A lock that nobody else wants
+    // MARK: - An uncontended lock
 
     private mutating func measureLock() async throws {
         if figures.rank == 0 {
@@ -57,7 +57,7 @@ struct CoordinationBench {
         try await meet("held")
         if figures.rank == 0 { (figures.crowded, _) = try await acquireAlone(until: deadline) }
         try await meet("crowded")
-        // What they hold ends with their sessions.
+        // Closing a holder's session releases its locks.
         for holder in holders { await holder.close() }
     }
 

@@ -1,6 +1,6 @@
 import LockstepFleet
 
-/// What one member has measured of what members share by name.
+/// One member's measurements of a coordination primitive.
 struct CoordinationFigures: Equatable {
     var rank: UInt64 = 0
     /// The times until a turn came; of a barrier, until it let go.

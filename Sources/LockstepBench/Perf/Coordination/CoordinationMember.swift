@@ -4,9 +4,9 @@ import Glibc
 import Lockstep
 import LockstepFleet
 
-/// What is measured.
+/// The coordination primitive to measure.
 enum Primitive: String, ExpressibleByArgument, CaseIterable {
-    /// A lock that nobody else wants.
+    /// An uncontended lock.
     case lock
     /// A lock that every member wants.
     case handover

@@ -1,6 +1,6 @@
 import LockstepFleet
 
-/// What a measurement of coordination has found.
+/// The results of measuring a coordination primitive.
 struct CoordinationReport {
     let primitive: Primitive
     private let caller: CallerPlace

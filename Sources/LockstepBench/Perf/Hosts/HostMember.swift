@@ -3,7 +3,7 @@ import LockstepFleet
 import Logging
 import Synchronization
 
-/// What this member has said so far.
+/// The messages that this member has reported so far.
 private final class PerfNotes: Sendable {
     private let messages = Mutex<[PerfMessage]>([])
 
@@ -17,10 +17,10 @@ struct HostMember {
     /// All but the size of its memory.
     let configuration: NodeConfiguration
 
-    /// Joins the others, measures with them, and gives what all have said, in the order of their ranks: to the first of
-    /// them alone.
+    /// Joins the other members and measures with them. Returns the reports of all in rank order, on the first member
+    /// only.
     ///
-    /// - Parameter plan: What is measured, in words that are the same at all members.
+    /// - Parameter plan: A description of the measurement, identical on all members.
     func measure(
         _ plan: [String], regionBytes: Int,
         _ body: @escaping @Sendable (Node, @escaping PerfSaying) async throws -> Void
@@ -68,7 +68,7 @@ struct HostMember {
     }
 }
 
-/// The value, or the error, of what ends first. What is left is cancelled, and not waited for.
+/// Returns the value, or throws the error, of the first body to end. The others are cancelled and not awaited.
 private func firstToEnd<Value: Sendable>(_ bodies: [@Sendable () async throws -> Value]) async throws -> Value {
     let (stream, ends) = AsyncThrowingStream.makeStream(of: Value.self)
     let tasks = bodies.map { body in

@@ -2,7 +2,7 @@ import ArgumentParser
 import Lockstep
 import Logging
 
-/// What a member is told that is started by hand, on a host of its own.
+/// The options of a member that is started by hand on its own host.
 struct HostOptions: ParsableArguments {
     static let discussion = """
         To measure between hosts, start the same on each of them, with --cluster, --name and --seed. Then it is one of \

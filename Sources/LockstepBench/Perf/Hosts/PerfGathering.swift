@@ -2,7 +2,7 @@ import Distributed
 import Lockstep
 import LockstepFleet
 
-/// What members that were started by hand tell each other: what each of them measures, and what it has found.
+/// The measurement plans and results that manually started members exchange.
 @Replicated
 distributed actor PerfGathering {
     private var plans: [String: String] = [:]
@@ -14,11 +14,11 @@ distributed actor PerfGathering {
     /// Says what a member has found, as the lines that it would write to a parent.
     distributed func report(_ lines: [String], of member: String) { reports[member] = lines }
 
-    /// What each member is to measure, as far as they have said it.
+    /// Returns the plan of each member that has announced one.
     @Query
     distributed func allPlans() -> [String: String] { plans }
 
-    /// What each member has found.
+    /// Returns each member's results.
     @Query
     distributed func allReports() -> [String: [String]] { reports }
 }

@@ -62,7 +62,7 @@ struct FabricCommand: AsyncParsableCommand {
             size: size, bulkSize: bulkSize, seconds: seconds, pollers: node.pollers, fabric: hosts.choose(fabric))
     }
 
-    /// What both members have found; nil if the other one has it.
+    /// Returns the results of both members; nil if the other member collects them.
     private func measure(_ setup: WriteSetup) async throws -> PerfFindings? {
         if let host = try hosts.member(of: WriteSetup.members, over: fabric, pollers: node.pollers) {
             return try await host.measure(["fabric"] + setup.arguments, regionBytes: setup.regionBytes) { node, say in

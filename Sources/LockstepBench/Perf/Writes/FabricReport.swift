@@ -1,6 +1,6 @@
 import LockstepFleet
 
-/// What was found of writes between two members.
+/// The results of measuring writes between two members.
 struct FabricReport {
     let setup: WriteSetup
     private let writer: WritesFigures
@@ -39,7 +39,7 @@ struct FabricReport {
     /// In the best round.
     var peakBytesPerSecond: Double { Double(writer.peak) }
 
-    /// What each large write has asked of the device that sends it, with the counters behind it; nil over other fabrics.
+    /// The sender's RDMA requests per large write, including the counters that follow it; nil on other fabrics.
     private var requestsPerWrite: Double? {
         setup.fabric == .verbs ? Double(writer.device.requests) / Double(writer.writes.messages) : nil
     }

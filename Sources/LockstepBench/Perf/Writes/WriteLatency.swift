@@ -4,7 +4,7 @@ import LockstepFleet
 
 /// How soon a write of the first member is seen by the second: one goes back and forth, and takes half of that time.
 struct WriteLatency {
-    /// What a member does until the write of the other is there.
+    /// The way a member waits for the other member's write.
     enum Waiting {
         /// Looks all the time, as perftest does.
         case looking
@@ -28,7 +28,7 @@ struct WriteLatency {
 
     /// Lets it go back and forth for a time.
     func run(part: UInt64, nanoseconds: Int64, into histogram: LatencyHistogram) -> LatencyHistogram {
-        // What is written is never what it was in another part.
+        // Each part writes values that no other part uses.
         let first = part << 32
         let end = first | (1 << 32 - 1)
         guard words.memory.rank == 0 else {

@@ -1,4 +1,4 @@
-/// What is measured of one-sided writes between two members: the options of the parent, as it hands them on.
+/// The options for measuring one-sided writes between two members, as the parent passes them on.
 struct WriteSetup: Equatable {
     /// The bytes of a write that goes back and forth, and of one of those that follow each other.
     var size: Int
@@ -7,7 +7,7 @@ struct WriteSetup: Equatable {
     var pollers = 1
     var fabric = PerfFabric.sharedMemory
 
-    /// Who writes, and who is written to.
+    /// The number of members: the writer and its target.
     static let members = 2
     static let (sizeMax, bulkSizeMax) = (4096, 4 << 20)
     private static let (ringBytesMax, slotsMax) = (8 << 20, 128)

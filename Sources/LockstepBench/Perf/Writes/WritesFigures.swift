@@ -1,6 +1,6 @@
 import LockstepFleet
 
-/// What one of two members has found of writes.
+/// The write measurements of one of the two members.
 struct WritesFigures: Equatable {
     var rank: UInt64 = 0
     /// Half of the times that a write took there and back; nothing at the second member.
@@ -12,7 +12,7 @@ struct WritesFigures: Equatable {
     var nanoseconds: UInt64 = 0
     /// Bytes a second in the best round.
     var peak: UInt64 = 0
-    /// What the large writes have asked of this member's RDMA device.
+    /// This member's RDMA operations for the large writes.
     var device = WriteFigures()
 }
 
