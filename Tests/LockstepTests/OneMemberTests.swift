@@ -345,7 +345,7 @@ struct OneMemberTests {
         calls.keep(only: [1, 2])
         async let ended = call(deadline: 3)
         while calls.deadline != 3 { await Task.yield() }
-        calls.end(because: CallChannel.hasLeft)
+        calls.end(because: LockstepError.hasLeft)
         #expect(await ended == .notMember)
         #expect(await call() == .notMember)
     }

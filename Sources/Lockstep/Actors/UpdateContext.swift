@@ -95,50 +95,6 @@ extension UpdateContext {
     }
 }
 
-/// A point in time, in nanoseconds since the beginning of 1970.
-public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringConvertible {
-    /// Since the beginning of 1970, as Unix counts.
-    public let nanoseconds: Int64
-
-    /// Makes a point in time.
-    public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
-
-    /// The time from an earlier point to a later one.
-    public static func - (later: Timestamp, earlier: Timestamp) -> Duration {
-        .nanoseconds(later.nanoseconds) - .nanoseconds(earlier.nanoseconds)
-    }
-
-    /// A later point in time, or an earlier one.
-    public static func + (time: Timestamp, duration: Duration) -> Timestamp {
-        Timestamp(nanoseconds: time.nanoseconds &+ duration.nanoseconds)
-    }
-
-    /// True if the first comes before the second.
-    public static func < (one: Timestamp, other: Timestamp) -> Bool { one.nanoseconds < other.nanoseconds }
-
-    /// In nanoseconds.
-    public var description: String { "\(nanoseconds) ns" }
-}
-
-/// A generator of random numbers that gives every replica the same ones.
-///
-/// They are good for choices and identifiers, and no secret: every member can compute them.
-public struct UpdateRandom: RandomNumberGenerator, Sendable {
-    // SplitMix64: Steele, Lea and Flood, Fast Splittable Pseudorandom Number Generators, 2014.
-    private var state: UInt64
-
-    package init(seed: UInt64) { state = seed }
-
-    /// The next 64 bits.
-    public mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var word = state
-        word = (word ^ word >> 30) &* 0xBF58_476D_1CE4_E5B9
-        word = (word ^ word >> 27) &* 0x94D0_49BB_1331_11EB
-        return word ^ word >> 31
-    }
-}
-
 /// An identifier of 128 bits in the form of a UUID.
 public struct UniqueID: Sendable, Hashable, Codable, CustomStringConvertible {
     /// The first eight bytes, the first one highest.

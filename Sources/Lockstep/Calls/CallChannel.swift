@@ -6,7 +6,7 @@ import Synchronization
 final class CallChannel: Sendable {
     let group: GroupID
     /// Nil for raw groups.
-    let actorType: (any ReplicatedActor.Type)?
+    let actorType: Any.Type?
     let queue: SendQueue
     let schema: ActorSchema
     private let methods: [UInt32: ActorSchema.Method]
@@ -26,7 +26,7 @@ final class CallChannel: Sendable {
 
     init(
         group: GroupID, shard: Int, partition: Int, ringSize: Int, options: GroupOptions, schema: ActorSchema,
-        actorType: (any ReplicatedActor.Type)?, placement: ReplicaPlacement, registry: GroupRegistry
+        actorType: Any.Type?, placement: ReplicaPlacement, registry: GroupRegistry
     ) {
         self.group = group
         self.shard = shard
@@ -303,7 +303,7 @@ final class CallChannel: Sendable {
                 """
             )
         case .stateLost:
-            throw CallChannel.stateLost(group)
+            throw LockstepError.stateLost(group)
         case .tooMany:
             throw LockstepError(
                 .unsupported,
@@ -321,43 +321,4 @@ final class CallChannel: Sendable {
         let shard = shard
         queue.poller.run { $0.remove(shard: shard, because: error) }
     }
-
-    static func stateLost(_ group: GroupID) -> LockstepError {
-        LockstepError(
-            .stateLost,
-            """
-            Every member that had the state of "\(group)" is gone, and its state with them. Host it under another \
-            name to begin anew.
-            """
-        )
-    }
-
-    static func suspended(_ group: GroupID, _ reason: String) -> LockstepError {
-        LockstepError(
-            .groupSuspended, "The group \"\(group)\" is suspended: \(reason). Start more nodes that host it, or wait."
-        )
-    }
-
-    static func notReplica(_ group: GroupID, _ replicas: [String]) -> LockstepError {
-        LockstepError(
-            .notReplica,
-            """
-            This node has no replica of "\(group)" in this view: call it on \(replicas.joined(separator: ", ")). It takes over \
-            when one of those is gone.
-            """
-        )
-    }
-
-    static func notRestored(_ group: GroupID, _ error: any Error) -> LockstepError {
-        LockstepError(
-            .decodingFailed, "The state of \"\(group)\" that another member has given cannot be taken: \(error)",
-            cause: error
-        )
-    }
-
-    static func notGiven(_ group: GroupID, _ reason: String) -> LockstepError {
-        LockstepError(.encodingFailed, "No member can give the state of \"\(group)\": \(reason)")
-    }
-
-    static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to go on.")
 }

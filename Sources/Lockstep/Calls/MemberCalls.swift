@@ -173,7 +173,7 @@ final class MemberCalls: Sendable {
             caller: node, group: bytes.group, view: bytes.view, way: bytes.way,
             deadline: coarseDeadline(after: bytes.patience), payload: bytes.payload, reply: reply
         )
-        if !pollers.poller(of: call.group).run({ $0.serve(call) }) { call.refuse(CallChannel.hasLeft.message) }
+        if !pollers.poller(of: call.group).run({ $0.serve(call) }) { call.refuse(LockstepError.hasLeft.message) }
     }
 
     // MARK: - Deadlines

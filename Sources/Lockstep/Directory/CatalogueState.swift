@@ -9,7 +9,7 @@ struct CatalogueState: Codable, Sendable {
 
     private var groups: [String: CatalogueEntry] = [:]
     /// The catalogue's own bell is 0.
-    private var bellsEver = Catalogue.bell
+    private var bellsEver = CatalogueShard.bell
     /// When the first group was hosted.
     private(set) var began: Timestamp?
 
@@ -105,7 +105,7 @@ struct CatalogueState: Codable, Sendable {
 
     /// The members without which a group does not begin, by name.
     func missing(in group: GroupID, of view: View) -> [String] {
-        guard group != Catalogue.group, let entry = groups[group.name], entry.stage == .waiting else { return [] }
+        guard group != CatalogueShard.group, let entry = groups[group.name], entry.stage == .waiting else { return [] }
         return entry.missing(in: view).map(\.name)
     }
 

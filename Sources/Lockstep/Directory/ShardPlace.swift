@@ -39,7 +39,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
     static let catalogue = ShardPlace(
         lines: SharedMemoryRegion.firstAllocation,
         rings: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size,
-        ringSize: Catalogue.ringSize
+        ringSize: CatalogueShard.ringSize
     )
 
     /// True if a member can keep its part of a shard there: what a peer says is checked before it is used.

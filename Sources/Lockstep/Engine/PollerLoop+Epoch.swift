@@ -62,23 +62,24 @@ extension PollerLoop {
         }
         // Others may have begun in this view. Without what this node would have received they deliver nothing in it.
         guard !isWedged else { return }
-        let part = shard == Catalogue.shard ? cataloguePart : catalogue.state.part(in: group, of: view, after: changes)
+        let part =
+            shard == CatalogueShard.index ? cataloguePart : catalogue.state.part(in: group, of: view, after: changes)
         if let part {
             engine.value.enter(part, in: view, on: fabric, isSuspended: isSuspended, rules: rules)
             shards.value.connect(part.bell, to: shard)
             shards.value.noteChanged(shard)
         } else if catalogue.state.isLost(group) {
-            engine.value.fail(CallChannel.stateLost(group))
+            engine.value.fail(LockstepError.stateLost(group))
         } else if catalogue.state.isSpare(in: group, of: view) {
             let replicas = catalogue.state.replicasElsewhere(of: group, in: view)
-            engine.value.becomeSpare(replicas.map { CallChannel.notReplica(group, $0) })
+            engine.value.becomeSpare(replicas.map { LockstepError.notReplica(group, $0) })
         }
     }
 
     /// Every member of a view has the catalogue; who has just come is given it by another.
     private var cataloguePart: GroupPart {
         GroupPart(
-            bell: Catalogue.bell, partition: Catalogue.partition, layout: Catalogue.layout(of: view),
+            bell: CatalogueShard.bell, partition: CatalogueShard.partition, layout: Catalogue.layout(of: view),
             copiesMessages: true,
             members: view.members,
             missingMethods: MissingMethods(), level: 1, isWhole: catalogue.isWhole,
@@ -194,14 +195,14 @@ extension PollerLoop {
     /// Gives up restoring a shard, because no member can provide its state.
     func giveUpState(_ shard: Int, in number: UInt64, because reason: String) {
         guard number == view.number, let engine = shards.value[shard], engine.value.needsState else { return }
-        refuseState(shard, because: CallChannel.notGiven(engine.value.group, reason))
+        refuseState(shard, because: LockstepError.notGiven(engine.value.group, reason))
     }
 
     private func refuseState(_ shard: Int, because error: LockstepError) {
         guard let engine = shards.value[shard] else { return }
         engine.value.refuseState(because: error)
         // Without the catalogue this node can be nothing to the others.
-        if shard == Catalogue.shard { return membership.giveUp(error) }
+        if shard == CatalogueShard.index { return membership.giveUp(error) }
         announce(.refused(group: engine.value.group.name, reason: error.message))
         answerSearch(shard)
     }
@@ -217,10 +218,10 @@ extension PollerLoop {
             guard engine.value.needsState else { return answerSearch(shard) }
             return membership.requestState(of: group, from: engine.value.sources, shard: shard, in: view.number)
         case .failure(let error):
-            return refuseState(shard, because: CallChannel.notRestored(group, error))
+            return refuseState(shard, because: LockstepError.notRestored(group, error))
         }
         shards.value.noteChanged(shard)
-        if shard == Catalogue.shard {
+        if shard == CatalogueShard.index {
             noteWholeCatalogue()
             noteCatalogue()
             others.run({ _ in }) { [membership, view] _ in membership.noteCatalogue(in: view.number) }

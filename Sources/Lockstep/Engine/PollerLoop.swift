@@ -85,8 +85,8 @@ final class PollerLoop {
         self.rules = rules
         spinner = ThreadBound(Spinner(isAllowed: spins))
         guard let catalogue else { return }
-        let engine = ShardEngine(group: Catalogue.group, queue: catalogueQueue, replica: catalogue)
-        add(engine, at: Catalogue.shard)
+        let engine = ShardEngine(group: CatalogueShard.group, queue: catalogueQueue, replica: catalogue)
+        add(engine, at: CatalogueShard.index)
         takeState()
     }
 
@@ -96,7 +96,7 @@ final class PollerLoop {
     /// The groups after everything that this node has received in a wedged view. Other members may have delivered it, and may have
     /// a group's state by it.
     var receivedCatalogue: CatalogueState {
-        guard let ownCatalogue, ownCatalogue.isWhole, let engine = shards.value[Catalogue.shard] else {
+        guard let ownCatalogue, ownCatalogue.isWhole, let engine = shards.value[CatalogueShard.index] else {
             return catalogue.state
         }
         return ownCatalogue.state { body in engine.value.forEachUndelivered(body) }
@@ -209,7 +209,7 @@ final class PollerLoop {
         poller.progress.endShard()
         near.value.isDelivering = false
         if hasWorked {
-            if shard == Catalogue.shard { noteCatalogue() }
+            if shard == CatalogueShard.index { noteCatalogue() }
             if engine.value.wantsView, requestedView != view.number { requestView() }
         }
         return hasWorked
@@ -620,7 +620,7 @@ final class PollerLoop {
     private func whyWaiting(_ engine: ThreadBound<ShardEngine>.Place) -> LockstepError {
         let group = engine.value.group
         let missing = catalogue.state.missing(in: group, of: view)
-        if let suspension = catalogue.state.suspension(of: group) { return CallChannel.suspended(group, suspension) }
+        if let suspension = catalogue.state.suspension(of: group) { return LockstepError.suspended(group, suspension) }
         if isWedged {
             return LockstepError(
                 .notExecuted,

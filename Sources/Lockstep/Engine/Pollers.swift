@@ -163,9 +163,3 @@ private final class Gathering<Value: Sendable>: Sendable {
         if let values { then(values) }
     }
 }
-
-/// Where a poller runs, and where its memory lies.
-struct PollerHome: Sendable, Hashable {
-    /// Nil for wherever the scheduler puts it.
-    var numaNode: Int?
-}

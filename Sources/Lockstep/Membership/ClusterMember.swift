@@ -63,7 +63,7 @@ final class ClusterMember: MembershipHost, MembershipPort {
     var view: MembershipView? { state.withLock(\.view) }
 
     /// Why this node is out of the cluster.
-    var ending: LockstepError { state.withLock { $0.ending } ?? CallChannel.hasLeft }
+    var ending: LockstepError { state.withLock { $0.ending } ?? LockstepError.hasLeft }
 
     /// How the last views began, the latest last.
     var changes: [ViewChangeReport] { state.withLock(\.changes) }
@@ -92,7 +92,7 @@ final class ClusterMember: MembershipHost, MembershipPort {
     /// Gives up joining.
     func abandon(_ error: any Error) {
         driver.tell(.stop)
-        state.withLock { $0.ending = $0.ending ?? CallChannel.hasLeft }
+        state.withLock { $0.ending = $0.ending ?? LockstepError.hasLeft }
         finishJoining(.failure(error))
     }
 

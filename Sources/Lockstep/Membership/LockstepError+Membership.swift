@@ -14,7 +14,7 @@ extension LockstepError {
     init(_ exclusion: Exclusion) {
         switch exclusion {
         case .left:
-            self = CallChannel.hasLeft
+            self = LockstepError.hasLeft
         case .replaced(let view):
             self.init(
                 .excluded,

@@ -68,7 +68,7 @@ final class MembershipDriver: Sendable {
                     inbox.hasEnded = true
                     return inbox.orders
                 }
-                for case .forget(_, let reply) in left { reply.fail(CallChannel.hasLeft) }
+                for case .forget(_, let reply) in left { reply.fail(LockstepError.hasLeft) }
             }
         } catch {
             throw LockstepError(.unsupportedHost, error.description, cause: error)

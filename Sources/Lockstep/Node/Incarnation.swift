@@ -51,7 +51,8 @@ final class Incarnation: Sendable {
         let (region, layout) = try makeRegion(configuration, homes)
         let pollers = Pollers(region, homes: homes)
         let catalogueQueue = SendQueue(
-            group: Catalogue.group, shard: Catalogue.shard, ringSize: Catalogue.ringSize, poller: pollers.first,
+            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
+            poller: pollers.first,
             region: region
         )
         let calls = MemberCalls(pollers: pollers)
@@ -85,7 +86,7 @@ final class Incarnation: Sendable {
                 pollers: homes.count
             )
             // The catalogue's part comes first in every region, so that all members know where it is.
-            let place = try ShardPlace.allocate(in: region, ringSize: Catalogue.ringSize)
+            let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
             precondition(place == .catalogue, "the first allocations of every region must be the catalogue's")
             // And then the membership's.
             let row = try region.allocate(MembershipLayout(start: 0).size)
@@ -155,7 +156,7 @@ final class Incarnation: Sendable {
 
     /// Leaves, unless it is out already, and waits until the poller has ended every shard. Nothing happens the second
     /// time.
-    func leave(because error: LockstepError = CallChannel.hasLeft) async {
+    func leave(because error: LockstepError = LockstepError.hasLeft) async {
         stopServing()
         await membership.leave(limit: registry.callTimeout)
         registry.pollers.runInOrder({ $0.stop(because: error) }, then: { [end] in end.succeed(()) })

@@ -227,3 +227,5 @@ public final class Node: Sendable {
         if let failure = lifecycle.incarnation.failure { throw failure }
     }
 }
+
+extension Node: GroupHost {}

@@ -16,7 +16,4 @@ struct NodeNetwork: Sendable {
 
     /// The addresses to ask before gathering: all seeds but this node itself.
     var others: [NodeAddress] { seeds.filter { $0 != endpoint.address } }
-
-    /// How many seeds the first view has at least.
-    static func quorum(of seeds: [NodeAddress]) -> Int { seeds.count / 2 + 1 }
 }

@@ -139,7 +139,7 @@ extension Registrar {
 
     private func hasSeeds(_ waiting: [RegistrarConnection]) -> Bool {
         guard let seeds = host.network?.seeds else { return true }
-        return waiting.filter(isSeed).count >= NodeNetwork.quorum(of: seeds)
+        return waiting.filter(isSeed).count >= NodeConfiguration.quorum(of: seeds)
     }
 
     private func isSeed(_ connection: RegistrarConnection) -> Bool {

@@ -43,7 +43,7 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// Where the membership's row lies in each region.
     package static let row = MembershipLayout(
-        start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * Catalogue.ringSize, capacity: 64)
+        start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * CatalogueShard.ringSize, capacity: 64)
     /// The size of each region.
     package static let regionSize = row.start + row.size + 64 << 10
 
@@ -60,12 +60,13 @@ package final class SimulatedMember: @unchecked Sendable {
         self.me = me
         self.rules = rules
         region = try SharedMemoryRegion(name: "lockstep-simulated", size: Self.regionSize)
-        let place = try ShardPlace.allocate(in: region, ringSize: Catalogue.ringSize)
+        let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
         let row = try region.allocate(Self.row.size)
         precondition(place == .catalogue && row == Self.row.start, "every region must begin in the same way")
         pollers = Pollers(region, homes: [PollerHome()])
         catalogueQueue = SendQueue(
-            group: Catalogue.group, shard: Catalogue.shard, ringSize: Catalogue.ringSize, poller: pollers.first,
+            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
+            poller: pollers.first,
             region: region)
         var configuration = NodeConfiguration(cluster: Self.cluster, name: "simulated", expecting: 1)
         configuration.callTimeout = .nanoseconds(callTimeout)

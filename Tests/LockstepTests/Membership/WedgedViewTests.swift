@@ -92,7 +92,7 @@ struct WedgedViewTests {
     }
 
     private func received(by loop: PollerLoop) -> UInt64 {
-        loop.shards.value[Catalogue.shard]?.value.active?.value.core.received ?? 0
+        loop.shards.value[CatalogueShard.index]?.value.active?.value.core.received ?? 0
     }
 
     private func onPoller<Value: Sendable>(

@@ -67,7 +67,7 @@ private final class ScriptedFabric: Fabric {
         case .release:
             peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: line + CounterRow.released)
         }
-        bells = [Catalogue.bell]
+        bells = [CatalogueShard.bell]
     }
 }
 
@@ -96,10 +96,10 @@ struct LastLookTests {
     @Test func findsTheTaskThatItHasGivenRoom() async throws {
         let region = try SharedMemoryRegion(name: "last-look", size: 1 << 20)
         let peer = try SharedMemoryRegion(name: "last-look-peer", size: 1 << 20)
-        #expect(try ShardPlace.allocate(in: region, ringSize: Catalogue.ringSize) == .catalogue)
+        #expect(try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize) == .catalogue)
         let poller = Poller(waker: region.waker())
         let queue = SendQueue(
-            group: Catalogue.group, shard: Catalogue.shard, ringSize: Catalogue.ringSize, poller: poller,
+            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize, poller: poller,
             region: region
         )
         let log = ScriptedFabric.Log()
@@ -116,7 +116,7 @@ struct LastLookTests {
             )
         }
         try await task.value
-        poller.run { $0.stop(because: CallChannel.hasLeft) }
+        poller.run { $0.stop(because: LockstepError.hasLeft) }
         #expect(log.steps.value.withLock { $0 } == ScriptedFabric.Step.allCases)
         #expect(log.mistakes.value.withLock { $0 } == 0)
     }

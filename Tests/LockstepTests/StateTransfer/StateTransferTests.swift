@@ -240,7 +240,7 @@ struct StateTransferTests {
     func aNodeWithoutTheCatalogueLeaves() async throws {
         let cluster = TestCluster(size: 3)
         let nodes = try await cluster.found()
-        nodes[2].membership.giveUp(CallChannel.notRestored("lockstep.catalogue", CancellationError()))
+        nodes[2].membership.giveUp(LockstepError.notRestored("lockstep.catalogue", CancellationError()))
         let error = await #expect(throws: LockstepError.self) { try await nodes[2].run() }
         #expect(error?.code == .decodingFailed)
         _ = try await nodes[0].view { $0.members.count == 2 }

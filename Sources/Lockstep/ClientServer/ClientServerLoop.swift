@@ -224,7 +224,9 @@ final class ClientServerLoop {
         guard guest.watches.count < ClientLimit.watchesMax else {
             throw LockstepError(.tooManyClients, "The client watches groups by \(ClientLimit.watchesMax) sessions.")
         }
-        guard let type = channel.actorType else { preconditionFailure("the group of an actor must know its type") }
+        guard let type = channel.actorType as? any ReplicatedActor.Type else {
+            preconditionFailure("the group of an actor must know its type")
+        }
         guest.watches.append(ClientWatch(channel.queue.changes, type, for: session, after: version))
     }
 

@@ -207,3 +207,19 @@ extension ReplicaState {
 
     var effects: (timers: Int, outbox: Int) { (0, 0) }
 }
+
+/// The status of a replica, taken between two updates.
+struct ReplicaStatus: Sendable {
+    let updates: UInt64
+    /// Hashes the state as it was then, on any thread.
+    let hashState: @Sendable () -> StateHasher
+    let effects: (timers: Int, outbox: Int)
+    let divergence: Divergence?
+
+    init(_ replica: any ReplicaState) {
+        updates = replica.updates
+        hashState = replica.captureHash()
+        effects = replica.effects
+        divergence = replica.divergence
+    }
+}

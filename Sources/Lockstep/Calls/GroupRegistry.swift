@@ -22,7 +22,7 @@ final class GroupRegistry: Sendable {
         /// The groups that this node is about to host.
         var reserved: Set<GroupID> = []
         /// The catalogue is the first.
-        var shardsEver = Catalogue.shard + 1
+        var shardsEver = CatalogueShard.index + 1
         /// Memory that was taken and that no member knows of.
         var spare: [(place: ShardPlace, home: PollerHome)] = []
         /// Why the node is no member any more.
@@ -48,7 +48,7 @@ final class GroupRegistry: Sendable {
 
     /// Reserves the name of a group that this node is about to host.
     func reserve(
-        _ group: GroupID, schema: ActorSchema, of type: (any ReplicatedActor.Type)?, options: GroupOptions,
+        _ group: GroupID, schema: ActorSchema, of type: Any.Type?, options: GroupOptions,
         placement: ReplicaPlacement
     ) throws(LockstepError) -> CallChannel {
         let ringSize = options.sends ? options.ringBytes ?? ringSize : 0
@@ -125,7 +125,7 @@ final class GroupRegistry: Sendable {
     var hosted: [CallChannel] { state.withLock { Array($0.groups.values) } }
 
     /// Why nothing can be asked any more.
-    private var departure: LockstepError { state.withLock { $0.departure } ?? CallChannel.hasLeft }
+    private var departure: LockstepError { state.withLock { $0.departure } ?? LockstepError.hasLeft }
 
     private static let isWitness = LockstepError(
         .unsupported, "This node is a witness: it votes and hosts nothing. Host the group on other members."
@@ -180,7 +180,7 @@ final class GroupRegistry: Sendable {
     func allocate(_ byteCount: Int) throws(FabricError) -> Int { try region.allocate(byteCount) }
 
     /// The way to a group that this node hosts.
-    func channel(to group: GroupID, as type: any ReplicatedActor.Type) throws(LockstepError) -> CallChannel {
+    func channel(to group: GroupID, as type: Any.Type) throws(LockstepError) -> CallChannel {
         try channel(to: group, named: "\(type)") { $0.actorType.map { $0 == type } == true }
     }
 

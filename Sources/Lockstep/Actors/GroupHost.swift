@@ -9,5 +9,3 @@ package protocol GroupHost: Sendable {
     /// Runs tasks on the thread of the node's first poller.
     var executor: any TaskExecutor { get }
 }
-
-extension Node: GroupHost {}

@@ -111,7 +111,7 @@ public struct NodeConfiguration: Sendable, Hashable {
                 """
             )
             try Self.require(
-                expecting >= NodeNetwork.quorum(of: seeds) && Set(seeds).count == seeds.count,
+                expecting >= NodeConfiguration.quorum(of: seeds) && Set(seeds).count == seeds.count,
                 """
                 The first view has more than half of the \(seeds.count) seeds in it, which are all different, and \
                 \(expecting) nodes: expect more, or name fewer seeds.
@@ -171,4 +171,9 @@ public struct NodeConfiguration: Sendable, Hashable {
     private static func require(_ condition: Bool, _ sentence: @autoclosure () -> String) throws(LockstepError) {
         guard condition else { throw LockstepError(.invalidConfiguration, sentence()) }
     }
+}
+
+extension NodeConfiguration {
+    /// How many seeds the first view has at least.
+    static func quorum(of seeds: [NodeAddress]) -> Int { seeds.count / 2 + 1 }
 }

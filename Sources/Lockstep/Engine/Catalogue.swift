@@ -17,12 +17,6 @@ struct CatalogueCopy: Sendable {
 /// Its state is a ``CatalogueState``. Its updates are totally ordered, so all members agree on which member was first,
 /// and from when on a group is active.
 final class Catalogue: Replica, ReplicaState {
-    static let group = GroupID("lockstep.catalogue")
-    static let shard = 0
-    static let bell = 0
-    static let partition = 0
-    static let ringSize = 1 << 16
-
     private(set) var view: View
     private(set) var state: CatalogueState
     private(set) var updates: UInt64 = 0

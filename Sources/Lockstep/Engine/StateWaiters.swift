@@ -2,23 +2,11 @@ import Synchronization
 
 /// A caller that waits until a query of a replica returns a value.
 struct StateWaiter: Sendable {
-    let reply: PendingReply
+    let reply = PendingReply(onCancel: .ends)
     private let look: @Sendable (AnyObject, PendingReply) -> Void
 
-    /// Waits for a value that is not nil.
-    init<Replica: ReplicatedActor, Value: Sendable>(
-        _ replica: Replica.Type, _ value: @escaping @Sendable (Replica.Queries) throws -> Value?
-    ) {
-        reply = PendingReply(onCancel: .ends)
-        look = { actor, reply in
-            guard let actor = actor as? Replica else { preconditionFailure("a waiter must look at its own replica") }
-            do {
-                if let value = try value(Replica.Queries(QueriedReplica(actor))) { reply.succeed(value) }
-            } catch {
-                reply.fail(error)
-            }
-        }
-    }
+    /// - Parameter look: Answers the reply if the actor has the state that the caller waits for.
+    init(_ look: @escaping @Sendable (_ actor: AnyObject, PendingReply) -> Void) { self.look = look }
 
     /// Looks at the replica, in its isolation and while it answers a query.
     func look(at actor: AnyObject) {

@@ -38,10 +38,3 @@ extension PendingReply {
         return try await value()
     }
 }
-
-/// A caller that waits until a group has enough replicas with its state.
-struct ReplicaWaiter: Sendable {
-    let group: GroupID
-    let count: Int
-    let reply = PendingReply(onCancel: .ends)
-}

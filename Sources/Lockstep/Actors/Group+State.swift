@@ -45,3 +45,19 @@ extension Group {
         }
     }
 }
+
+extension StateWaiter {
+    /// Waits for a value that is not nil.
+    init<Replica: ReplicatedActor, Value: Sendable>(
+        _ replica: Replica.Type, _ value: @escaping @Sendable (Replica.Queries) throws -> Value?
+    ) {
+        self.init { actor, reply in
+            guard let actor = actor as? Replica else { preconditionFailure("a waiter must look at its own replica") }
+            do {
+                if let value = try value(Replica.Queries(QueriedReplica(actor))) { reply.succeed(value) }
+            } catch {
+                reply.fail(error)
+            }
+        }
+    }
+}

@@ -51,7 +51,7 @@ final class ThreadedReplica: Replica {
 
     func serve(_ call: MemberCall) {
         thread.command { replica in
-            guard let replica else { return call.refuse(CallChannel.hasLeft.message) }
+            guard let replica else { return call.refuse(LockstepError.hasLeft.message) }
             replica.serve(call)
         }
     }

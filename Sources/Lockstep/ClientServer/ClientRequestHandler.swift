@@ -85,7 +85,7 @@ struct ClientRequestHandler: Sendable {
                 reply(.refusal(number, because: LockstepError(.notExecuted, "The member did not run it: \(reason)")))
             }
         }
-        if !channel.queue.poller.run({ $0.serve(call) }) { throw CallChannel.hasLeft }
+        if !channel.queue.poller.run({ $0.serve(call) }) { throw LockstepError.hasLeft }
     }
 
     private func askAll(_ bytes: MemberCallBytes, _ number: UInt64, _ reply: @escaping Reply) async throws {

@@ -1,0 +1,68 @@
+/// A group at one member alone, for the code that ``Replicated(level:)`` generates.
+///
+/// ```swift
+/// for member in inventory.group.members {
+///     print(member.name, try await inventory.on(member).quantity(of: "bolt"))
+/// }
+/// ```
+///
+/// A failed call throws a ``LockstepError``. The method did not run if the code is ``LockstepError/Code/notReplica``
+/// (the member has no replica in the present view), ``LockstepError/Code/notExecuted``, or another that says so. It may
+/// have run if the code is ``LockstepError/Code/outcomeUnknown`` or ``LockstepError/Code/noAnswer``. The method's own
+/// error arrives as ``LockstepError/Code/methodThrew``, with its description.
+public struct GroupMember<Replica: ReplicatedActor>: Sendable {
+    private let group: Group<Replica>
+    /// The member that receives the calls.
+    public let member: View.Member
+
+    init(_ group: Group<Replica>, _ member: View.Member) { (self.group, self.member) = (group, member) }
+
+    /// Runs a query or a direct method at the member.
+    ///
+    /// A task that is cancelled before the call was sent gets `CancellationError`, as does one that waits for a query.
+    ///
+    /// - Throws: A ``LockstepError``, or `CancellationError`.
+    public nonisolated(nonsending) func ask<Value: Codable & Sendable>(
+        _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> Value {
+        try await group.ask(member, method, arguments) { try WireReader.value(in: $0) }
+    }
+
+    /// Does the same with a method without a result.
+    public nonisolated(nonsending) func ask(
+        _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws {
+        try await group.ask(member, method, arguments) { _ in }
+    }
+}
+
+extension Group {
+    /// The replicas of the present view, in rank order; before the group is active, and in a client, the members of the
+    /// cluster.
+    public var members: [View.Member] {
+        switch way {
+        case .member(let channel): channel.current.members
+        case .client(let client): client.members
+        }
+    }
+
+    /// The group at one member alone. The handle's `on(_:)` wraps it with the methods of the actor.
+    public func on(_ member: View.Member) -> GroupMember<Replica> { GroupMember(self, member) }
+
+    /// The group at the replica behind this node's own in rank, and behind the last one at the first; nil if there is no
+    /// other, and in a client.
+    public var next: GroupMember<Replica>? { (try? channel.next).map { GroupMember(self, $0) } }
+
+    fileprivate nonisolated(nonsending) func ask<Value: Sendable>(
+        _ member: View.Member, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void,
+        decode: ([UInt8]) throws -> Value
+    ) async throws -> Value {
+        switch way {
+        case .member(let channel):
+            let answer = try await channel.current.ask(member, method, consistency, within: timeout, arguments)
+            return try Answer(member, answer, decode: decode).value
+        case .client(let client):
+            return try decode(try await client.ask(member, method, consistency, within: timeout, arguments))
+        }
+    }
+}

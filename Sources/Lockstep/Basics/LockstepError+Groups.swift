@@ -1,0 +1,41 @@
+// The errors of a group that cannot be called on this node.
+extension LockstepError {
+    static func stateLost(_ group: GroupID) -> LockstepError {
+        LockstepError(
+            .stateLost,
+            """
+            Every member that had the state of "\(group)" is gone, and its state with them. Host it under another \
+            name to begin anew.
+            """
+        )
+    }
+
+    static func suspended(_ group: GroupID, _ reason: String) -> LockstepError {
+        LockstepError(
+            .groupSuspended, "The group \"\(group)\" is suspended: \(reason). Start more nodes that host it, or wait."
+        )
+    }
+
+    static func notReplica(_ group: GroupID, _ replicas: [String]) -> LockstepError {
+        LockstepError(
+            .notReplica,
+            """
+            This node has no replica of "\(group)" in this view: call it on \(replicas.joined(separator: ", ")). It takes over \
+            when one of those is gone.
+            """
+        )
+    }
+
+    static func notRestored(_ group: GroupID, _ error: any Error) -> LockstepError {
+        LockstepError(
+            .decodingFailed, "The state of \"\(group)\" that another member has given cannot be taken: \(error)",
+            cause: error
+        )
+    }
+
+    static func notGiven(_ group: GroupID, _ reason: String) -> LockstepError {
+        LockstepError(.encodingFailed, "No member can give the state of \"\(group)\": \(reason)")
+    }
+
+    static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to go on.")
+}

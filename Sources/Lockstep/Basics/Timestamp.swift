@@ -1,0 +1,24 @@
+/// A point in time, in nanoseconds since the beginning of 1970.
+public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringConvertible {
+    /// Since the beginning of 1970, as Unix counts.
+    public let nanoseconds: Int64
+
+    /// Makes a point in time.
+    public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
+
+    /// The time from an earlier point to a later one.
+    public static func - (later: Timestamp, earlier: Timestamp) -> Duration {
+        .nanoseconds(later.nanoseconds) - .nanoseconds(earlier.nanoseconds)
+    }
+
+    /// A later point in time, or an earlier one.
+    public static func + (time: Timestamp, duration: Duration) -> Timestamp {
+        Timestamp(nanoseconds: time.nanoseconds &+ duration.nanoseconds)
+    }
+
+    /// True if the first comes before the second.
+    public static func < (one: Timestamp, other: Timestamp) -> Bool { one.nanoseconds < other.nanoseconds }
+
+    /// In nanoseconds.
+    public var description: String { "\(nanoseconds) ns" }
+}

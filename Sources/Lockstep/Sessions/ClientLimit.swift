@@ -1,0 +1,21 @@
+/// The limits that apply to clients.
+enum ClientLimit {
+    /// The bytes of a client's arguments, of a result, and of what is published.
+    static let valueBytesMax = 1 << 24
+    /// The bytes of a message with such a value.
+    static let messageBytesMax = valueBytesMax + ControlLimit.messageBytesMax
+    /// The most bytes that wait for the other side to read: two such messages.
+    static let waitingBytesMax = 2 * messageBytesMax
+    /// The bytes that travel with a call for those who trace it; more stay behind.
+    static let baggageBytesMax = 4096
+    /// The limit of unanswered requests on one connection; clients keep below it.
+    static let requestsMax = 256
+    /// The sessions by which one connection may watch groups.
+    static let watchesMax = 1024
+    /// A member has no more clients at a time.
+    static let connectionsMax = 1024
+    /// How long a client may say nothing, in nanoseconds.
+    static let silenceNanoseconds: Int64 = 60_000_000_000
+    /// The bytes that may wait for a client that does not read, before it is sent no more changes.
+    static let changesBytesMax = 1 << 18
+}
