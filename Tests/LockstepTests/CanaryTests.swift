@@ -14,7 +14,9 @@ enum CanarySetting: CaseIterable, Codable {
         return options
     }
 
-    var cluster: TestCluster { TestCluster(size: 3, seeds: self == .betweenHosts ? NodeAddress.free(3) : []) }
+    var cluster: TestCluster {
+        TestCluster(size: 3, seeds: self == .betweenHosts ? NodeAddress.free(3) : [], failureTimeout: .seconds(2))
+    }
 }
 
 @Suite("A group with a canary", .timeLimit(.minutes(2)))
@@ -84,9 +86,7 @@ struct CanaryTests {
         let name = "\(#function) \(setting)"
         let latch = Latch.named(name)
         defer { latch.open() }
-        var cluster = setting.cluster
-        cluster.failureTimeout = .seconds(2)
-        let nodes = try await cluster.found()
+        let nodes = try await setting.cluster.found()
         let slow = try await hostEverywhere("slow", on: nodes, options: setting.options) { Slow(actorSystem: $0) }
         let call = try await slow[1].pipeline.pass(name)
         await latch.waitForArrivals(1)
