@@ -345,6 +345,12 @@ final class ClusterMember: MembershipHost, MembershipPort {
         logger.info("the view has changed", metadata: ["change": "\(report)"])
     }
 
+    /// Ends a node whose membership cannot run. Its join, or else its calls, throw the error.
+    func end(because error: LockstepError) {
+        state.withLock { $0.reason = $0.reason ?? error }
+        end(.left)
+    }
+
     func end(_ exclusion: Exclusion) {
         let (error, waiting, feed) = state.withLock { state in
             let error = state.reason ?? LockstepError(exclusion)

@@ -105,6 +105,8 @@ struct Joining: Sendable {
             try MembershipLoop(
                 me: me, view: view, region: parts.region, layout: parts.layout, settings: settings, host: member
             )
+        } orElse: {
+            member.end(because: $0)
         }
     }
 }

@@ -53,7 +53,12 @@ final class MembershipDriver: Sendable {
     }
 
     /// Starts the thread. It ends when the node is out of the cluster, or was told to stop.
-    func start(_ make: @escaping @Sendable () throws -> MembershipLoop) throws(LockstepError) {
+    ///
+    /// - Parameter fail: Receives the error if the loop cannot be made.
+    func start(
+        _ make: @escaping @Sendable () throws -> MembershipLoop,
+        orElse fail: @escaping @Sendable (LockstepError) -> Void
+    ) throws(LockstepError) {
         do {
             _ = try BlockingThread(name: "lockstep-member") { [self] in
                 // The thread runs for microseconds and then sleeps. On busy cores it should not wait behind threads
@@ -61,9 +66,11 @@ final class MembershipDriver: Sendable {
                 // but starves all other threads on a host with hardly any processor left: the updates that the
                 // heartbeats vouch for then stall. A kernel without slices does without.
                 _ = lockstep_slice(Self.slice)
-                // If the loop cannot be made, the thread ends and the error is dropped.
-                guard let loop = try? make() else { return }
-                loop.run(takeOrders)
+                do {
+                    try make().run(takeOrders)
+                } catch {
+                    fail(LockstepError(.unsupportedHost, "\(error)", cause: error))
+                }
                 let left = inbox.withLock { inbox in
                     inbox.hasEnded = true
                     return inbox.orders
