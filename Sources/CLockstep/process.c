@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <link.h>
 #include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
@@ -99,4 +100,28 @@ int lockstep_reap(pid_t process, int block) {
     if (ended < 0) return -errno;
     if (ended == 0) return -EAGAIN;
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+// Reads the notes of the first loaded object, which is the program.
+static int read_build_id(struct dl_phdr_info *program, size_t size, void *id) {
+    (void)size;
+    for (const ElfW(Phdr) *part = program->dlpi_phdr; part < program->dlpi_phdr + program->dlpi_phnum; part++) {
+        if (part->p_type != PT_NOTE) continue;
+        const char *notes = (const char *)(program->dlpi_addr + part->p_vaddr);
+        const size_t mask = part->p_align == 8 ? 7 : 3;
+        for (size_t offset = 0; offset + sizeof(ElfW(Nhdr)) <= part->p_memsz;) {
+            const ElfW(Nhdr) *note = (const ElfW(Nhdr) *)(notes + offset);
+            const size_t content = (offset + sizeof *note + note->n_namesz + mask) & ~mask;
+            offset = (content + note->n_descsz + mask) & ~mask;
+            if (offset > part->p_memsz || note->n_type != NT_GNU_BUILD_ID || note->n_descsz < 8) continue;
+            if (note->n_namesz == 4 && memcmp(note + 1, "GNU", 4) == 0) memcpy(id, notes + content, 8);
+        }
+    }
+    return 1;
+}
+
+uint64_t lockstep_build_id(void) {
+    uint64_t id = 0;
+    dl_iterate_phdr(read_build_id, &id);
+    return id;
 }

@@ -79,6 +79,9 @@ public final class Coordination: Sendable {
         on host: some GroupHost, grace: Duration, patience: Duration, placement: ReplicaPlacement = .everyone,
         _ options: GroupOptions
     ) async throws {
+        var options = options
+        // Values travel as bytes, which all programs decode alike.
+        options.build = 0
         let coordinator = try await host.host(Self.turns, placement: placement, options: options) {
             Coordinator(grace: grace, actorSystem: $0)
         }

@@ -63,11 +63,14 @@ extension OrderedMulticast {
 
     /// Hands back this node's own messages that were not delivered, in their order: they are to be sent again in the
     /// next view. To be called when ``next()`` has returned nil after ``end(at:)``.
-    package mutating func takeDropped(_ body: (UnsafeRawBufferPointer) -> Void) throws(ProtocolError) {
+    package mutating func takeDropped(_ body: (Message) -> Void) throws(ProtocolError) {
         precondition(stage == .trimmed, "what is dropped is known when the epoch has ended")
         guard let sendingPlace else { return }
-        while try sources[sendingPlace].reader.nextRound(below: line.sent) != nil {
-            _ = sources[sendingPlace].reader.take(upTo: .max, body)
+        while let round = try sources[sendingPlace].reader.nextRound(below: line.sent) {
+            let (sender, position) = (layout.me, position(round, sendingPlace))
+            _ = sources[sendingPlace].reader.take(upTo: 1) {
+                body(Message(sender: sender, position: position, payload: $0))
+            }
         }
     }
 

@@ -43,6 +43,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     package internal(set) var isAhead = false
     /// The value of ``stable`` for which everything that may run has been taken.
     var restedAt: UInt64 = 0
+    /// No position from here on is received yet: `.max` unless this member screens messages.
+    var screened = UInt64.max
+    var screening = Screening()
     private var hasSpokenThisTurn = false
     private var releasedBytes = 0
     private let releasedBytesMax: Int
@@ -256,7 +259,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// True if a turn may find something here: others have pushed since ``observe()``, or the last turn left something.
     package var hasNews: Bool {
-        hasMoreFilled || hasStable || owesCanaryStep || owesRelease || hasFilledMore || seesNews(looks: 1)
+        hasMoreFilled || hasStable || owesCanaryStep || owesRelease || hasFilledMore || owesScreening
+            || seesNews(looks: 1)
     }
 
     /// Looks so many times whether others have pushed since ``observe()``, and nothing else: how soon a message is seen
@@ -292,7 +296,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         let (spoken, received) = readLines()
         if stage == .running || !rules.contains(.wedge) {
             fillNulls(upTo: spoken)
-            line.received = filledPrefix
+            line.received = min(filledPrefix, screened)
             echoCanary()
         }
         if isInFlight { writer.prepare() }
@@ -303,7 +307,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     package mutating func observeOwn() {
         guard stage == .running, let sendingPlace else { return }
         noteFilled(line.sent, at: sendingPlace)
-        line.received = filledPrefix
+        line.received = min(filledPrefix, screened)
     }
 
     /// True if this node has sent something that was not stable at the last look: it is likely to send more.
@@ -629,7 +633,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// The first position that is missing when each sender has filled its rounds so far.
     @inline(__always)
-    private var filledPrefix: UInt64 {
+    var filledPrefix: UInt64 {
         var least = sources.isEmpty ? 0 : UInt64.max
         for place in sources.indices { least = min(least, position(sources[place].filled, place)) }
         return least

@@ -81,6 +81,8 @@ package struct Rules: OptionSet, Sendable {
     package static let announce = Rules(rawValue: 1 << 33)
     /// Follow an announcing canary as far as all members have echoed that it has survived.
     package static let echo = Rules(rawValue: 1 << 34)
+    /// Among different builds, receive only updates whose arguments can be decoded.
+    package static let screen = Rules(rawValue: 1 << 35)
 
     package static let multicast: Rules = [
         .order, .null, .stability, .ringReuse, .pushOrder, .claimOrder, .viewTag, .wake,
@@ -88,7 +90,7 @@ package struct Rules: OptionSet, Sendable {
     package static let membership: Rules = [
         .hearing, .majority, .wedge, .promise, .adopt, .trim, .sameBallot, .drop, .slots, .transfer, .stop,
         .quorum, .channel, .grant, .query, .holder, .votes, .ahead,
-        .deadPromise, .deadValue, .halfWritten, .state, .place, .canary, .clear, .announce, .echo,
+        .deadPromise, .deadValue, .halfWritten, .state, .place, .canary, .clear, .announce, .echo, .screen,
     ]
 
     package static let all = multicast.union(membership)
@@ -103,6 +105,6 @@ package struct Rules: OptionSet, Sendable {
         ("grant", .grant), ("query", .query), ("holder", .holder), ("votes", .votes),
         ("ahead", .ahead), ("dead-promise", .deadPromise), ("dead-value", .deadValue), ("half-written", .halfWritten),
         ("state", .state), ("place", .place), ("canary", .canary), ("clear", .clear), ("announce", .announce),
-        ("echo", .echo),
+        ("echo", .echo), ("screen", .screen),
     ]
 }

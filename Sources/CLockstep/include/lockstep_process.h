@@ -36,6 +36,9 @@ uint64_t lockstep_process_namespace(void);
 // inside the kernel, where no signal reaches it.
 int lockstep_thread_state(pid_t thread);
 
+// The first 8 bytes of the build ID that the linker gave this program; 0 if it has none.
+uint64_t lockstep_build_id(void);
+
 // Gives the calling thread a name of up to 15 bytes, for debuggers and top.
 void lockstep_name_thread(const char *name);
 

@@ -28,11 +28,12 @@ public struct SchemaBuilder {
         _ number: UInt32, _ name: String, renamedFrom oldName: String? = nil, kind: ActorSchema.Method.Kind = .update,
         taking parameters: [any Sendable.Type], returning result: any Sendable.Type, throwing failure: Any.Type? = nil
     ) {
-        methods.append(
-            ActorSchema.Method(
-                number: number, name: name, oldName: oldName, kind: kind,
-                signature: (parameters + [result]).map { describer.describe($0) },
-                failure: failure.map { describer.describe($0) }))
+        var method = ActorSchema.Method(
+            number: number, name: name, oldName: oldName, kind: kind,
+            signature: (parameters + [result]).map { describer.describe($0) },
+            failure: failure.map { describer.describe($0) })
+        method.parameters.types = parameters.compactMap { $0 as? any (Decodable & Sendable).Type }
+        methods.append(method)
     }
 
     /// Adds a replicated property: its name, and what has its type and is never called.

@@ -67,7 +67,7 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let messageTooLarge = Code("messageTooLarge")
         /// An argument could not be encoded, and the call was not executed; or a replica's state could not be.
         public static let encodingFailed = Code("encodingFailed")
-        /// The arguments could not be decoded at the replicas, on none of them, and the call was not executed; or a
+        /// The arguments could not be decoded at some replica, and the call was executed on none; or a
         /// snapshot of a replica could not be.
         public static let decodingFailed = Code("decodingFailed")
         /// The call did not get into the order or to its member, or the query was not answered, before its deadline. It

@@ -246,10 +246,11 @@ final class CallChannel: Sendable {
         delivery: OrderedMulticast.DeliveryOrder = .total, _ replica: @escaping @Sendable () -> any Replica
     ) async throws {
         let (group, shard, queue, placement, positionMax) = (group, shard, queue, placement, options.positionMax)
+        let screen = ArgumentScreen(group, methods: methods, on: queue.poller)
         queue.poller.run { loop in
             let engine = ShardEngine(
                 group: group, queue: queue, placement: placement, delivery: delivery, positionMax: positionMax,
-                replica: replica()
+                screen: screen, replica: replica()
             )
             loop.add(engine, at: shard)
         }
@@ -269,6 +270,7 @@ final class CallChannel: Sendable {
         let registration = Registration(
             group: group, schema: schema, plan: placement.plan, hasState: actorType != nil, place: place,
             partition: partition, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
+            build: options.build ?? actorType.map(BuildID.of) ?? 0,
             time: Timestamp(nanoseconds: lockstep_realtime_ns())
         )
         // A separate task: a cancelled caller must not leave a registration without a replica.

@@ -38,6 +38,8 @@ public struct GroupOptions: Sendable, Hashable {
     /// come back. Of large ones it keeps fewer: 16 MiB.
     public var changesKept = 1024
 
+    /// The identity of the actor's code; nil for that of this program (``BuildID``).
+    package var build: UInt64?
     /// For tests: the replica is made anew from a snapshot after one in so many updates; 0 for never.
     package var restoresOneIn = 0
     /// For tests: how many positions a view has, of which it uses half.

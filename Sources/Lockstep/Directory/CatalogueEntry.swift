@@ -24,6 +24,8 @@ struct CatalogueEntry: Codable, Sendable {
     private(set) var objection: String?
     /// The replica that runs each update before the others in this view; nil if all run it at once.
     private var canary: UInt64?
+    /// The first update that a replica has refused, in the last view in which one did.
+    private(set) var refused: RefusedUpdate?
     private var poll = PlacementPoll()
     /// Where the rings are, if members read messages in the memory of their senders.
     private(set) var rings: RingPlaces?
@@ -44,6 +46,7 @@ struct CatalogueEntry: Codable, Sendable {
         let schema: ActorSchema
         let usesCanary: Bool
         let runsInline: Bool
+        let build: UInt64
         var standing = Standing.spare
         /// It is about to leave the cluster: others take over what it has.
         var isLeaving = false
@@ -72,7 +75,7 @@ struct CatalogueEntry: Codable, Sendable {
         let place = known?.place ?? registration.place
         hosts[node] = Host(
             place: place, schema: registration.schema, usesCanary: registration.usesCanary,
-            runsInline: registration.runsInline, standing: known?.standing ?? .spare,
+            runsInline: registration.runsInline, build: registration.build, standing: known?.standing ?? .spare,
             isLeaving: known?.isLeaving ?? false
         )
         if stage == .active, plan.isCustom { poll.ask() }
@@ -148,6 +151,12 @@ struct CatalogueEntry: Codable, Sendable {
                 suspension = "the placement \(plan) gives other replicas each time, though the members are the same"
             }
         }
+    }
+
+    /// Notes that a replica refuses an update of the present view.
+    mutating func note(_ update: RefusedUpdate) {
+        if let refused, refused.view == update.view, refused.position <= update.position { return }
+        refused = update
     }
 
     mutating func noteEnd(of node: UInt64) { rings?.noteEnd(of: node) }
@@ -275,7 +284,7 @@ struct CatalogueEntry: Codable, Sendable {
     func wantsView(in view: View) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }
         guard stage == .active else { return false }
-        if rings?.wantsView == true { return true }
+        if rings?.wantsView == true || refused?.view == view.number { return true }
         if plan.isCustom { return poll.planned != nil }
         guard hosts.values.contains(where: { $0.standing == .spare }) else { return false }
         return assigned(in: view).union(parting) != replicas

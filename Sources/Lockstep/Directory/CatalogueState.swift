@@ -44,6 +44,9 @@ struct CatalogueState: Codable, Sendable {
         groups[group]?.noteUnrestored(node.incarnation)
     }
 
+    /// Notes that a replica refuses an update of the present view.
+    mutating func note(_ update: RefusedUpdate, in group: String) { groups[group]?.note(update) }
+
     /// A former member has ended.
     mutating func noteEnd(of node: UInt64) { for group in groups.keys { groups[group]?.noteEnd(of: node) } }
 
@@ -75,7 +78,7 @@ struct CatalogueState: Codable, Sendable {
 
     // MARK: - What follows from it
 
-    /// True if some group is to have other replicas: for that a view has to begin.
+    /// True if some group is to have other replicas, or to drop an update: for that a view has to begin.
     func wantsView(in view: View) -> Bool { groups.values.contains { $0.wantsView(in: view) } }
 
     /// True if every member that had the state of a group is gone.
@@ -84,6 +87,11 @@ struct CatalogueState: Codable, Sendable {
     /// True if this node has to say whether it was given all of the state of a group.
     func asksForState(of group: GroupID, in view: View) -> Bool {
         groups[group.name]?.asks(view.me.incarnation) == true
+    }
+
+    /// Returns the update of a group that its sender has to drop at the end of a view.
+    func refusedUpdate(of group: GroupID, in view: View) -> RefusedUpdate? {
+        groups[group.name]?.refused.flatMap { $0.view == view.number ? $0 : nil }
     }
 
     /// True if a group has been active.
@@ -169,7 +177,7 @@ struct CatalogueState: Codable, Sendable {
             sources: entry.sources(among: members, for: hosts[me].schema.level),
             change: hosts.allSatisfy(\.schema.isViewAware)
                 ? GroupView(view, members, former: entry.former, changes: changes) : nil,
-            canary: entry.canary(among: members)
+            canary: entry.canary(among: members), mixesBuilds: hosts.contains { $0.build != hosts[me].build }
         )
     }
 
@@ -210,6 +218,8 @@ struct GroupPart {
     let change: GroupView?
     /// The replica that runs each update before the others, nil if there is none.
     let canary: Canary?
+    /// True if the replicas run different builds of the actor.
+    let mixesBuilds: Bool
 
     /// The place of a member among the replicas.
     func place(ofRank rank: Int) -> Int? { members.firstIndex { $0.rank == rank } }

@@ -14,6 +14,8 @@ enum CatalogueUpdate: Codable, Sendable {
     case leaving
     /// The sender cannot take the state that it was given of a group.
     case refused(group: String, reason: String)
+    /// The sender cannot decode an update of a group.
+    case undecodable(group: String, RefusedUpdate)
 
     init(_ payload: UnsafeRawBufferPointer) throws { self = try WireReader.value(in: payload) }
 
@@ -38,16 +40,20 @@ struct Registration: Codable, Sendable {
     let usesCanary: Bool
     /// True if the member's replica runs on the thread of its poller.
     let runsInline: Bool
+    /// The ``BuildID`` of the member's actor.
+    let build: UInt64
     /// When the member said so, by its clock.
     let time: Timestamp?
 
     init(
         group: GroupID, schema: ActorSchema, plan: PlacementPlan = ReplicaPlacement.everyone.plan,
         hasState: Bool = true,
-        place: ShardPlace, partition: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, time: Timestamp? = nil
+        place: ShardPlace, partition: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, build: UInt64 = 0,
+        time: Timestamp? = nil
     ) {
         (self.partition, self.usesCanary, self.runsInline, self.time) = (partition, usesCanary, runsInline, time)
         self.group = group.name
+        self.build = build
         self.schema = schema
         self.plan = plan
         self.hasState = hasState

@@ -140,6 +140,10 @@ final class Catalogue: Replica, ReplicaState {
             case .laidOut(let group, let question, let answer):
                 state.note(answer, for: group, to: question, on: sender, in: view)
                 pending?.succeed(())
+            case .undecodable(let group, let update):
+                if update.view == view.number { state.note(update, in: group) }
+                note("refuses an update of", group, sender, update.reason)
+                pending?.succeed(())
             case .leaving:
                 state.noteLeaving(sender)
                 pending?.succeed(())

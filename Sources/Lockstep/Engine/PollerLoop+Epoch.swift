@@ -47,7 +47,8 @@ extension PollerLoop {
         // The catalogue is the first: what it delivers may begin groups, but only in the next view.
         for engine in shards.value.engines {
             guard let engine, let bell = engine.value.active?.value.part.bell else { continue }
-            engine.value.leave(at: trim(bell))
+            let refused = catalogue.state.refusedUpdate(of: engine.value.group, in: view)
+            engine.value.leave(at: trim(bell), dropping: refused)
         }
     }
 
@@ -83,7 +84,7 @@ extension PollerLoop {
             copiesMessages: true,
             members: view.members,
             missingMethods: MissingMethods(), level: 1, isWhole: catalogue.isWhole,
-            sources: view.members.filter { $0.rank != view.rank }, change: nil, canary: nil
+            sources: view.members.filter { $0.rank != view.rank }, change: nil, canary: nil, mixesBuilds: false
         )
     }
 

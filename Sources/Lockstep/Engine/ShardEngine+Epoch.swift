@@ -7,16 +7,17 @@ extension ShardEngine {
     mutating func enter(_ part: GroupPart, in view: View, on fabric: any Fabric, isSuspended: Bool, rules: Rules) {
         precondition(active == nil, "a shard must leave a view before it enters the next")
         let mirrors = part.layout.members.map { fabric.mirror(of: $0.peer) }
-        let core = OrderedMulticast(
+        var core = OrderedMulticast(
             layout: part.layout, region: fabric.region, mirrors: mirrors, delivery: delivery,
             copies: part.copiesMessages, canary: part.canary, rules: rules, positionMax: positionMax
         )
+        if part.mixesBuilds { core.beginScreening() }
         let own = OwnMessages(member: part.layout.me, isCanary: core.isCanary, runningMark: core.runningMark)
         let isWhole = part.isWhole || isRestored || !replica.hasState || !rules.contains(.transfer)
         if !isWhole, backlog == nil { backlog = Backlog() }
         active = ThreadBound(
             Active(
-                core: core, own: own, view: view, part: part,
+                core: core, own: own, view: view, part: part, screen: part.mixesBuilds ? screen : nil,
                 others: part.layout.others, partition: part.partition, isSuspended: isSuspended,
                 needsLease: view.canGoOn(without: part.members)
             )
@@ -89,10 +90,10 @@ extension ShardEngine {
     }
 
     /// Delivers exactly to the trim, and keeps what was dropped of this node's messages for the next view.
-    mutating func leave(at trim: Decision.Trim) {
+    mutating func leave(at trim: Decision.Trim, dropping refused: RefusedUpdate?) {
         guard let active else { return }
         do throws(ProtocolError) {
-            if !hasFailed { try end(active, at: trim) }
+            if !hasFailed { try end(active, at: trim, dropping: refused) }
         } catch {
             fail(error)
         }
@@ -101,11 +102,13 @@ extension ShardEngine {
         serveStateRequests()
     }
 
-    private mutating func end(_ active: ThreadBound<Active>, at trim: Decision.Trim) throws(ProtocolError) {
+    private mutating func end(_ active: ThreadBound<Active>, at trim: Decision.Trim, dropping refused: RefusedUpdate?)
+        throws(ProtocolError)
+    {
         replica.noteEnd()
         try active.value.end(at: trim, replica, &backlog)
         if active.value.core.isCanary { active.value.showResults(of: replica) }
-        queue.leaveView(dropped: try active.value.takeDropped())
+        queue.leaveView(dropped: try active.value.takeDropped(but: refused))
         for query in active.value.own.unmarked.takeAll() { queue.ask(query) }
     }
 
@@ -197,9 +200,16 @@ extension ShardEngine.Active {
         }
     }
 
-    fileprivate mutating func takeDropped() throws(ProtocolError) -> Carryover {
+    fileprivate mutating func takeDropped(but refused: RefusedUpdate?) throws(ProtocolError) -> Carryover {
         var dropped = Carryover()
-        try core.takeDropped { payload in dropped.append(payload, waiting: own.takeNext()) }
+        try core.takeDropped { message in
+            let waiting = own.takeNext()
+            guard let refused, refused.position == message.position else {
+                return dropped.append(message.payload, waiting: waiting)
+            }
+            if case .reply(let reply) = waiting { reply.fail(refused.error(for: message.payload)) }
+            RefusedUpdate.placeholder.withUnsafeBytes { dropped.append($0, waiting: nil) }
+        }
         own.failUnstable()
         return dropped
     }

@@ -12,6 +12,8 @@ struct ShardEngine: ~Copyable {
     let placement: ReplicaPlacement
     let delivery: OrderedMulticast.DeliveryOrder
     let positionMax: UInt64
+    /// Nil for the catalogue.
+    let screen: ArgumentScreen?
     /// Nil until every member hosts the group.
     var active: ThreadBound<Active>?
     private var hasWaiters = false
@@ -41,6 +43,8 @@ struct ShardEngine: ~Copyable {
         var own: OwnMessages
         let view: View
         let part: GroupPart
+        /// Nil if all replicas run the same build.
+        let screen: ArgumentScreen?
         let others: PeerSet
         let partition: Int
         /// False once the view is wedged: nothing is sent any more.
@@ -66,8 +70,9 @@ struct ShardEngine: ~Copyable {
     init(
         group: GroupID, queue: SendQueue, placement: ReplicaPlacement = .everyone,
         delivery: OrderedMulticast.DeliveryOrder = .total, positionMax: UInt64 = OrderedMulticast.positionMax,
-        replica: any Replica
+        screen: ArgumentScreen? = nil, replica: any Replica
     ) {
+        self.screen = screen
         self.group = group
         self.queue = queue
         self.placement = placement
@@ -259,6 +264,7 @@ extension ShardEngine.Active {
         }
         let hasSent = sendCommitted(queue)
         core.observe()
+        if let screen { try core.screen { [view] in screen.accepts($0, in: view) } }
         let hasPushed = push(to: fabric)
         if part.canary != nil { core.followCanary() }
         if try backlog?.keep(from: &core) != nil {

@@ -24,9 +24,8 @@ extension ActorReplica {
 
     /// Passes over a message, as every replica does at this place: the process of the canary ended while it ran there.
     func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
-        let number = counts.value.executed[message.sender]
-        counts.value.skipped = (message.sender, number)
-        counts.value.executed[message.sender] = number + 1
+        counts.value.executed[message.sender] += 1
+        counts.value.noteSkipped(of: message.sender)
         guard let header = CallHeader(message.payload) else {
             // The message only marks the place of queries, which the canary has not run.
             if case .queries(let queries) = waiting { for query in queries { queue.ask(query) } }

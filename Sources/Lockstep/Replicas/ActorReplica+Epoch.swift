@@ -11,7 +11,7 @@ extension ActorReplica {
             history.value.begin(view)
         }
         epoch = (view, replicas, level)
-        (counts.value.executed, counts.value.skipped) = (Array(repeating: 0, count: replicas.count), nil)
+        (counts.value.executed, counts.value.skipped) = (Array(repeating: 0, count: replicas.count), [])
         counts.value.shown = counts.value.executed
         system.enter(view, replicas, at: level)
     }
@@ -33,6 +33,7 @@ extension ActorReplica {
             guard let epoch, call.view == epoch.view.number,
                 let place = epoch.replicas.firstIndex(where: { $0.rank == call.rank })
             else { return .unknown }
+            if counts.value.skipped.contains(where: { $0 == (place, call.number) }) { return .notExecuted }
             let executed = counts.value.isHeld ? counts.value.shown : counts.value.executed
             if executed[place] > call.number { return .executed }
             return isOver ? .unknown : .pending

@@ -248,7 +248,10 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
             return
         }
         guard !message.payload.isEmpty else { return }
-        guard let header = CallHeader(message.payload) else { return pending?.fail(Self.unreadable) ?? () }
+        guard let header = CallHeader(message.payload) else {
+            if message.payload.elementsEqual(RefusedUpdate.placeholder) { counts.value.noteSkipped(of: message.sender) }
+            return pending?.fail(Self.unreadable) ?? ()
+        }
         progress.begin(method: header.method, size: message.payload.count)
         let start = pace.value.begin(header.method)
         defer { if let start { pace.value.end(header.method, begunAt: start) } }

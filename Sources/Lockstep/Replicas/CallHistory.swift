@@ -13,8 +13,8 @@ struct CallHistory {
         let incarnation: UInt64
         /// How many of its messages were delivered. It sends the others again in the next view, in their order.
         let delivered: UInt64
-        /// The number of its message that all replicas have passed over.
-        let skipped: UInt64?
+        /// The numbers of its messages that all replicas have passed over.
+        let skipped: [UInt64]
         /// Nil if it is not in the next view.
         var rankAfter: Int?
     }
@@ -30,7 +30,7 @@ struct CallHistory {
     mutating func note(_ view: View, _ replicas: [View.Member], _ counts: ReplicaCounts) {
         var members: [Int: Member] = [:]
         for (place, replica) in replicas.enumerated() {
-            let skipped = counts.skipped.flatMap { $0.place == place ? $0.number : nil }
+            let skipped = counts.skipped.compactMap { $0.place == place ? $0.number : nil }
             members[replica.rank] = Member(
                 incarnation: replica.incarnation, delivered: counts.executed[place], skipped: skipped)
         }
@@ -54,7 +54,7 @@ struct CallHistory {
         for ended in views where ended.view == call.view {
             guard let member = ended.members[call.rank] else { return .ended(.unknown) }
             if call.number < member.delivered {
-                return .ended(call.number == member.skipped ? .notExecuted : .executed)
+                return .ended(member.skipped.contains(call.number) ? .notExecuted : .executed)
             }
             guard let rank = member.rankAfter else { return .ended(.notExecuted) }
             call = MessageID(view: ended.view + 1, rank: rank, number: call.number - member.delivered)

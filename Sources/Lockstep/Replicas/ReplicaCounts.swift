@@ -12,6 +12,9 @@ struct ReplicaCounts {
     var isHeld = false
     /// The value of ``executed`` before those updates.
     var shown: [UInt64] = []
-    /// The message that all replicas have passed over at the end of the view, by its sender's place and its number.
-    var skipped: (place: Int, number: UInt64)?
+    /// The messages of this view that all replicas have passed over, by their senders' places and their numbers.
+    var skipped: [(place: Int, number: UInt64)] = []
+
+    /// Notes that the last message that was counted of a sender has not run.
+    mutating func noteSkipped(of place: Int) { skipped.append((place, executed[place] - 1)) }
 }

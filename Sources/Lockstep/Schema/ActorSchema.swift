@@ -45,6 +45,10 @@ public struct ActorSchema: Sendable, Hashable, Codable {
         public let signature: [String]
         /// The name of the type of the errors, if the method names one.
         public let failure: String?
+        /// The types of the parameters, in the process that has the actor; none in a schema that was received.
+        var parameters = ParameterTypes()
+
+        private enum CodingKeys: CodingKey { case number, name, oldName, kind, signature, failure }
 
         /// The ways in which a method's calls run.
         public enum Kind: String, Sendable, Hashable, Codable {

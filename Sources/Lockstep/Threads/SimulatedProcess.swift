@@ -27,15 +27,18 @@ package final class SimulatedProcess: Sendable {
     }
 
     private let state: Mutex<State>
+    /// The seed of the process, which for a node is its incarnation.
+    package let seed: UInt64
 
     /// - Parameter seed: Decides the random numbers of the process.
     package init(seed: UInt64) {
         state = Mutex(State(random: UpdateRandom(seed: seed)))
+        self.seed = seed
         _ = Self.takesJobs
     }
 
     /// The process whose code runs on this thread; nil outside a simulation.
-    static var current: SimulatedProcess? { lockstep_simulated_process().map(process) }
+    package static var current: SimulatedProcess? { lockstep_simulated_process().map(process) }
 
     private static func process(_ pointer: UnsafeMutableRawPointer) -> SimulatedProcess {
         Unmanaged<SimulatedProcess>.fromOpaque(pointer).takeUnretainedValue()

@@ -78,6 +78,7 @@ final class CallProgram: Program, @unchecked Sendable {
     private func host(_ place: Int) async {
         let caller = callers[place]
         var options = GroupOptions()
+        options.build = process.world.scenario.mixesBuilds ? NovelCall.build : 0
         options.usesCanary = process.world.scenario.usesCanary
         do {
             let handle = try await engine.member.host(caller.group, placement: caller.placement, options: options) {
@@ -125,7 +126,10 @@ final class CallProgram: Program, @unchecked Sendable {
 
     func call(_ group: Int, count: Int) {
         for _ in 0..<count {
-            want(group) { [self] in try await call($1) { [handle = $0] in try await handle.add($0) } }
+            let isNovel = process.world.scenario.mixesBuilds && process.world.random.oneIn(8)
+            want(group) { [self] handle, book in
+                try await call(book) { try await isNovel ? handle.add(novel: NovelCall($0)) : handle.add($0) }
+            }
         }
     }
 

@@ -19,6 +19,9 @@ distributed actor Chronicle {
         return calls.count
     }
 
+    /// Adds a call that the old build cannot decode.
+    distributed func add(novel call: NovelCall) -> Int { add(call.number) }
+
     /// Ends each process that runs it.
     distributed func fail(_ call: UInt64) -> Int {
         run(call, true)
@@ -28,4 +31,22 @@ distributed actor Chronicle {
 
     @Query
     distributed func all() -> [UInt64] { calls }
+}
+
+/// An argument that only the new build decodes. Nodes with even incarnations run the old one.
+struct NovelCall: Codable {
+    struct Unknown: Error {}
+
+    let number: UInt64
+
+    /// The build of the simulated process that runs: 0 for the old one.
+    static var build: UInt64 { (SimulatedProcess.current?.seed ?? 1) % 2 }
+
+    init(_ number: UInt64) { self.number = number }
+
+    init(from decoder: any Decoder) throws {
+        number = try decoder.container(keyedBy: CodingKeys.self).decode(UInt64.self, forKey: .number)
+        // Schemas are found with 0, and show no difference.
+        if number > 0, Self.build == 0 { throw Unknown() }
+    }
 }

@@ -57,6 +57,8 @@ package struct ClusterScenario: Sendable {
     package var clocksStop = false
     /// True if one replica runs each update before the others.
     package var usesCanary = false
+    /// True if some nodes cannot decode some of the updates.
+    package var mixesBuilds = false
     /// The nodes that do not vote.
     package var readers: Set<Int> = []
 

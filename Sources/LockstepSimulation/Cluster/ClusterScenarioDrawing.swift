@@ -39,6 +39,7 @@ extension ClusterScenario {
         if faults.isSuperset(of: [.crash, .pause]), other.oneIn(scenario.isCoherent ? 2 : 4) {
             scenario.drawBadUpdates(&other)
         }
+        scenario.mixesBuilds = faults.contains(.restart) && other.oneIn(5)
         return scenario
     }
 

@@ -1,0 +1,90 @@
+import CLockstep
+import LockstepTesting
+import Testing
+
+@testable import Lockstep
+
+private struct TooMany: Error {}
+
+/// Two releases with equal schemas, of which the old one refuses large orders as it decodes them.
+private enum Old {
+    struct Order: Codable {
+        let count: Int
+
+        init(from decoder: any Decoder) throws {
+            count = try decoder.container(keyedBy: CodingKeys.self).decode(Int.self, forKey: .count)
+            if count > 10 { throw TooMany() }
+        }
+    }
+
+    @Replicated
+    distributed actor Shop {
+        private var counts: [Int] = []
+
+        distributed func add(_ order: Order) { counts.append(order.count) }
+
+        @Query distributed func orders() -> [Int] { counts }
+    }
+}
+
+private enum New {
+    struct Order: Codable { let count: Int }
+
+    @Replicated
+    distributed actor Shop {
+        private var counts: [Int] = []
+
+        distributed func add(_ order: Order) { counts.append(order.count) }
+
+        @Query distributed func orders() -> [Int] { counts }
+    }
+}
+
+@Suite("Members whose builds decode differently", .timeLimit(.minutes(1)))
+struct MixedBuildTests {
+    @Test("run an update only when all of them can decode it", arguments: [nil] + CanarySetting.allCases)
+    func undecodableUpdate(setting: CanarySetting?) async throws {
+        var (cluster, options) = ((setting ?? .oneHost).cluster, setting?.options ?? GroupOptions())
+        cluster.pollers = { _ in .count(2) }
+        options.poller = 1
+        let nodes = try await cluster.found()
+        let shops = try await hostEverywhere("shop", on: Array(nodes[...1]), options: options) {
+            New.Shop(actorSystem: $0)
+        }
+        let old = try await nodes[2].host("shop", options: options) { Old.Shop(actorSystem: $0) }
+        let counts = [1, 11, 2, 12, 3]
+        var calls: [Call<Void>] = []
+        for count in counts { calls.append(try await shops[1].pipeline.add(New.Order(count: count))) }
+        try await calls[4].value
+        #expect(try await [old.orders(), shops[0].orders()] == [[1, 2, 3], [1, 2, 3]])
+        for (count, call) in zip(counts, calls) {
+            #expect(await code { try await call.value } == (count > 10 ? .decodingFailed : nil))
+            #expect(try await old.group.outcome(of: try #require(call.id)) == (count > 10 ? .notExecuted : .executed))
+        }
+        await nodes[2].leave()
+        _ = try await nodes[1].view { $0.members.count == 2 }
+        try await shops[1].add(New.Order(count: 11))
+        #expect(try await shops[0].orders() == [1, 2, 3, 11])
+        await leave(nodes)
+    }
+
+    @Test("tell a client which member refuses its update")
+    func ofAClient() async throws {
+        let cluster = TestCluster(size: 2)
+        let nodes = try await cluster.found()
+        _ = try await nodes[0].host("shop") { New.Shop(actorSystem: $0) }
+        let old = try await nodes[1].host("shop") { Old.Shop(actorSystem: $0) }
+        let client = try await cluster.connect()
+        let shop = try await client.group(New.Shop.self, "shop")
+        let refused = try await shop.pipeline.add(New.Order(count: 11))
+        try await shop.add(New.Order(count: 1))
+        let error = await #expect(throws: LockstepError.self) { try await refused.value }
+        #expect(error?.message.hasPrefix(#"The member "b" cannot decode the arguments of "add(_:)": TooMany"#) == true)
+        #expect(try await [old.orders(), shop.orders()] == [[1], [1]])
+        await client.close()
+        await leave(nodes)
+    }
+
+    @Test("are told apart by the build ID of their programs")
+    func buildID() { #expect(lockstep_build_id() != 0) }
+}
