@@ -18,7 +18,7 @@ struct Backlog {
     /// True from when the state comes.
     private(set) var hasState = false
     /// True if nothing will be executed, because the state could not be taken.
-    private var isDiscarding = false
+    private(set) var isDiscarding = false
 
     private enum Entry {
         case view(View, GroupPart)

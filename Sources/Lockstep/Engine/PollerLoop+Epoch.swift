@@ -28,7 +28,7 @@ extension PollerLoop {
         _ next: View, _ catalogue: CatalogueCopy? = nil, trim: (_ shard: Int) -> Decision.Trim,
         connect: (any Fabric) -> Void
     ) {
-        leaveView(trim)
+        leaveView(trim, catalogue)
         connect(fabric)
         changes = (self.catalogue.state.isSearching ? changes : []) + [next.change].compactMap(\.self)
         view = next
@@ -43,11 +43,11 @@ extension PollerLoop {
         afterCatalogue()
     }
 
-    private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim) {
+    private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim, _ told: CatalogueCopy?) {
         // The catalogue is the first: what it delivers may begin groups, but only in the next view.
         for engine in shards.value.engines {
             guard let engine, let bell = engine.value.active?.value.part.bell else { continue }
-            let refused = catalogue.state.refusedUpdate(of: engine.value.group, in: view)
+            let refused = (told ?? catalogue).state.refusedUpdate(of: engine.value.group, in: view)
             engine.value.leave(at: trim(bell), dropping: refused)
         }
     }

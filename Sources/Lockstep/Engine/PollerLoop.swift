@@ -420,6 +420,8 @@ final class PollerLoop {
             guard let engine = shards.value[shard], work.value.jobs.isEmpty, mayHelp(shard) else { break }
             shards.value.forgetChanged()
             guard turnOfTask(engine, shard) else {
+                // A command that the turn has left woke no thread.
+                guard !poller.isWorkLeft else { break }
                 guard engine.value.isAwaited else { return true }
                 shards.value.noteAwaited(shard)
                 return engine.value.deadline ?? .max >= sleepLimit

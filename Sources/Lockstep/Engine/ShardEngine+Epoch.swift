@@ -108,7 +108,7 @@ extension ShardEngine {
         replica.noteEnd()
         try active.value.end(at: trim, replica, &backlog)
         if active.value.core.isCanary { active.value.showResults(of: replica) }
-        queue.leaveView(dropped: try active.value.takeDropped(but: refused))
+        queue.leaveView(dropped: try active.value.takeDropped(but: refused, queue.questions))
         for query in active.value.own.unmarked.takeAll() { queue.ask(query) }
     }
 
@@ -200,14 +200,20 @@ extension ShardEngine.Active {
         }
     }
 
-    fileprivate mutating func takeDropped(but refused: RefusedUpdate?) throws(ProtocolError) -> Carryover {
+    fileprivate mutating func takeDropped(but refused: RefusedUpdate?, _ questions: Questions) throws(ProtocolError)
+        -> Carryover
+    {
         var dropped = Carryover()
         try core.takeDropped { message in
             let waiting = own.takeNext()
             guard let refused, refused.position == message.position else {
                 return dropped.append(message.payload, waiting: waiting)
             }
-            if case .reply(let reply) = waiting { reply.fail(refused.error(for: message.payload)) }
+            let error = refused.error(for: message.payload)
+            waiting?.fail(error, queries: error)
+            if let question = CallHeader(message.payload)?.question(in: message.payload) {
+                questions.finish(question, because: error)
+            }
             RefusedUpdate.placeholder.withUnsafeBytes { dropped.append($0, waiting: nil) }
         }
         own.failUnstable()

@@ -264,7 +264,10 @@ extension ShardEngine.Active {
         }
         let hasSent = sendCommitted(queue)
         core.observe()
-        if let screen { try core.screen { [view] in screen.accepts($0, in: view) } }
+        if let screen {
+            let runsNothing = backlog?.isDiscarding == true
+            try core.screen { [view] in runsNothing || screen.accepts($0, in: view) }
+        }
         let hasPushed = push(to: fabric)
         if part.canary != nil { core.followCanary() }
         if try backlog?.keep(from: &core) != nil {

@@ -61,6 +61,9 @@ struct MixedBuildTests {
             #expect(await code { try await call.value } == (count > 10 ? .decodingFailed : nil))
             #expect(try await old.group.outcome(of: try #require(call.id)) == (count > 10 ? .notExecuted : .executed))
         }
+        for answer in try await shops[0].all.add(New.Order(count: 13)) {
+            #expect(await code { try answer.value } == .decodingFailed)
+        }
         await nodes[2].leave()
         _ = try await nodes[1].view { $0.members.count == 2 }
         try await shops[1].add(New.Order(count: 11))
