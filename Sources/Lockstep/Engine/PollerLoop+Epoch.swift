@@ -228,6 +228,9 @@ extension PollerLoop {
             others.run({ _ in }) { [membership, view] _ in membership.noteCatalogue(in: view.number) }
         } else {
             announce(.restored(group: group.name))
+            if isWedged, let bell = engine.value.active?.value.part.bell {
+                membership.noteRestored(group: bell, in: view.number)
+            }
         }
     }
 
@@ -247,6 +250,9 @@ protocol MembershipPort: Sendable {
 
     /// This node has got the catalogue of a view, to which it came later than others.
     func noteCatalogue(in view: UInt64)
+
+    /// This node has got the state of a group in a view that it has wedged.
+    func noteRestored(group: Int, in view: UInt64)
 
     /// A replica needs the state of its group, from any of these.
     func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64)

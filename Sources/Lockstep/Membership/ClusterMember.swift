@@ -371,6 +371,8 @@ final class ClusterMember: MembershipHost, MembershipPort {
 
     func requestView(in view: UInt64) { driver.tell(.requestView(view)) }
 
+    func noteRestored(group: Int, in view: UInt64) { driver.tell(.restored(group: group, view: view)) }
+
     func noteCatalogue(in view: UInt64) { driver.tell(.installed(view: view)) }
 
     func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64) {

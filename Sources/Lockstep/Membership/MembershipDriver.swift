@@ -24,6 +24,8 @@ final class MembershipDriver: Sendable {
         case connected(MemberRecord, any PeerMemory)
         /// Every shard is frozen.
         case wedged(WedgeReport)
+        /// The state of a group has come after that.
+        case restored(group: Int, view: UInt64)
         case installed(view: UInt64)
         /// This learner wants to be a member.
         case ready

@@ -74,6 +74,7 @@ final class MembershipLoop {
         switch order {
         case .connected(let record, let mirror): connect(record, mirror)
         case .wedged(let report): machine.value.noteWedged(report)
+        case .restored(let group, let view): machine.value.noteRestored(group: group, in: view)
         case .installed(let view): machine.value.noteInstalled(view)
         case .ready: machine.value.noteReady()
         case .requestView(let view): machine.value.noteChangeWanted(in: view)

@@ -131,6 +131,7 @@ package final class SimulatedMember: @unchecked Sendable {
         case view(after: UInt64)
         /// This node has all that it needs to be in a view.
         case hasCatalogue(view: UInt64)
+        case restored(group: Int, view: UInt64)
         /// Another node, known by its incarnation, is to be told something.
         case message(Message, to: UInt64)
         /// This node leaves, because it cannot be a member or because others have what it has; or it has to stay.
@@ -275,6 +276,8 @@ package final class SimulatedMember: @unchecked Sendable {
         // The membership.
 
         func requestView(in view: UInt64) { requests.append(.view(after: view)) }
+
+        func noteRestored(group: Int, in view: UInt64) { requests.append(.restored(group: group, view: view)) }
 
         func noteCatalogue(in view: UInt64) { requests.append(.hasCatalogue(view: view)) }
 

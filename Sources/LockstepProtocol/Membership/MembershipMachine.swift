@@ -51,6 +51,8 @@ package struct MembershipMachine: ~Copyable {
     var own: OwnMembershipRow
     /// The host's word on an update that takes long here. The other members read it with ``stall(of:)``.
     package var stall: UInt64 = 0
+    /// The groups whose state came after this member had frozen the shards of a view.
+    private var restoredLate: (view: UInt64, groups: Set<Int>) = (0, [])
     var ballots = Ballots()
     var effects: [MembershipEffect] = []
     private var reportedMajority = true
@@ -154,10 +156,28 @@ package struct MembershipMachine: ~Copyable {
     /// All shards of the view are frozen.
     package mutating func noteWedged(_ report: WedgeReport) {
         guard role == .member, phase == .wedging else { return }
-        own.write(report.words, to: \.report, number: 0, of: view.number)
+        publish(report)
         own.write(1, at: \.wedged, of: view.number)
         promise(max(highestPromise, UInt64(leader ?? rank) + 1))
         phase = .wedged
+    }
+
+    /// Notes that this member has got the state of a group after it froze its shards. The leader may be waiting for a holder, so the
+    /// report is written again, with the same finals.
+    package mutating func noteRestored(group: Int, in number: UInt64) {
+        guard role == .member, view.number == number else { return }
+        if restoredLate.view != number { restoredLate = (number, []) }
+        restoredLate.groups.insert(group)
+        if phase == .wedged, let report = ownSlot.report { publish(report) }
+    }
+
+    private mutating func publish(_ report: WedgeReport) {
+        var report = report
+        for (index, holders) in report.holders.enumerated()
+        where restoredLate.view == view.number && restoredLate.groups.contains(holders.group) {
+            report.holders[index].known.insert(me.peer)
+        }
+        own.write(report.words, to: \.report, number: 0, of: view.number)
     }
 
     /// The host has installed the view, with all the state that it needs. Once it has reported its finals that is too late.

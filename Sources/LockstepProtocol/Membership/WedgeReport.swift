@@ -30,7 +30,7 @@ package struct StateHolders: Hashable, Sendable {
     /// The number that all members know the group's shard by.
     package let group: Int
     /// The members that have the state.
-    package let known: PeerSet
+    package var known: PeerSet
     /// The members that were being given it, and may have all of it.
     package let possible: PeerSet
 

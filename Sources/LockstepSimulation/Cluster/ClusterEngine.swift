@@ -263,6 +263,7 @@ final class ClusterEngine: @unchecked Sendable {
     private func follow(_ request: SimulatedMember.Request) {
         switch request {
         case .view(let number): process.tell(.changeWanted(view: number))
+        case .restored(let group, let view): process.tell(.restored(group: group, view: view))
         case .hasCatalogue(let number): process.tell(.installed(view: number))
         case .message(let message, let node): process.send(message, to: node)
         case .leave(let mayLeave):

@@ -46,6 +46,7 @@ final class ClusterProcess {
         case leave(Bool)
         case wedged(WedgeReport)
         case installed(view: UInt64)
+        case restored(group: Int, view: UInt64)
         case changeWanted(view: UInt64)
         case message(SimulatedMember.Message, from: ClusterProcess)
     }
@@ -263,6 +264,9 @@ final class ClusterProcess {
             let holders = report.holders.map { "; only \($0.known.map(\.index)) have group \($0.group)" }
             note("has wedged at \(report.finals.map(\.position))\(holders.joined())")
             machine?.noteWedged(report)
+        case .restored(let group, let view):
+            note("has got group \(group) after it wedged")
+            machine?.noteRestored(group: group, in: view)
         case .installed(let view):
             note("has installed view \(view)")
             machine?.noteInstalled(view)

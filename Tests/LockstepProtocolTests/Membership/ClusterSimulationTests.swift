@@ -41,8 +41,8 @@ struct ClusterSimulationTests {
     /// 199: a silent member was left out that alone had the state. 399: a group had just begun, with one replica that was left out
     /// before the others knew. 634: a query that was asked again in the next view ended later than its deadline. 1524 and 2407: a
     /// member left with the only state, which a newcomer was about to ask for. 5376: a group was given up whose state a newcomer had
-    /// just received.
-    @Test("pass what early versions failed", arguments: [199, 399, 634, 1524, 2407, 5376] as [UInt64])
+    /// just received. 397: a view waited for a silent holder whose state a wedged member had got since.
+    @Test("pass what early versions failed", arguments: [199, 397, 399, 634, 1524, 2407, 5376] as [UInt64])
     func formerFailures(seed: UInt64) {
         #expect(ClusterSimulation(seed: seed).run().violation == nil)
     }

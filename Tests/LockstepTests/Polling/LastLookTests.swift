@@ -74,6 +74,7 @@ private final class ScriptedFabric: Fabric {
 /// The membership of a view that never changes.
 private struct FixedView: MembershipPort {
     func requestView(in view: UInt64) {}
+    func noteRestored(group: Int, in view: UInt64) {}
     func noteCatalogue(in view: UInt64) {}
     func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64) {}
     func transfer(to shard: Int) -> StateProgress? { nil }
