@@ -18,7 +18,7 @@ public struct Call<Value>: Sendable {
     }
 
     @usableFromInline
-    init(_ sent: SentCall) { (reply, way) = (sent.reply, .member(sent.queue)) }
+    init(_ reply: PendingReply, through queue: SendQueue) { (self.reply, way) = (reply, .member(queue)) }
 
     init(_ update: ClientUpdate, decode: @escaping @Sendable ([UInt8]) throws -> Value) {
         (reply, way) = (update.reply, .client(ClientResults(update, decode)))

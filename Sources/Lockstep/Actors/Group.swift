@@ -86,7 +86,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func update<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Result {
-        if let sent = try await send(method, isAwaited: true, arguments) { return try await sent.reply.value() }
+        if let reply = try await trySend(method, isAwaited: true, arguments)?.reply() { return try await reply.value() }
         return try await updateAsClient(method, arguments)
     }
 
@@ -95,8 +95,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func update(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {
-        if let sent = try await send(method, isAwaited: true, arguments) {
-            return try await sent.reply.value(as: Void.self)
+        if let reply = try await trySend(method, isAwaited: true, arguments)?.reply() {
+            return try await reply.value(as: Void.self)
         }
         try await updateAsClient(method, arguments)
     }
@@ -108,9 +108,9 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func begin<Result: Codable & Sendable>(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Call<Result> {
-        if let sent = try await send(method, isAwaited: false, arguments) {
+        if let reply = try await trySend(method, isAwaited: false, arguments)?.reply() {
             if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
-            return Call(sent)
+            return Call(reply, through: queue)
         }
         return try await beginAsClient(method, arguments)
     }
@@ -120,32 +120,26 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     public nonisolated(nonsending) func begin(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> Call<Void> {
-        if let sent = try await send(method, isAwaited: false, arguments) {
+        if let reply = try await trySend(method, isAwaited: false, arguments)?.reply() {
             if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
-            return Call(sent)
+            return Call(reply, through: queue)
         }
         return try await beginAsClient(method, arguments)
     }
 
-    /// Sends an update of a member; nil if this is a client. Most find room for it at once, and so they need no
-    /// asynchronous function but their own.
-    @inlinable @inline(__always)
-    nonisolated(nonsending) func send(
-        _ method: UInt32, isAwaited: Bool, _ arguments: (inout CallArguments) throws -> Void
-    ) async throws -> SentCall? {
-        switch try sendNow(method, isAwaited: isAwaited, arguments) {
-        case .sent(let sent): return sent
-        case .unsent(let call): return try await call.send()
-        case nil: return nil
-        }
+    /// The queue of a member, which this must be.
+    @usableFromInline var queue: SendQueue {
+        guard case .member(let channel) = way else { preconditionFailure("a client has no ring") }
+        return channel.current.queue
     }
 
+    /// Sends an update of a member if its ring has room; nil if this is a client.
     @usableFromInline
-    func sendNow(
+    func trySend(
         _ method: UInt32, isAwaited: Bool, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> SendAttempt? {
         guard case .member(let channel) = way else { return nil }
-        return try channel.sendNow(method, isAwaited: isAwaited, within: timeout, arguments)
+        return try channel.trySend(method, isAwaited: isAwaited, within: timeout, arguments)
     }
 
     @usableFromInline

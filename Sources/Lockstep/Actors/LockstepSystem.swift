@@ -240,7 +240,7 @@ public final class LockstepSystem: DistributedActorSystem {
     ) async throws -> Res
     where Act: DistributedActor, Act.ID == GroupID, Err: Error, Res: Codable & Sendable {
         let (channel, method) = try find(target, of: actor)
-        return try await channel.queue.outcome(of: send(invocation, to: channel, method))
+        return try await channel.queue.outcome(of: begin(invocation, to: channel, method))
     }
 
     /// Runs a method of the group that has no result.
@@ -248,15 +248,15 @@ public final class LockstepSystem: DistributedActorSystem {
         on actor: Act, target: RemoteCallTarget, invocation: inout LockstepInvocationEncoder, throwing: Err.Type
     ) async throws where Act: DistributedActor, Act.ID == GroupID, Err: Error {
         let (channel, method) = try find(target, of: actor)
-        try await channel.queue.outcome(of: send(invocation, to: channel, method), as: Void.self)
+        try await channel.queue.outcome(of: begin(invocation, to: channel, method), as: Void.self)
     }
 
-    private func send(
+    private func begin(
         _ invocation: LockstepInvocationEncoder, to channel: CallChannel, _ method: ActorSchema.Method
     ) async throws -> PendingReply {
         let arguments: (inout CallArguments) -> Void = { $0.add(encoded: invocation.arguments) }
         switch method.kind {
-        case .update: return try await channel.send(method.number, arguments).reply
+        case .update: return try await channel.trySend(method.number, isAwaited: false, arguments).reply()
         case .query: return try channel.ask(method.number, .linearizable, arguments)
         case .direct:
             throw LockstepError(

@@ -29,7 +29,7 @@ public struct Outlet: Sendable {
             }
         case .group(let system, let target):
             return try system.leave { id, now, effects in
-                try call.begin(forwarded: method, as: id, stamp: now.nanoseconds)
+                try call.begin(.forwarded, method, origin: id, stamp: now.nanoseconds)
                 try call.addAll(arguments)
                 try effects.outbox.add(Outbox.Entry(target: target, bytes: call.bytes), at: id.place)
             }

@@ -38,7 +38,7 @@ extension CallChannel {
             call.begin(
                 number, as: changesNothing ? .askedQuery : .askedUpdate, question: question, baggage: baggage)
             try call.addAll(arguments)
-            try await send(number, call, nil, deadline: deadline)
+            try await queue.send(call, nil, deadline: deadline)
         } catch {
             queue.questions.finish(question, because: CallChannel.noAnswer("It was not asked"))
             throw error

@@ -12,7 +12,7 @@ extension CallChannel {
         guard let target = present.replicas.first(where: { $0.incarnation == member.incarnation }) else {
             throw MemberCalls.notMember(member, group)
         }
-        try queue.checkMissing { missing throws(LockstepError) in try check(number, missing) }
+        try queue.unavailableMethods.check(number)
         let isQuery = method(number)?.isQuery == true
         let calls = memberCalls
         var call = CallArguments()

@@ -85,80 +85,37 @@ final class CallChannel: Sendable {
     /// The method of a full name, nil if the actor has none, or several of other types.
     func method(named name: String) -> ActorSchema.Method? { namedMethods[name] }
 
-    /// Encodes an update and sends it as soon as there is room for it.
-    nonisolated(nonsending) func send(
-        _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
-    ) async throws -> SentCall {
-        switch try sendNow(method, isAwaited: false, arguments) {
-        case .sent(let sent): sent
-        case .unsent(let call): try await call.send()
-        }
-    }
-
-    /// Sends an encoded call as soon as there is room for it.
-    nonisolated(nonsending) func send(
-        _ method: UInt32, _ call: CallArguments, _ reply: PendingReply?, deadline: Int64
-    ) async throws {
-        try await queue.send(call, reply, deadline: deadline) { missing throws(LockstepError) in
-            try check(method, missing)
-        }
-    }
-
-    /// Encodes an update and sends it if there is room for it now. `isAwaited` says that the task waits for the outcome
-    /// next.
-    func sendNow(
-        _ method: UInt32, isAwaited: Bool, within timeout: Int64 = .max,
-        _ arguments: (inout CallArguments) throws -> Void
+    /// Encodes an update, and sends it if the ring has room for it now.
+    ///
+    /// - Parameter isAwaited: True if the task waits for the outcome next.
+    func trySend(
+        _ method: UInt32, isAwaited: Bool, within timeout: Int64 = .max, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> SendAttempt {
         guard !isSuperseded.load(ordering: .acquiring) else {
-            return try current.sendNow(method, isAwaited: isAwaited, within: timeout, arguments)
+            return try current.trySend(method, isAwaited: isAwaited, within: timeout, arguments)
         }
         try Task.checkCancellation()
         return try withUnsafeTemporaryAllocation(byteCount: Self.scratchSize, alignment: 8) { scratch in
             var call = CallArguments(lent: scratch)
             try encode(method, arguments, into: &call)
             let deadline = deadline(within: timeout)
-            if isAwaited, let reply = try sendAwaiting(method, call, deadline) {
-                return .sent(SentCall(reply: reply, queue: queue))
+            let caller: SendQueue.Caller = isAwaited ? .awaiting(deadline: deadline) : .pipelining(PendingReply(deadline: deadline))
+            if let reply = try queue.trySend(call, for: caller) { return .sent(reply) }
+            return .unsent { [queue, call = call.kept] in
+                let reply = PendingReply()
+                try await queue.send(call, reply, deadline: deadline)
+                return reply
             }
-            let reply = PendingReply()
-            reply.deadline = deadline
-            let isSent =
-                try call.withBytes { call in try queue.sendAtOnce(call, reply) } ?? sendInSteps(method, call, reply)
-            let sent = SentCall(reply: reply, queue: queue)
-            return isSent ? .sent(sent) : .unsent(UnsentCall(sent, on: self, method, call.kept))
         }
-    }
-
-    private func sendAwaiting(
-        _ method: UInt32, _ call: CallArguments, _ deadline: Int64
-    ) throws(LockstepError) -> PendingReply? {
-        try queue.sendAwaiting(call, deadline: deadline) { missing throws(LockstepError) in try check(method, missing) }
-    }
-
-    @inline(never)
-    private func sendInSteps(
-        _ method: UInt32, _ call: CallArguments, _ reply: PendingReply
-    ) throws(LockstepError) -> Bool {
-        try queue.sendNow(call, reply, deadline: reply.deadline) { missing throws(LockstepError) in
-            try check(method, missing)
-        }
-    }
-
-    func check(_ method: UInt32, _ missing: MissingMethods) throws(LockstepError) {
-        try missing.check(method, named: methods[method]?.name ?? ActorSchema.text(ofNumber: method))
     }
 
     /// Sends a call that an update of another group has left, and returns when it has run here.
     nonisolated(nonsending) func forward(_ message: [UInt8]) async throws {
-        guard let header = message.withUnsafeBytes({ CallHeader($0) }), let method = methods[header.method] else {
+        guard let header = message.withUnsafeBytes({ CallHeader($0) }), methods[header.method] != nil else {
             throw LockstepError(.schemaMismatch, "\(typeName) has no such method in this release.")
         }
         let reply = PendingReply()
-        try await queue.send(CallArguments(message: message), reply, deadline: deadline) {
-            missing throws(LockstepError) in
-            try missing.check(method.number, named: method.name)
-        }
+        try await queue.send(CallArguments(message: message), reply, deadline: deadline)
         try await queue.outcome(of: reply, as: Void.self)
     }
 
@@ -233,7 +190,7 @@ final class CallChannel: Sendable {
             return try await onReplica { $0.outcome(of: message, isOver: isOver) }
         case .client(let session, let sequence):
             let (record, reply) = (SessionRecord.withdraw(session, sequence: sequence), PendingReply(onCancel: .ends))
-            try await queue.send(.ofSession(record), reply, deadline: deadline(within: timeout)) { _ in }
+            try await queue.send(.ofSession(record), reply, deadline: deadline(within: timeout))
             return try await queue.outcome(of: reply)
         }
     }
@@ -322,5 +279,22 @@ final class CallChannel: Sendable {
     func close(because error: LockstepError) {
         let shard = shard
         queue.poller.run { $0.remove(shard: shard, because: error) }
+    }
+}
+
+/// The result of trying to send an update at once. Most find room, and so need no asynchronous function but their own.
+@usableFromInline
+enum SendAttempt {
+    case sent(PendingReply)
+    /// The ring was full. The closure sends the update as soon as there is room.
+    case unsent(nonisolated(nonsending) @Sendable () async throws -> PendingReply)
+
+    /// Returns the reply of the update when that is in the ring.
+    @inlinable @inline(__always)
+    nonisolated(nonsending) func reply() async throws -> PendingReply {
+        switch self {
+        case .sent(let reply): reply
+        case .unsent(let send): try await send()
+        }
     }
 }

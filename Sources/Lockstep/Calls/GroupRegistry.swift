@@ -85,9 +85,7 @@ final class GroupRegistry: Sendable {
             do {
                 let reply = PendingReply()
                 let update = try CatalogueUpdate.host(registration).encoded()
-                try await catalogueQueue.send(update, reply, deadline: now().deadline(after: callTimeout.nanoseconds)) {
-                    _ in
-                }
+                try await catalogueQueue.send(update, reply, deadline: callTimeout.deadline)
                 return try await catalogueQueue.outcome(of: reply, as: Registration.Outcome.self)
             } catch let error as LockstepError where [.outcomeUnknown, .notExecuted].contains(error.code) {
                 continue

@@ -21,7 +21,7 @@ struct ClientRequestHandler: Sendable {
                 try await order(
                     .ofClient(method, id, baggage: baggage, arguments: arguments), channel, patience: patience, number,
                     reply
-                ) { missing throws(LockstepError) in try channel.check(method, missing) }
+                )
             case .query(let call): try ask(call, number, reply)
             case .all(let call): try await askAll(call, number, reply)
             case .keep(let group, let key): try await order(.alive(key), try registry.channel(to: group), number, reply)
@@ -38,16 +38,15 @@ struct ClientRequestHandler: Sendable {
     private func order(
         _ record: SessionRecord, _ channel: CallChannel, _ number: UInt64, _ reply: @escaping Reply
     ) async throws {
-        try await order(try .ofSession(record), channel, patience: .max, number, reply) { _ in }
+        try await order(try .ofSession(record), channel, patience: .max, number, reply)
     }
 
     private func order(
-        _ message: CallArguments, _ channel: CallChannel, patience: Int64, _ number: UInt64, _ reply: @escaping Reply,
-        unless check: (MissingMethods) throws(LockstepError) -> Void
+        _ message: CallArguments, _ channel: CallChannel, patience: Int64, _ number: UInt64, _ reply: @escaping Reply
     ) async throws {
         let pending = PendingReply()
         let deadline = min(channel.deadline, now().deadline(after: patience))
-        try await channel.queue.send(message, pending, deadline: deadline, unless: check)
+        try await channel.queue.send(message, pending, deadline: deadline)
         Task {
             do {
                 reply(.answer(number, try await channel.queue.outcome(of: pending, as: ClientAnswer.self)))

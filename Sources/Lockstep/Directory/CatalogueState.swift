@@ -172,7 +172,7 @@ struct CatalogueState: Codable, Sendable {
         return GroupPart(
             bell: entry.bell, partition: entry.partition, layout: layout, copiesMessages: entry.rings?.isCopied ?? true,
             members: members,
-            missingMethods: MissingMethods(zip(members, hosts).map { ($0.name, $1.schema) }),
+            unavailableMethods: UnavailableMethods(zip(members, hosts).map { ($0.name, $1.schema) }),
             level: entry.level, isWhole: hosts[me].standing == .whole,
             sources: entry.sources(among: members, for: hosts[me].schema.level),
             change: hosts.allSatisfy(\.schema.isViewAware)
@@ -206,7 +206,7 @@ struct GroupPart {
     let copiesMessages: Bool
     /// The replicas, in the order of the layout.
     let members: [View.Member]
-    let missingMethods: MissingMethods
+    let unavailableMethods: UnavailableMethods
     /// The level that every replica supports: equal on all of them from the view's first update to its last.
     let level: Int
     /// False if this node has to be given the state.

@@ -37,20 +37,19 @@ final class EffectDriver {
         guard let due = Self.nextDue(&effects) else { return nil }
         let now = now()
         guard due <= now else { return due }
-        guard Self.proposeDue(&effects, at: now, propose) else { return now + retryPause }
+        guard proposeDue(&effects, at: now) else { return now + retryPause }
         return Self.nextDue(&effects)
     }
 
-    /// Proposes the timers and the ends of sessions that are due and were not proposed here; false if `propose` had no room
+    /// Proposes the timers and the ends of sessions that are due and were not proposed here; false if the ring had no room
     /// for one. `now` is on the monotonic clock.
-    static func proposeDue(
-        _ effects: inout Effects, at now: Int64, _ propose: (() throws -> CallArguments) -> Bool
-    ) -> Bool {
+    private func proposeDue(_ effects: inout Effects, at now: Int64) -> Bool {
         var isFull = false
         let present = lockstep_realtime_ns()
-        effects.timers.proposeDue(at: now) { place, due in
+        effects.timers.proposeDue(at: now) { place, timer in
             // A clock may have been set back meanwhile. No timer runs before its time in the group.
-            isFull = !propose { try .ofTimer(place, stamp: max(present, due.nanoseconds)) }
+            let stamp = max(present, timer.due.nanoseconds)
+            isFull = !propose { try .ofTimer(place, call: timer.call, stamp: stamp, sizeMax: queue.payloadMax) }
             return !isFull
         }
         effects.sessions.proposeDue(at: now) { key, heard in
@@ -88,13 +87,10 @@ final class EffectDriver {
     /// Says that something is due; false if there is no room for it now.
     private func propose(_ message: () throws -> CallArguments) -> Bool {
         do {
-            let message = try message()
-            guard let space = try queue.claimNow(message.byteCount, upTo: 1) else { return false }
-            message.withBytes { space.bytes(0).copyMemory(from: $0) }
-            try queue.commit(space)
+            return try queue.trySend(message(), for: .none) != nil
         } catch {
-            // The group has ended here. In another view it is proposed again.
+            // The group has ended here, or a replica cannot run the timer. It is proposed again in the next view.
+            return true
         }
-        return true
     }
 }

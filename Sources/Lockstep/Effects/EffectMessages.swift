@@ -1,13 +1,11 @@
-import CLockstep
-
 // The messages about a group's effects that its members send in the group's order.
 
 extension CallArguments {
-    /// Begins a call that an update of another group has left.
-    mutating func begin(forwarded method: UInt32, as id: EffectID, stamp: Int64) throws {
+    /// Begins a call that an update has left: a timer, or a call of another group.
+    mutating func begin(_ kind: CallHeader.Kind, _ method: UInt32, origin: some Codable & Sendable, stamp: Int64) throws {
         var baggage = WireWriter()
-        try baggage.write(id)
-        begin(CallHeader(.forwarded, method: method, baggageSize: baggage.count, stamp: stamp))
+        try baggage.write(origin)
+        begin(CallHeader(kind, method: method, baggageSize: baggage.count, stamp: stamp))
         withWriter { writer in baggage.withBytes { writer.writeRaw($0) } }
     }
 
@@ -17,22 +15,21 @@ extension CallArguments {
         add(encodedBytes: message)
     }
 
-    /// A timer is due.
-    static func ofTimer(_ place: EffectID.Place, stamp: Int64) throws -> CallArguments {
-        try message(.timer, place, stamp)
-    }
-
-    /// A call of another group or an effect outside is done, or will not be.
-    static func ofDone(_ done: DoneEffect) throws -> CallArguments {
-        try message(.done, done, lockstep_realtime_ns())
-    }
-
-    private static func message(
-        _ kind: CallHeader.Kind, _ content: some Codable & Sendable, _ stamp: Int64
-    ) throws -> CallArguments {
+    /// Says that a timer is due. Replicas run the call that they hold; the message repeats it for the ``ArgumentScreen``, without its
+    /// arguments if it would exceed `sizeMax` bytes.
+    static func ofTimer(_ place: EffectID.Place, call: [UInt8], stamp: Int64, sizeMax: Int) throws -> CallArguments {
         var message = CallArguments()
-        message.begin(CallHeader(kind, stamp: stamp))
-        try message.add(content)
+        try message.begin(.timer, call.withUnsafeBytes { CallHeader($0) }?.method ?? 0, origin: place, stamp: stamp)
+        let arguments = call.dropFirst(CallHeader.size)
+        if message.byteCount + arguments.count <= sizeMax { message.add(encodedBytes: Array(arguments)) }
+        return message
+    }
+
+    /// Says that a call of another group or an effect outside is done, or will not be.
+    static func ofDone(_ done: DoneEffect) throws -> CallArguments {
+        var message = CallArguments()
+        message.begin(CallHeader(.done))
+        try message.add(done)
         return message
     }
 }
@@ -45,13 +42,13 @@ struct DoneEffect: Codable, Sendable {
 }
 
 extension CallHeader {
-    /// Decodes the arguments of a message about a timer or a completed effect.
+    /// Decodes the arguments of a message about a session or a completed effect.
     func content<Value: Codable & Sendable>(of payload: UnsafeRawBufferPointer) throws -> Value {
         try WireReader.value(in: arguments(in: payload))
     }
 
-    /// Returns the identifier of the effect that a forwarded call comes from.
-    func origin(of payload: UnsafeRawBufferPointer) throws -> EffectID {
+    /// Returns the ``EffectID`` of a forwarded call, or the place of a timer.
+    func origin<Origin: Codable & Sendable>(of payload: UnsafeRawBufferPointer) throws -> Origin {
         try WireReader.value(in: baggage(in: payload))
     }
 }

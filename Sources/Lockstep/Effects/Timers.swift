@@ -67,11 +67,10 @@ struct Timers {
     /// When the next timer that was not proposed here is due, on the monotonic clock.
     mutating func nextDue() -> Int64? { nextAlarm()?.due }
 
-    /// The next timer that is due and was not proposed here, with its time in the group; `propose` is false if it has to be asked
-    /// again.
-    mutating func proposeDue(at now: Int64, _ propose: (EffectID.Place, Timestamp) -> Bool) {
+    /// Proposes the timers that are due and were not proposed here, until `propose` returns false.
+    mutating func proposeDue(at now: Int64, _ propose: (EffectID.Place, Timer) -> Bool) {
         while let alarm = nextAlarm(), alarm.due <= now, let timer = standing[alarm.place],
-            propose(alarm.place, timer.due)
+            propose(alarm.place, timer)
         {
             alarms.removeMin()
         }

@@ -26,11 +26,14 @@ final class ArgumentScreen: Sendable {
     private func flaw(of payload: UnsafeRawBufferPointer) -> String? {
         guard let header = CallHeader(payload) else { return nil }
         switch header.kind {
-        case .call, .askedUpdate, .forwarded, .clientCall: break
-        case .askedQuery, .answer, .report, .timer, .done, .session: return nil
+        case .call, .askedUpdate, .forwarded, .clientCall, .timer: break
+        case .askedQuery, .answer, .report, .done, .session: return nil
         }
         guard let method = methods[header.method] else {
             return "has no method \(ActorSchema.text(ofNumber: header.method))"
+        }
+        if header.kind == .timer, header.arguments(in: payload).isEmpty, !method.parameters.types.isEmpty {
+            return "cannot check the arguments of a timer for \"\(method.name)\", which exceed the size of a message"
         }
         do {
             try method.parameters.check(header.arguments(in: payload))

@@ -10,7 +10,7 @@ struct Carryover {
 
     private struct Message {
         let length: Int
-        var waiting: InFlight?
+        let waiting: InFlight?
     }
 
     /// Messages of one length that follow each other.
@@ -37,7 +37,7 @@ struct Carryover {
         return Run(length: length, count: messages.prefix { $0.length == length }.count)
     }
 
-    /// Takes the first messages of a run, one after the other, and who waits for them.
+    /// Takes the first messages of a run, one after the other, and returns their callers.
     mutating func take(_ count: Int, _ body: (_ index: Int, _ payload: ArraySlice<UInt8>) -> Void) -> [InFlight?] {
         var waiting: [InFlight?] = []
         for index in 0..<count {
@@ -50,17 +50,6 @@ struct Carryover {
         return waiting
     }
 
-    /// The earliest deadline of a caller that waits for a message, nil if none waits.
-    var deadline: Int64? { messages.lazy.compactMap { $0.waiting?.deadline }.min() }
-
-    /// Fails the callers whose deadline has passed. Their messages are still sent.
-    mutating func expire(at now: Int64) {
-        for index in messages.indices { messages[index].waiting?.expire(at: now) }
-    }
-
-    /// Gives up: who waits for the messages.
-    mutating func removeAll() -> [InFlight] {
-        defer { self = Carryover() }
-        return messages.compactMap(\.waiting)
-    }
+    /// The callers that wait for the messages.
+    var callers: [InFlight] { messages.compactMap(\.waiting) }
 }

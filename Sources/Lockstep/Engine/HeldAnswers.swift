@@ -8,7 +8,7 @@ struct HeldAnswers {
 
     /// Returns the reply that takes the outcome of a call until ``show()``.
     mutating func hold(_ reply: PendingReply) -> PendingReply {
-        let outcome = spare.popLast() ?? PendingReply(isShared: false)
+        let outcome = spare.popLast() ?? PendingReply()
         hold(outcome, for: reply)
         return outcome
     }
@@ -28,14 +28,6 @@ struct HeldAnswers {
         if outcome.isAnswered { reply.answer(like: outcome) }
         outcome.renew()
         spare.append(outcome)
-    }
-
-    /// The earliest deadline of a caller, nil if none waits.
-    var deadline: Int64? { calls.lazy.map(\.reply.deadline).min() }
-
-    /// Fails the callers whose deadline has passed.
-    func expire(at now: Int64, _ error: LockstepError) {
-        for (reply, _) in calls where reply.deadline <= now { reply.fail(error) }
     }
 
     /// Fails all callers.

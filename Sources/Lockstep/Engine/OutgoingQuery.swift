@@ -1,4 +1,4 @@
-/// A query, and who waits for its result.
+/// A query, and the reply that its caller waits for.
 struct OutgoingQuery: Sendable {
     let content: Content
     var way: QueryWay
@@ -24,14 +24,10 @@ struct UnmarkedQueries {
 
     var isEmpty: Bool { queries.isEmpty }
 
-    /// The earliest deadline; nil if no query waits.
-    var deadline: Int64? { queries.map(\.query.deadline).min() }
-
     /// Adds queries. Unless local, they must see all positions below `received`, which include every message that any
     /// member has delivered.
-    mutating func add(_ added: inout [OutgoingQuery], received: UInt64) {
+    mutating func add(_ added: [OutgoingQuery], received: UInt64) {
         for query in added { queries.append((query.way == .local ? 0 : received, query)) }
-        added.removeAll(keepingCapacity: true)
     }
 
     /// Adds queries that may be answered from the state as it is.
@@ -48,7 +44,5 @@ struct UnmarkedQueries {
 
     mutating func takeAll() -> [OutgoingQuery] { take(below: .max) }
 
-    mutating func expire(at now: Int64) {
-        queries.removeAll { [$0.query].expired(at: now, OwnMessages.unanswered).isEmpty }
-    }
+    mutating func forgetAnswered() { queries.removeAll(where: \.query.reply.isAnswered) }
 }

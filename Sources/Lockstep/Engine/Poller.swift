@@ -25,7 +25,7 @@ final class Poller: SerialExecutor {
     /// The thread that runs jobs now: the poller's, that of a task that borrows the loop, or, after the poller has
     /// ended, the one that enqueues a job.
     private let thread = Atomic<UInt>(0)
-    /// Only who has the loop lock looks at it. The poller's thread keeps it.
+    /// Only the holder of the loop lock looks at it. The poller's thread keeps it.
     private nonisolated(unsafe) var loop: Unmanaged<PollerLoop>?
 
     /// True if the inbox may hold something: looked at without a lock in every turn.
@@ -69,52 +69,31 @@ final class Poller: SerialExecutor {
         if withLoopHere({ $0.mark(shard) }) == nil { leave { $0.shards.append(shard) } }
     }
 
-    /// Marks a shard for a task that is about to wait for `reply`. The task turns the shard itself if it can borrow the
-    /// loop.
-    func mark(_ shard: Int, awaiting reply: PendingReply) {
-        guard !isOnThread else { return mark(shard) }
-        let answer = borrowLoop(for: shard) { loop in
-            loop.mark(shard)
-            loop.help(shard, with: reply)
-            return reply
-        }
-        if answer == nil { mark(shard) }
+    /// Turns a shard for a task that is about to wait for `reply`, if the task runs on the poller's thread or that thread sleeps: to
+    /// wake it and be woken by it would take many times as long. Returns false if the shard has still to be marked.
+    func turn(_ shard: Int, until reply: PendingReply) -> Bool {
+        withLoopHere { $0.turn(shard, until: reply) } ?? borrowLoop(for: shard, until: reply)
     }
 
-    /// Turns a shard at once for a task that is about to wait for it, if it runs on the poller's thread; it may do so
-    /// without success.
-    func help(_ shard: Int, with reply: PendingReply) { withLoopHere { $0.help(shard, with: reply) } }
-
-    /// Returns true if a task may turn the loop: it runs on the poller's thread, or that thread sleeps. Otherwise tells
-    /// the poller that a task wants the loop.
-    func asksToTurn() -> Bool { isOnThread || loopLock.ask() }
-
-    /// Sends a message of a task that is about to wait for it, if that may turn the loop; nil if not, or if that cannot be
-    /// done now.
-    func send(_ message: RingSpace, in shard: Int, deadline: Int64) -> PendingReply? {
-        withLoopHere { $0.send(message, in: shard, deadline: deadline) }
-            ?? borrowLoop(for: shard) { $0.send(message, in: shard, deadline: deadline) }
-    }
-
-    /// Runs `body` with the loop on this thread while the poller sleeps: waking the poller and being woken by it would
-    /// take many times as long. Returns nil if the poller is awake, or will be because a caller waits for it.
-    private func borrowLoop(for shard: Int, _ body: (PollerLoop) -> PendingReply?) -> PendingReply? {
-        guard loopLock.ask(), loopLock.takeIfFree(), let loop else { return nil }
+    /// Turns a shard on this thread; false if the poller is awake, or will be because a caller waits for it.
+    private func borrowLoop(for shard: Int, until reply: PendingReply) -> Bool {
+        guard loopLock.ask(), loopLock.takeIfFree(), let loop else { return false }
         guard !loop._withUnsafeGuaranteedRef({ $0.isAwaited }) else {
             loopLock.letGo()
-            return nil
+            return false
         }
         let sleeping = thread.load(ordering: .relaxed)
         thread.store(currentThread(), ordering: .relaxed)
         waker.noteAwake()
-        let (reply, mayRest) = loop._withUnsafeGuaranteedRef { loop in
+        let mayRest = loop._withUnsafeGuaranteedRef { loop in
             loop.beginBorrowing()
-            return (body(loop), loop.endBorrowing(for: shard, sayingSo: waker.noteAsleep))
+            if !loop.turn(shard, until: reply) { loop.mark(shard) }
+            return loop.endBorrowing(for: shard, sayingSo: waker.noteAsleep)
         }
         thread.store(sleeping, ordering: .relaxed)
         loopLock.letGo()
         if !mayRest { waker.wake() }
-        return reply
+        return true
     }
 
     /// The thread has slept and turns the loop again, as soon as no task does.

@@ -83,7 +83,7 @@ extension PollerLoop {
             bell: CatalogueShard.bell, partition: CatalogueShard.partition, layout: Catalogue.layout(of: view),
             copiesMessages: true,
             members: view.members,
-            missingMethods: MissingMethods(), level: 1, isWhole: catalogue.isWhole,
+            unavailableMethods: UnavailableMethods(), level: 1, isWhole: catalogue.isWhole,
             sources: view.members.filter { $0.rank != view.rank }, change: nil, canary: nil, mixesBuilds: false
         )
     }
@@ -238,7 +238,7 @@ extension PollerLoop {
     func announce(_ update: CatalogueUpdate) {
         Task(executorPreference: PollerTasks(poller)) { [catalogueQueue] in
             // If it cannot be sent, this node is no member any more.
-            try? await catalogueQueue.send(update.encoded(), PendingReply(), deadline: .max) { _ in }
+            try? await catalogueQueue.send(update.encoded(), PendingReply(), deadline: .max)
         }
     }
 }

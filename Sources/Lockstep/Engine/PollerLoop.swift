@@ -67,8 +67,6 @@ final class PollerLoop {
         var isDelivering = false
         /// The shard that was busy last.
         var busy: Int?
-        /// The reply of the last task that sent through this loop, kept for reuse.
-        var reply: PendingReply?
     }
 
     init(
@@ -305,40 +303,15 @@ final class PollerLoop {
     /// own their cores, the task need not be suspended: that and its return would take longer than they do.
     ///
     /// Other tasks and shards are not delayed: the task stops as soon as the loop has other work.
-    func help(_ shard: Int, with reply: PendingReply) {
-        guard mayBeginToHelp(shard), let engine = shards.value[shard] else { return }
-        help(shard, engine, with: reply)
-    }
-
-    /// Sends a task's message and then turns the shard for that task. The message goes to the other members before any
-    /// other work, without passing from thread to thread. Returns nil if it has to go through the queue.
-    func send(_ message: RingSpace, in shard: Int, deadline: Int64) -> PendingReply? {
-        guard mayBeginToHelp(shard), let engine = shards.value[shard], let id = engine.value.send(message, fabric)
-        else { return nil }
-        let reply = makeReply()
-        reply.deadline = deadline
-        engine.value.await(reply, id)
-        help(shard, engine, with: reply)
-        reply.share()
-        if !reply.isPlain { near.value.reply = nil }
-        return reply
-    }
-
-    /// Returns the previous reply if it is answered and no longer referenced, or else a new one: allocating is slow.
-    private func makeReply() -> PendingReply {
-        if isKnownUniquelyReferenced(&near.value.reply), let reply = near.value.reply, reply.isAnswered {
-            reply.renew()
-            return reply
-        }
-        let reply = PendingReply(isShared: false)
-        near.value.reply = reply
-        return reply
-    }
-
-    private func help(_ shard: Int, _ engine: ThreadBound<ShardEngine>.Place, with reply: PendingReply) {
+    ///
+    /// - Returns: False if other work comes first.
+    func turn(_ shard: Int, until reply: PendingReply) -> Bool {
+        guard mayBeginToHelp(shard), let engine = shards.value[shard] else { return false }
         var turns = TurnsOfTask(
-            loop: .passUnretained(self), shard: shard, engine: engine, awaited: .passUnretained(reply))
+            loop: .passUnretained(self), shard: shard, engine: engine, awaited: .passUnretained(reply),
+            hasWorked: engine.value.pushAhead(fabric))
         withExtendedLifetime(reply) { turns.run() }
+        return true
     }
 
     /// Turns that a task makes. The code that they run is not the task's own, and must not see its task-local values.
@@ -348,7 +321,7 @@ final class PollerLoop {
         let engine: ThreadBound<ShardEngine>.Place
         /// The reply that the task waits for; nil for one turn.
         let awaited: Unmanaged<PendingReply>?
-        /// True if that turn has found something to do.
+        /// True if a message was pushed ahead, or the one turn has found something to do.
         var hasWorked = false
 
         mutating func run() {
@@ -360,7 +333,7 @@ final class PollerLoop {
         private mutating func runHere() {
             loop._withUnsafeGuaranteedRef { loop in
                 if let awaited {
-                    awaited._withUnsafeGuaranteedRef { loop.turnUntilAnswered(shard, engine, $0) }
+                    awaited._withUnsafeGuaranteedRef { loop.turnUntilAnswered(shard, engine, $0, hasPushed: hasWorked) }
                 } else {
                     hasWorked = loop.turn(engine, shard)
                 }
@@ -368,10 +341,10 @@ final class PollerLoop {
         }
     }
 
-    private func turnUntilAnswered(_ shard: Int, _ engine: ThreadBound<ShardEngine>.Place, _ reply: PendingReply) {
+    private func turnUntilAnswered(_ shard: Int, _ engine: ThreadBound<ShardEngine>.Place, _ reply: PendingReply, hasPushed: Bool) {
         near.value.helpsLeft -= 1
         let ownsCore = spinner.value.core != nil
-        _ = turn(engine, shard, looksForAnswers: ownsCore ? looksAtOnce : 0)
+        _ = turn(engine, shard, looksForAnswers: ownsCore && hasPushed ? looksAtOnce : 0)
         var looksLeft = near.value.isLent ? looksStandingIn : ownsCore ? looksPerHelp : 0
         while looksLeft > 0, !reply.isAnswered {
             looksLeft -= 1

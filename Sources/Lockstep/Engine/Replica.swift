@@ -15,9 +15,6 @@ protocol Replica: EffectRunner {
     /// True if a query has proved to be short.
     func isShort(_ query: OutgoingQuery) -> Bool
 
-    /// The calls delivered to a dedicated thread that may not have run yet; nil if there is no such thread.
-    var threadedCalls: ThreadedCalls? { get }
-
     /// Answers queries from what has been delivered so far.
     func answer(_ queries: [OutgoingQuery])
 
@@ -148,8 +145,6 @@ extension Replica {
     ) throws(ProtocolError) -> (hasDelivered: Bool, isMoreLeft: Bool) { (try deliver(from: &core, own: &own), false) }
 
     func isShort(_ query: OutgoingQuery) -> Bool { true }
-
-    var threadedCalls: ThreadedCalls? { nil }
 
     func execute(_ message: KeptMessage) {}
 

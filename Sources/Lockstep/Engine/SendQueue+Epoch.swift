@@ -12,8 +12,9 @@ extension SendQueue {
         state.withLock { state in
             guard state.failure == nil else { return }
             if !range.isEmpty { state.open(Ring(range: range, in: view)) }
-            state.missingMethods = part.missingMethods
-            lacksMethods.store(!part.missingMethods.isEmpty, ordering: .releasing)
+            let refused = state.unavailableMethods.refusedTimers
+            state.unavailableMethods = part.unavailableMethods
+            state.unavailableMethods.refusedTimers = refused
         }
         if !range.isEmpty { mark() }
     }
@@ -22,7 +23,7 @@ extension SendQueue {
     func refuse(because error: LockstepError) {
         let (unsent, dropped) = state.withLock { state in
             state.refusal = error
-            return (state.takeUnsent(), state.carryover.removeAll())
+            return (state.takeUnsent(), Swift.exchange(&state.carryover, with: Carryover()).callers)
         }
         for reply in unsent { reply.fail(error) }
         for waiting in dropped { waiting.fail(error, queries: error) }
@@ -34,14 +35,20 @@ extension SendQueue {
     func enter(_ view: View, with replicas: [View.Member], isCanary: Bool) {
         state.withLock { state in
             (state.refusal, state.isCanary) = (nil, isCanary)
+            if state.replicas.map(\.incarnation) != replicas.map(\.incarnation) { state.unavailableMethods.refusedTimers = [:] }
             (state.view, state.replicas) = (view.number, replicas)
         }
+    }
+
+    /// Refuses the timers of a method until the group has other replicas.
+    func postponeTimers(of method: UInt32, because error: LockstepError) {
+        state.withLock { $0.unavailableMethods.refusedTimers[method] = error }
     }
 
     /// True if the other replicas wait for this one to run an update.
     var isCanary: Bool { state.withLock { $0.isCanary } }
 
-    /// Those in the present view.
+    /// The replicas of the present view.
     var replicas: [View.Member] { state.withLock { $0.replicas } }
 
     /// Closes the ring of an ended view, until the next is opened. This node's messages that the view dropped, and
@@ -64,7 +71,7 @@ extension SendQueue {
             for commit in commits where !commit.isAbandoned {
                 let space = RingSpace(commit.claim, in: ring.range, of: ring.view, region.region)
                 for index in 0..<space.count {
-                    state.carryover.append(space.payload(index), waiting: ring.takeAwaited(number))
+                    state.carryover.append(space.payload(index), waiting: ring.callers.take(number))
                     number += 1
                 }
             }
@@ -90,7 +97,7 @@ extension SendQueue {
             let waiting = carryover.take(space.count) { index, payload in space.bytes(index).copyBytes(from: payload) }
             let first = ring.claims.commit(space.claim)
             for (index, waiting) in waiting.enumerated() {
-                if let waiting { ring.noteAwaited(first + UInt64(index), waiting) }
+                if let waiting { ring.add(waiting, of: first + UInt64(index)) }
             }
         }
     }

@@ -11,26 +11,34 @@ import Synchronization
 final class SendQueue: Sendable {
     /// The longest message.
     let payloadMax: Int
-    /// Longer ones are written without the lock.
+    /// Longer messages are written without the lock.
     private static let writtenUnderLockMax = 1024
     /// The calls of this node that all members answer.
     let questions = Questions()
-    /// Those on this node who wait for a state of the replica, and what that publishes for them.
+    /// The callers that the poller has taken from here.
+    let callers = WaitingCallers()
+    /// The tasks of this node that wait for a state of the replica, and the changes that the replica publishes.
     let waiters = StateWaiters()
     let changes: ChangeFeed
     private let group: GroupID
     private let shard: Int
     let poller: Poller
-    /// Of this node; nil if this is it.
+    /// The queue of this node's catalogue; nil in that queue itself.
     private let catalogue: SendQueue?
-    /// Keeps the memory mapped for those who write into it.
+    /// Keeps the memory mapped for the tasks that write into it.
     let region: SharedMemoryRegion
     let state: Mutex<State>
     /// True if the poller has been told that there is something to take. It changes under the lock.
     private let isMarked = Atomic<Bool>(false)
 
-    /// True if some member lacks a method that another has.
-    let lacksMethods = Atomic<Bool>(false)
+    /// The task that waits for the outcome of a message.
+    enum Caller {
+        case none
+        /// A task that may do other things first.
+        case pipelining(PendingReply)
+        /// A task that waits next. It turns the poller's loop itself if it can.
+        case awaiting(deadline: Int64)
+    }
 
     struct State: ~Copyable {
         private let inPlace = InPlace()
@@ -45,17 +53,17 @@ final class SendQueue: Sendable {
         var waiting: Deque<Waiter> = []
         var waitersEver: UInt64 = 0
         var queries: [OutgoingQuery] = []
-        /// Those that need no message.
+        /// The queries that take no position.
         var unmarked: [OutgoingQuery] = []
-        /// The queries that need no message, including those that the poller has taken, in case it never answers them.
-        var unansweredUnmarked: Deque<OutgoingQuery> = []
+        /// An answered reply, which is used again if its task has let go of it.
+        var spare: PendingReply?
         var failure: LockstepError?
         /// The error for calls while this node has no replica in the present view.
         var refusal: LockstepError?
-        var missingMethods = MissingMethods()
-        /// No caller that has come since the last ``expire(at:_:)`` has an earlier deadline, and none that waits here.
-        private(set) var earliestDeadline = Int64.max
-        /// Those in the present view.
+        var unavailableMethods = UnavailableMethods()
+        /// No caller has an earlier deadline.
+        var earliestDeadline = Int64.max
+        /// The replicas of the present view.
         var replicas: [View.Member] = []
         var view: UInt64 = 0
         var isCanary = false
@@ -71,20 +79,26 @@ final class SendQueue: Sendable {
         /// A caller waits until then.
         mutating func note(deadline: Int64) { earliestDeadline = min(earliestDeadline, deadline) }
 
-        /// Finds the earliest deadline anew, after callers have been answered.
-        mutating func findEarliestDeadline() {
-            let unsent = [
-                ring?.deadline, carryover.deadline, waiting.lazy.map(\.deadline).min(),
-                (queries + unmarked).lazy.map(\.deadline).min(),
-            ]
-            earliestDeadline = unsent.reduce(.max) { min($0, $1 ?? .max) }
+        /// Returns the reply that a caller waits for, and notes its deadline.
+        @inline(__always)
+        mutating func reply(for caller: Caller) -> PendingReply? {
+            switch caller {
+            case .none:
+                return nil
+            case .pipelining(let reply):
+                note(deadline: reply.deadline)
+                return reply
+            case .awaiting(let deadline):
+                if !isKnownUniquelyReferenced(&spare) { spare = PendingReply() }
+                spare?.renew()
+                spare?.deadline = deadline
+                note(deadline: deadline)
+                return spare.take()
+            }
         }
 
-        mutating func addUnmarked(_ query: OutgoingQuery) {
-            unmarked.append(query)
-            while unansweredUnmarked.first?.reply.isAnswered == true { unansweredUnmarked.removeFirst() }
-            unansweredUnmarked.append(query)
-        }
+        /// The callers of committed messages that the poller has not taken.
+        var untaken: [InFlight] { (ring?.callers.map(\.waiting) ?? []) + carryover.callers }
     }
 
     struct Ring {
@@ -92,10 +106,8 @@ final class SendQueue: Sendable {
         let view: UInt64
         let rank: Int
         var claims: RingClaims
-        /// The calls that wait for committed messages, in order. The poller has taken all but the last `untaken`; the
-        /// taken ones are kept in case it never answers them.
-        private(set) var awaited: Deque<OwnMessages.Awaited> = []
-        private var untaken = 0
+        /// The callers of the commits in `claims`, which the poller takes with them.
+        var callers: Deque<WaitingCallers.Entry> = []
 
         init(range: Range<Int>, in view: View) {
             (self.range, self.view, rank) = (range, view.number, view.rank)
@@ -109,61 +121,20 @@ final class SendQueue: Sendable {
         /// Commits the messages of a claim as the next in order; `reply` waits for the last of them.
         mutating func commit(_ claim: Claim, _ reply: PendingReply?) {
             let last = claims.commit(claim) + UInt64(claim.count - 1)
-            if let reply { noteAwaited(last, .reply(reply)) }
+            if let reply { add(.reply(reply), of: last) }
         }
 
-        /// Takes everything that was committed, with a message that comes next: what that is known by.
-        mutating func take(with claim: Claim, into commits: inout [Commit], own: inout OwnMessages) -> MessageID {
-            let number = claims.commit(claim)
+        /// Hands the commits and their callers to the poller.
+        mutating func take(into commits: inout [Commit], _ record: WaitingCallers) {
             claims.take(into: &commits)
-            takeAwaited(into: &own.queue)
-            return MessageID(view: view, rank: rank, number: number)
+            record.add(&callers)
         }
 
-        /// Records the calls that wait for message `number`, which is the next in order.
-        mutating func noteAwaited(_ number: UInt64, _ waiting: InFlight) {
+        /// Adds the callers of message `number`, which is the next in order.
+        @inline(__always)
+        mutating func add(_ waiting: InFlight, of number: UInt64) {
             if case .reply(let reply) = waiting { reply.id = MessageID(view: view, rank: rank, number: number) }
-            forgetAnswered()
-            awaited.append((number, waiting))
-            untaken += 1
-        }
-
-        /// Records a call that waits for a message that the poller has already taken.
-        mutating func keep(_ reply: PendingReply) {
-            forgetAnswered()
-            awaited.insert((reply.id?.number ?? 0, .reply(reply)), at: awaited.count - untaken)
-        }
-
-        private mutating func forgetAnswered() {
-            while awaited.count > untaken, awaited[0].waiting.isAnswered { awaited.removeFirst() }
-        }
-
-        /// Tells the poller who waits.
-        mutating func takeAwaited(into queue: inout Deque<OwnMessages.Awaited>) {
-            for place in awaited.count - untaken..<awaited.count { queue.append(awaited[place]) }
-            untaken = 0
-        }
-
-        /// True if a caller waits for a message that the poller has not taken.
-        var hasUntaken: Bool { untaken > 0 }
-
-        /// The earliest deadline of such a caller, nil if there is none.
-        var deadline: Int64? {
-            untaken > 0
-                ? awaited[(awaited.count - untaken)...].lazy.compactMap(\.waiting.deadline).min() : nil
-        }
-
-        /// Fails such callers at their deadline. Their messages stay in the order.
-        mutating func expire(at now: Int64) {
-            for place in awaited.count - untaken..<awaited.count { awaited[place].waiting.expire(at: now) }
-        }
-
-        /// Takes the calls that wait for message `number`, which the poller has not taken. Call it in message order.
-        mutating func takeAwaited(_ number: UInt64) -> InFlight? {
-            let next = awaited.count - untaken
-            guard untaken > 0, awaited[next].number == number else { return nil }
-            untaken -= 1
-            return awaited[next].waiting
+            callers.append((number, waiting))
         }
     }
 
@@ -204,97 +175,79 @@ final class SendQueue: Sendable {
 
     // MARK: - From any thread
 
-    /// Sends an encoded update as soon as there is room for it.
+    /// Sends a message if the ring has room for it now. Returns the reply that the caller waits for, or nil if there was no room.
     ///
-    /// By then it is known which methods some member lacks: `check` may refuse to send.
-    nonisolated(nonsending) func send(
-        _ call: CallArguments, _ reply: PendingReply?, deadline: Int64,
-        unless check: (MissingMethods) throws(LockstepError) -> Void
-    ) async throws {
-        if try sendNow(call, reply, deadline: deadline, unless: check) { return }
-        let space = try await waitForSpace(call.byteCount, upTo: 1, deadline: deadline)
-        try write(call, into: space, unless: check)
-        try commit(space, waiting: reply)
-    }
-
-    /// Sends an encoded update if there is room now; returns false if not.
-    func sendNow(
-        _ call: CallArguments, _ reply: PendingReply?, deadline: Int64,
-        unless check: (MissingMethods) throws(LockstepError) -> Void
-    ) throws(LockstepError) -> Bool {
-        reply?.deadline = deadline
-        guard let space = try claimNow(call.byteCount, upTo: 1) else { return false }
-        try write(call, into: space, unless: check)
-        try commit(space, waiting: reply)
-        return true
-    }
-
-    /// Sends an encoded update for a task that is about to wait for the outcome: see ``commitAwaiting(_:deadline:)``.
-    /// Returns nil if the task may not turn the poller's loop, or if there is no room now.
-    func sendAwaiting(
-        _ call: CallArguments, deadline: Int64, unless check: (MissingMethods) throws(LockstepError) -> Void
-    ) throws(LockstepError) -> PendingReply? {
-        guard poller.asksToTurn(), let space = try claimNow(call.byteCount, upTo: 1) else { return nil }
-        try write(call, into: space, unless: check)
-        return try commitAwaiting(space, deadline: deadline)
-    }
-
-    /// Claims, writes and commits a short call, taking the lock only once. Returns false if there is no room now, and
-    /// nil if the call is long or some member lacks methods.
-    func sendAtOnce(_ call: UnsafeRawBufferPointer, _ reply: PendingReply) throws(LockstepError) -> Bool? {
-        guard call.count <= Self.writtenUnderLockMax else { return nil }
-        try checkSize(call.count)
-        let attempt = try state.withLock { state throws(LockstepError) -> AttemptAtOnce in
-            guard try canClaim(state) else { return .noRoom }
-            guard !lacksMethods.load(ordering: .relaxed) else { return .mustCheck }
-            guard let claim = state.ring?.claims.claim(payloadSize: call.count), let ring = state.ring?.range else {
-                return .noRoom
-            }
-            region.region.bytes(claim.payload(0, in: ring)).copyMemory(from: call)
+    /// - Throws: The reason why the message cannot be sent, such as a method that some member lacks.
+    func trySend(_ message: CallArguments, for caller: Caller) throws(LockstepError) -> PendingReply? {
+        guard message.byteCount <= Self.writtenUnderLockMax else {
+            guard let space = try claimNow(message.byteCount, upTo: 1) else { return nil }
+            return try commit(message, into: space, for: caller)
+        }
+        try checkSize(message.byteCount)
+        return try commit(for: caller) { state throws(LockstepError) in
+            guard try canClaim(state), let ring = state.ring?.range else { return nil }
+            if !state.unavailableMethods.isEmpty { try message.withBytes(state.unavailableMethods.check) }
+            guard let claim = state.ring?.claims.claim(payloadSize: message.byteCount) else { return nil }
+            message.withBytes { region.region.bytes(claim.payload(0, in: ring)).copyMemory(from: $0) }
+            let reply = state.reply(for: caller)
             state.ring?.commit(claim, reply)
-            state.note(deadline: reply.deadline)
-            return .sent(mustMark: noteMarked())
-        }
-        switch attempt {
-        case .sent(let mustMark):
-            if mustMark { poller.mark(shard) }
-            return true
-        case .noRoom: return false
-        case .mustCheck: return nil
+            return reply ?? .unawaited
         }
     }
 
-    private enum AttemptAtOnce {
-        case sent(mustMark: Bool)
-        case noRoom
-        case mustCheck
+    /// Sends a message as soon as the ring has room for it.
+    nonisolated(nonsending) func send(_ message: CallArguments, _ reply: PendingReply?, deadline: Int64) async throws {
+        reply?.deadline = deadline
+        let caller = reply.map(Caller.pipelining) ?? Caller.none
+        guard try trySend(message, for: caller) == nil else { return }
+        _ = try commit(message, into: await waitForSpace(message.byteCount, upTo: 1, deadline: deadline), for: caller)
     }
 
-    /// Under the lock, notes that there is something to take; true if the poller has not been told.
-    private func noteMarked() -> Bool {
-        defer { isMarked.store(true, ordering: .relaxed) }
-        return !isMarked.load(ordering: .relaxed)
+    private func commit(_ message: CallArguments, into space: RingSpace, for caller: Caller) throws(LockstepError) -> PendingReply {
+        do {
+            try message.withBytes(unavailableMethods.check)
+        } catch {
+            withdraw(space, from: 0)
+            throw error
+        }
+        message.withBytes { space.bytes(0).copyMemory(from: $0) }
+        return try commit(space, for: caller)
     }
 
-    private func write(
-        _ call: CallArguments, into space: RingSpace, unless check: (MissingMethods) throws(LockstepError) -> Void
-    ) throws(LockstepError) {
-        if lacksMethods.load(ordering: .acquiring) {
-            do {
-                try check(state.withLock { $0.missingMethods })
-            } catch {
-                withdraw(space, from: 0)
-                throw error
+    /// Makes written messages the next in this node's order, and returns the reply to the last of them.
+    @discardableResult
+    func commit(_ space: RingSpace, for caller: Caller = .none) throws(LockstepError) -> PendingReply {
+        try commit(for: caller) { state throws(LockstepError) in
+            let reply = state.reply(for: caller)
+            if state.ring?.view == space.view {
+                state.ring?.commit(space.claim, reply)
+            } else if let reason = state.failure ?? state.refusal {
+                throw reason
+            } else {
+                carry(space, space.count, reply, &state)
             }
-        }
-        call.withBytes { space.bytes(0).copyMemory(from: $0) }
+            return reply ?? .unawaited
+        } ?? .unawaited
     }
 
-    /// Throws if a method cannot be called because some member lacks it.
-    func checkMissing(_ check: (MissingMethods) throws(LockstepError) -> Void) throws(LockstepError) {
-        guard lacksMethods.load(ordering: .acquiring) else { return }
-        try check(state.withLock { $0.missingMethods })
+    /// Runs `body` under the lock, and hands the messages that it has committed to the poller. It returns nil if there are none.
+    @inline(__always)
+    private func commit(
+        for caller: Caller, _ body: (inout State) throws(LockstepError) -> PendingReply?
+    ) throws(LockstepError) -> PendingReply? {
+        var isFirst = false
+        let reply = try state.withLock { state throws(LockstepError) -> PendingReply? in
+            guard let reply = try body(&state) else { return nil }
+            isFirst = !isMarked.load(ordering: .relaxed)
+            isMarked.store(true, ordering: .relaxed)
+            return reply
+        }
+        if case .awaiting = caller, let reply, poller.turn(shard, until: reply) { return reply }
+        if isFirst { poller.mark(shard) }
+        return reply
     }
+
+    var unavailableMethods: UnavailableMethods { state.withLock { $0.unavailableMethods } }
 
     /// The replicas of the present view, nil before there are any.
     func present() throws(LockstepError) -> (view: UInt64, replicas: [View.Member])? {
@@ -307,33 +260,19 @@ final class SendQueue: Sendable {
     /// The reason why this queue refuses calls; nil if there is none.
     var refusal: LockstepError? { state.withLock { $0.failure ?? $0.refusal } }
 
-    /// Sends bytes without waiting for their delivery; returns false if there is no room now.
-    func sendNow(_ bytes: [UInt8]) throws(LockstepError) -> Bool {
-        guard let space = try claimNow(bytes.count, upTo: 1) else { return false }
-        space.bytes(0).copyBytes(from: bytes)
-        try commit(space)
-        return true
-    }
-
-    /// Sends bytes when there is room, however long that takes, without waiting for their delivery.
-    nonisolated(nonsending) func sendWhenThereIsRoom(_ bytes: [UInt8]) async throws {
-        let space = try await waitForSpace(bytes.count, upTo: 1, deadline: .max - 1)
-        space.bytes(0).copyBytes(from: bytes)
-        try commit(space)
-    }
-
     /// Asks in the way that the query says, for a task that waits for the answer next.
     func ask(_ query: OutgoingQuery) {
         let failure: LockstepError? = state.withLock { state in
             if let reason = state.failure ?? state.refusal { return reason }
-            if query.way != .marked { state.addUnmarked(query) } else if sends { state.queries.append(query) }
+            if query.way != .marked { state.unmarked.append(query) } else if sends { state.queries.append(query) }
             state.note(deadline: query.deadline)
             return nil
         }
         if let failure { return query.reply.fail(failure) }
         guard query.way != .marked || sends else { return askMarkingElsewhere(query) }
         noteNews()
-        poller.mark(shard, awaiting: query.reply)
+        // A replica asks again from inside a turn, where it must not begin another.
+        if poller.isOnThread || !poller.turn(shard, until: query.reply) { poller.mark(shard) }
     }
 
     /// Marks a query in the catalogue, where every member sends, for a member that does not send in the group. When the
@@ -344,7 +283,7 @@ final class SendQueue: Sendable {
         Task(executorPreference: PollerTasks(poller)) { [self] in
             let mark = PendingReply()
             do {
-                try await catalogue?.send(CallArguments(message: []), mark, deadline: query.deadline) { _ in }
+                try await catalogue?.send(CallArguments(message: []), mark, deadline: query.deadline)
                 try await catalogue?.outcome(of: mark, as: Void.self)
             } catch {
                 return query.reply.fail(error)
@@ -432,43 +371,6 @@ final class SendQueue: Sendable {
         mark()
     }
 
-    /// The messages come next in this node's order; `waiting` waits for the last of them.
-    func commit(_ space: RingSpace, waiting: PendingReply? = nil) throws(LockstepError) {
-        let isFirst = try state.withLock { state throws(LockstepError) in
-            try commit(space, waiting, &state)
-            return noteMarked()
-        }
-        if isFirst { poller.mark(shard) }
-    }
-
-    /// Commits a message for a task that is about to wait for the outcome. If the task may turn the poller's loop, it
-    /// sends the message itself.
-    func commitAwaiting(_ space: RingSpace, deadline: Int64) throws(LockstepError) -> PendingReply {
-        if let reply = poller.send(space, in: shard, deadline: deadline) {
-            guard !reply.isAnswered else { return reply }
-            state.withLock { state in
-                state.ring?.keep(reply)
-                state.note(deadline: deadline)
-            }
-            return reply
-        }
-        let reply = PendingReply()
-        reply.deadline = deadline
-        try commit(space, waiting: reply)
-        return reply
-    }
-
-    private func commit(_ space: RingSpace, _ waiting: PendingReply?, _ state: inout State) throws(LockstepError) {
-        if let waiting { state.note(deadline: waiting.deadline) }
-        if state.ring?.view == space.view {
-            state.ring?.commit(space.claim, waiting)
-        } else if let reason = state.failure ?? state.refusal {
-            throw reason
-        } else {
-            carry(space, space.count, waiting, &state)
-        }
-    }
-
     /// Tells the poller that there is something to take.
     func mark() {
         noteNews()
@@ -478,12 +380,12 @@ final class SendQueue: Sendable {
     private func noteNews() { state.withLock { _ in isMarked.store(true, ordering: .relaxed) } }
 
     /// Waits for the outcome of what was sent. On the poller's thread the task turns the shard first: see
-    /// ``PollerLoop/help(_:with:)``.
+    /// ``PollerLoop/turn(_:until:)``.
     @inline(__always)
     nonisolated(nonsending) func outcome<Value: Sendable>(
         of reply: PendingReply, as type: Value.Type = Value.self
     ) async throws -> Value {
-        if !reply.isAnswered { poller.help(shard, with: reply) }
+        if !reply.isAnswered, poller.isOnThread { _ = poller.turn(shard, until: reply) }
         return try await reply.value()
     }
 
@@ -503,14 +405,8 @@ final class SendQueue: Sendable {
     /// True if there may be something to take.
     var hasNews: Bool { isMarked.load(ordering: .relaxed) }
 
-    /// Commits a message of a task on this thread, and takes it with all before it: what it is known by, nil if its view
-    /// is over.
-    func take(with message: RingSpace, into commits: inout [Commit], own: inout OwnMessages) -> MessageID? {
-        state.withLock { state in
-            guard state.ring?.view == message.view else { return nil }
-            return state.ring?.take(with: message.claim, into: &commits, own: &own)
-        }
-    }
+    /// Takes the commits alone, so that they are pushed before any other work. An exchange must follow before they are delivered.
+    func take(_ commits: inout [Commit]) { state.withLock { $0.ring?.claims.take(into: &commits) } }
 
     /// Applies the ring's progress, serves waiting tasks and takes the commits; returns true if a caller still waits.
     func exchange(
@@ -521,9 +417,9 @@ final class SendQueue: Sendable {
             isMarked.store(false, ordering: .relaxed)
             state.ring?.claims.settle(progress)
             if state.isAwaited { serve(&state, &served) }
-            if !state.unmarked.isEmpty { own.unmarked.add(&state.unmarked, received: received) }
-            state.ring?.claims.take(into: &commits)
-            state.ring?.takeAwaited(into: &own.queue)
+            callers.forgetAnswered(spare: &state.spare)
+            if !state.unmarked.isEmpty { takeUnmarked(&state, received, &own) }
+            state.ring?.take(into: &commits, callers)
             return state.isAwaited
         }
         for (reply, space) in served { reply.succeed(space) }
@@ -533,10 +429,28 @@ final class SendQueue: Sendable {
     /// Takes the queries that need no message, where nothing else may be taken; true if a caller waits for something else.
     func takeUnmarked(received: UInt64, own: inout OwnMessages) -> Bool {
         state.withLock { state in
-            own.unmarked.add(&state.unmarked, received: received)
+            callers.forgetAnswered(spare: &state.spare)
+            takeUnmarked(&state, received, &own)
             return look(state)
         }
     }
+
+    private func takeUnmarked(_ state: inout State, _ received: UInt64, _ own: inout OwnMessages) {
+        own.unmarked.add(state.unmarked, received: received)
+        callers.add(state.unmarked)
+        state.unmarked = []
+    }
+
+    /// True if a caller waits that the poller has taken.
+    var hasTakenCallers: Bool {
+        if callers.undeliveredCount > 0 { return true }
+        // The usual single caller is left for the next exchange, which takes the lock in any case.
+        if callers.count > 1 { state.withLock { callers.forgetAnswered(spare: &$0.spare) } }
+        return !callers.areAllAnswered
+    }
+
+    /// Takes the callers of the messages that were sent and are not delivered.
+    func takeUndelivered() -> Deque<WaitingCallers.Entry> { state.withLock { _ in callers.takeUndelivered() } }
 
     /// Looks where nothing may be taken: true if a caller waits. The next caller tells the poller again, which has to know all
     /// deadlines.
@@ -544,7 +458,7 @@ final class SendQueue: Sendable {
 
     private func look(_ state: borrowing State) -> Bool {
         isMarked.store(false, ordering: .relaxed)
-        return state.isAwaited || state.ring?.hasUntaken == true
+        return state.isAwaited || state.ring?.callers.isEmpty == false
     }
 
     /// For late headers, which take space of their own.
@@ -568,71 +482,54 @@ final class SendQueue: Sendable {
             state.waiting.removeFirst()
         }
         guard !state.queries.isEmpty, let claim = ring.claims.claim(payloadSize: 0) else { return }
-        ring.noteAwaited(ring.claims.commit(claim), .queries(state.queries))
+        ring.add(.queries(state.queries), of: ring.claims.commit(claim))
         state.queries.removeAll()
     }
 
-    /// No caller that has come since the last ``expire(at:_:)`` has an earlier deadline, and none that waits here.
+    // MARK: - Deadlines and the end, from any thread
+
+    /// No caller has an earlier deadline.
     var earliestDeadline: Int64 { state.withLock { $0.earliestDeadline } }
 
-    /// Fails callers at their deadline: with `error` if the message was not committed, and as outcome unknown if it was.
-    func expire(at now: Int64, _ error: LockstepError) {
-        let late = state.withLock { state in
-            state.ring?.expire(at: now)
-            state.carryover.expire(at: now)
-            state.queries = state.queries.expired(at: now, OwnMessages.unanswered)
-            state.unmarked = state.unmarked.expired(at: now, OwnMessages.unanswered)
-            var late: [Waiter] = []
-            state.waiting.removeAll { waiter in
-                guard waiter.deadline <= now else { return false }
-                late.append(waiter)
-                return true
+    /// Fails the callers whose deadline has passed; those that wait for room with `noRoom`. Committed messages stay in the order.
+    func expire(at now: Int64, _ noRoom: LockstepError) {
+        var late: [(reply: PendingReply, error: LockstepError)] = []
+        let hasFewerWaiters = state.withLock { state in
+            var earliest = Int64.max
+            func visit(_ reply: PendingReply, _ deadline: Int64, _ error: LockstepError) {
+                if deadline <= now { late.append((reply, error)) } else { earliest = min(earliest, deadline) }
             }
-            state.findEarliestDeadline()
-            return late
+            for waiting in callers.all + state.untaken + [.queries(state.queries + state.unmarked)] { waiting.forEachCaller(visit) }
+            for waiter in state.waiting { visit(waiter.reply, waiter.deadline, noRoom) }
+            let count = state.waiting.count
+            state.waiting.removeAll { $0.deadline <= now }
+            state.queries.removeAll { $0.deadline <= now }
+            state.unmarked.removeAll { $0.deadline <= now }
+            state.earliestDeadline = earliest
+            return state.waiting.count < count
         }
-        for waiter in late { waiter.reply.fail(error) }
-        if !late.isEmpty { mark() }
+        for (reply, error) in late { reply.fail(error) }
+        // The next waiter may need less room.
+        if hasFewerWaiters { mark() }
     }
 
-    /// Fails all callers whose deadline has passed, also those of which only the poller knows, which does not get on.
-    func expireAll(at now: Int64, _ error: LockstepError) {
-        expire(at: now, error)
-        let (awaited, queries) = state.withLock { ($0.ring?.awaited ?? [], $0.unansweredUnmarked) }
-        for (_, waiting) in awaited {
-            var waiting = waiting
-            waiting.expire(at: now)
-        }
-        _ = Array(queries).expired(at: now, OwnMessages.unanswered)
-    }
-
-    /// Fails all callers, including those that the poller has taken, because the poller will not run again.
+    /// Fails all callers, because none of their calls will be answered.
     func abandon(because error: LockstepError) {
-        let (awaited, queries) = state.withLock { state in
-            defer { state.unansweredUnmarked = [] }
-            return (state.ring?.awaited ?? [], state.unansweredUnmarked)
-        }
-        // With what came in between.
-        let inFlight = close(because: error)
-        for query in queries { query.reply.fail(error) }
-        for (_, waiting) in awaited + inFlight { waiting.fail(.unknown(after: error), queries: error) }
+        close(because: error)
+        for waiting in state.withLock({ _ in callers.all }) { waiting.fail(because: error) }
     }
 
-    /// Fails all unsent and future calls; returns the calls that wait for committed messages.
-    func close(because error: LockstepError) -> Deque<OwnMessages.Awaited> {
-        let (unsent, inFlight) = state.withLock { state in
+    /// Fails the callers that the poller has not taken, and all future ones.
+    func close(because error: LockstepError) {
+        let (unsent, untaken) = state.withLock { state in
             state.failure = state.failure ?? error
-            defer { (state.ring, state.unopened) = (nil, nil) }
-            var inFlight: Deque<OwnMessages.Awaited> = []
-            state.ring?.takeAwaited(into: &inFlight)
-            // They have no number any more, and need none.
-            inFlight += state.carryover.removeAll().map { (.max, $0) }
-            return (state.takeUnsent(), inFlight)
+            defer { (state.ring, state.unopened, state.carryover) = (nil, nil, Carryover()) }
+            return (state.takeUnsent(), state.untaken)
         }
         for reply in unsent { reply.fail(error) }
+        for waiting in untaken { waiting.fail(because: error) }
         questions.end(because: error)
         waiters.end(because: error)
         changes.end(because: error)
-        return inFlight
     }
 }

@@ -12,7 +12,7 @@ extension ShardEngine {
             copies: part.copiesMessages, canary: part.canary, rules: rules, positionMax: positionMax
         )
         if part.mixesBuilds { core.beginScreening() }
-        let own = OwnMessages(member: part.layout.me, isCanary: core.isCanary, runningMark: core.runningMark)
+        let own = OwnMessages(member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, runningMark: core.runningMark)
         let isWhole = part.isWhole || isRestored || !replica.hasState || !rules.contains(.transfer)
         if !isWhole, backlog == nil { backlog = Backlog() }
         active = ThreadBound(
@@ -108,13 +108,14 @@ extension ShardEngine {
         replica.noteEnd()
         try active.value.end(at: trim, replica, &backlog)
         if active.value.core.isCanary { active.value.showResults(of: replica) }
-        queue.leaveView(dropped: try active.value.takeDropped(but: refused, queue.questions))
+        queue.leaveView(dropped: try active.value.takeDropped(but: refused, queue))
         for query in active.value.own.unmarked.takeAll() { queue.ask(query) }
     }
 
     /// Fails the callers that wait for sent messages; the messages may still be delivered.
     mutating func failInFlight(_ error: LockstepError) {
-        active?.value.own.abandon(error)
+        for (_, waiting) in queue.takeUndelivered() { waiting.fail(error, queries: .unanswered) }
+        active?.value.own.failUnconfirmed(error)
     }
 
     // MARK: - State
@@ -200,23 +201,37 @@ extension ShardEngine.Active {
         }
     }
 
-    fileprivate mutating func takeDropped(but refused: RefusedUpdate?, _ questions: Questions) throws(ProtocolError)
-        -> Carryover
-    {
-        var dropped = Carryover()
-        try core.takeDropped { message in
-            let waiting = own.takeNext()
-            guard let refused, refused.position == message.position else {
-                return dropped.append(message.payload, waiting: waiting)
+    /// Takes this node's messages behind the trim with their callers, and fails the update that a replica has refused.
+    fileprivate mutating func takeDropped(but refused: RefusedUpdate?, _ queue: SendQueue) throws(ProtocolError) -> Carryover {
+        var (dropped, callers, number) = (Carryover(), queue.takeUndelivered(), own.delivered)
+        do {
+            try core.takeDropped { message in
+                let waiting = callers.take(number)
+                number += 1
+                guard let refused, refused.drops(message, waiting, from: queue) else {
+                    return dropped.append(message.payload, waiting: waiting)
+                }
+                RefusedUpdate.placeholder.withUnsafeBytes { dropped.append($0, waiting: nil) }
             }
-            let error = refused.error(for: message.payload)
-            waiting?.fail(error, queries: error)
-            if let question = CallHeader(message.payload)?.question(in: message.payload) {
-                questions.finish(question, because: error)
-            }
-            RefusedUpdate.placeholder.withUnsafeBytes { dropped.append($0, waiting: nil) }
+        } catch {
+            for waiting in dropped.callers + callers.map(\.waiting) { waiting.fail(.undelivered, queries: .unanswered) }
+            throw error
         }
-        own.failUnstable()
+        own.failUnconfirmed(.undelivered)
         return dropped
+    }
+}
+
+extension RefusedUpdate {
+    /// Returns true if a message behind the trim is not sent again, and tells its callers.
+    fileprivate func drops(_ message: OrderedMulticast.Message, _ waiting: InFlight?, from queue: SendQueue) -> Bool {
+        guard let header = CallHeader(message.payload) else { return false }
+        // Each view proposes its timers anew, and each further timer of a refused method would end another view.
+        guard message.position == position else { return header.kind == .timer }
+        let error = error(for: message.payload)
+        waiting?.fail(error, queries: error)
+        if let question = header.question(in: message.payload) { queue.questions.finish(question, because: error) }
+        if header.kind == .timer { queue.postponeTimers(of: header.method, because: error) }
+        return true
     }
 }

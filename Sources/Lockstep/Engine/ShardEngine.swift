@@ -20,8 +20,6 @@ struct ShardEngine: ~Copyable {
     /// True if nothing more is delivered.
     private(set) var hasFailed = false
     var lags = LagWatch()
-    /// No caller whose message was taken has an earlier deadline, unless the queue knows of it.
-    private var earliestDeadline = Int64.max
     /// When the replica has to be asked again what it has to do, on the monotonic clock.
     private var effectsDue: Int64?
     /// True once the replica was given its state: the others may not know that yet.
@@ -58,8 +56,6 @@ struct ShardEngine: ~Copyable {
         var commits: [Commit] = []
         /// How many have waited at once for messages of this node.
         var mostWaiting = 0
-        /// True if messages were sent since those who claim were told what became of the ring.
-        var hasSentAhead = false
         /// True if this member is the group's canary and has run updates that the next view may leave out. Their results are held
         /// back until the other members confirm them, or that view begins.
         var isHeld = false
@@ -89,12 +85,7 @@ struct ShardEngine: ~Copyable {
     var isHeld: Bool { active?.value.isHeld ?? false }
 
     /// True if a caller or a pending effect waits on this shard.
-    var isAwaited: Bool {
-        if !hasFailed, hasWaiters || effectsDue != nil { return true }
-        if replica.threadedCalls?.isEmpty == false { return true }
-        guard let active else { return false }
-        return !active.value.own.isEmpty
-    }
+    var isAwaited: Bool { !hasFailed && (hasWaiters || effectsDue != nil) || queue.hasTakenCallers }
 
     /// How many have waited at once since the last call.
     mutating func takeMostWaiting() -> Int {
@@ -129,18 +120,14 @@ struct ShardEngine: ~Copyable {
     /// True if a turn may find work. Room in the ring for a waiting task shows only when a turn looks for it.
     var mayHaveNews: Bool { hasNews || hasWaiters && !hasFailed }
 
-    /// Sends a message of a task on this thread ahead of a turn: what it is known by, nil if it cannot be sent here now.
-    /// Next comes ``await(_:)``.
-    mutating func send(_ message: RingSpace, _ fabric: any Fabric) -> MessageID? {
-        guard !hasFailed, let active = active?.place else { return nil }
-        return active.value.send(message, fabric, queue)
-    }
-
-    /// Records that `reply` waits for the message that was sent last.
-    mutating func await(_ reply: PendingReply, _ id: MessageID) {
-        reply.id = id
-        earliestDeadline = min(earliestDeadline, reply.deadline)
-        active?.value.own.queue.append((id.number, .reply(reply)))
+    /// Pushes the committed messages with the least work; false if there were none. A turn must follow, which does the rest while
+    /// the other members receive them.
+    mutating func pushAhead(_ fabric: any Fabric) -> Bool {
+        guard !hasFailed, let active = active?.place, active.value.mayChange, queue.hasNews else { return false }
+        queue.take(&active.value.commits)
+        guard active.value.giveRounds(queue) else { return false }
+        active.value.core.observeOwn()
+        return active.value.push(to: fabric)
     }
 
     /// Sends, receives and delivers what there is; false if there was nothing.
@@ -190,9 +177,10 @@ struct ShardEngine: ~Copyable {
     /// Ends all calls: those in flight have an unknown outcome, queued ones were not executed, and new ones are
     /// refused.
     mutating func endCalls(because error: LockstepError) {
-        // Also calls that are carried from view to view, and a shard that is in none.
-        for (_, waiting) in queue.close(because: error) { waiting.fail(.unknown(after: error), queries: error) }
-        active?.value.own.fail(.unknown(after: error), queries: error)
+        queue.close(because: error)
+        for (_, waiting) in queue.takeUndelivered() { waiting.fail(because: error) }
+        for query in active?.value.own.unmarked.takeAll() ?? [] { query.reply.fail(error) }
+        active?.value.own.failUnconfirmed(.unknown(after: error))
         replica.stopEffects()
         refuseEarly(error)
     }
@@ -200,7 +188,7 @@ struct ShardEngine: ~Copyable {
     /// Ends the shard and the replica, also what that has still to do.
     mutating func close(_ error: LockstepError) {
         fail(error)
-        replica.threadedCalls?.fail(.unknown(after: error), queries: error)
+        queue.abandon(because: error)
         replica.close()
     }
 
@@ -208,16 +196,14 @@ struct ShardEngine: ~Copyable {
 
     /// The time at which ``expire(at:because:)`` is due, nil if it is not: no caller has an earlier deadline.
     var deadline: Int64? {
-        let least = min(queue.earliestDeadline, earliestDeadline, effectsDue ?? .max)
+        let least = min(queue.earliestDeadline, effectsDue ?? .max)
         return least == .max ? nil : least
     }
 
     /// Fails those whose deadline has passed, and does what is due.
     mutating func expire(at now: Int64, because reason: LockstepError) {
-        active?.value.own.expire(at: now)
-        replica.threadedCalls?.expire(at: now)
-        earliestDeadline = min(active?.value.own.deadline ?? .max, replica.threadedCalls?.deadline ?? .max)
         queue.expire(at: now, reason)
+        active?.value.own.unmarked.forgetAnswered()
         if let due = effectsDue, due <= now { effectsDue = replica.driveEffects() }
     }
 
@@ -247,7 +233,7 @@ extension ShardEngine.Active {
         _ hasWaiters: inout Bool, _ looksForAnswers: Int, _ isLent: Bool
     ) throws(ProtocolError) -> (hasWorked: Bool, hasDelivered: Bool) {
         // Asked once: a task may commit something at any time, and what is taken must go with what is forgotten.
-        let mustExchange = hasSentAhead || hasWaiters || queue.hasNews
+        let mustExchange = hasWaiters || queue.hasNews
         guard mustExchange || isMoreLeft || isHeld || core.hasNews else {
             return (hasWorked: false, hasDelivered: false)
         }
@@ -255,14 +241,13 @@ extension ShardEngine.Active {
         if mustExchange, mayChange {
             hasWaiters = queue.exchange(
                 core.takeProgress(), received: core.received, commits: &commits, own: &own)
-            mostWaiting = max(mostWaiting, own.queue.count)
-            if hasSentAhead { core.awaitNews(looks: looksForAnswers) }
-            hasSentAhead = false
+            mostWaiting = max(mostWaiting, own.callers.undeliveredCount)
+            core.awaitNews(looks: looksForAnswers)
         } else if mustExchange {
             // Callers have deadlines, and the next view may begin after them.
             hasWaiters = queue.takeUnmarked(received: core.received, own: &own)
         }
-        let hasSent = sendCommitted(queue)
+        let hasSent = giveRounds(queue)
         core.observe()
         if let screen {
             let runsNothing = backlog?.isDiscarding == true
@@ -324,16 +309,6 @@ extension ShardEngine.Active {
         own.held.show()
     }
 
-    /// Pushes a message to the other members with minimal work; the next turn does the rest while they process it.
-    mutating func send(_ message: RingSpace, _ fabric: any Fabric, _ queue: SendQueue) -> MessageID? {
-        guard mayChange, let id = queue.take(with: message, into: &commits, own: &own) else { return nil }
-        _ = sendCommitted(queue)
-        core.observeOwn()
-        push(to: fabric)
-        hasSentAhead = true
-        return id
-    }
-
     /// Returns true if no view has begun without this member. A member that has wedged the view waits for its trim.
     private func mayDeliver(_ lease: Lease) -> Bool { mayChange && lease.holdsOrWakes }
 
@@ -351,8 +326,9 @@ extension ShardEngine.Active {
         return true
     }
 
+    /// Gives the commits their rounds; false if there were none.
     @inline(__always)
-    private mutating func sendCommitted(_ queue: SendQueue) -> Bool {
+    fileprivate mutating func giveRounds(_ queue: SendQueue) -> Bool {
         guard !commits.isEmpty else { return false }
         for commit in commits where !core.send(commit) {
             queue.withClaims { core.sendLate(commit, from: &$0) }

@@ -15,7 +15,7 @@ struct StateWaiter: Sendable {
 
     /// Looks at the replica, and returns what the waiter is to be told; nil if it goes on waiting.
     fileprivate func outcome(at actor: AnyObject) -> PendingReply? {
-        let outcome = PendingReply(isShared: false)
+        let outcome = PendingReply()
         look(actor, outcome)
         return outcome.isAnswered ? outcome : nil
     }

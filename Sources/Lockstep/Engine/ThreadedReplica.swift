@@ -4,7 +4,6 @@ import LockstepProtocol
 /// of their rings again, and leaves the rest to the dedicated thread.
 final class ThreadedReplica: Replica {
     private let thread: DedicatedThread
-    private let waiting = ThreadedCalls()
     /// True if it takes everything, because the view ends.
     private var takesAll = false
 
@@ -22,12 +21,7 @@ final class ThreadedReplica: Replica {
                 guard let message = try core.next() else { return hasDelivered }
                 hasDelivered = true
                 let inFlight = own.take(message)
-                if own.isCanary {
-                    // The caller waits in `own.held`.
-                    thread.command { $0?.holdResults() }
-                } else if let inFlight {
-                    waiting.append(inFlight)
-                }
+                if own.isCanary { thread.command { $0?.holdResults() } }
                 room -= thread.put(DedicatedThread.Message(kept: KeptMessage(message), waiting: inFlight))
             }
         }
@@ -35,7 +29,6 @@ final class ThreadedReplica: Replica {
     }
 
     func skip(_ message: OrderedMulticast.Message, _ inFlight: InFlight?) {
-        if let inFlight { waiting.append(inFlight) }
         thread.command { [kept = KeptMessage(message)] replica in kept.withMessage { replica?.skip($0, inFlight) } }
     }
 
@@ -44,8 +37,6 @@ final class ThreadedReplica: Replica {
     func waitUntilIdle() { thread.waitUntilIdle() }
 
     func showResults() { thread.command { $0?.showResults() } }
-
-    var threadedCalls: ThreadedCalls? { waiting }
 
     func answer(_ queries: [OutgoingQuery]) { thread.command { $0?.answer(queries) } }
 

@@ -174,7 +174,7 @@ final class Incarnation: Sendable {
         let channels = registry.hosted.filter { $0.queue.poller === poller }
         let channel = channels.first { $0.shard == step.shard }
         if channel != nil { registry.pollers.stalls.note(duration) }
-        for channel in channels { channel.queue.expireAll(at: now(), Self.isBusy) }
+        for channel in channels { channel.queue.expire(at: now(), Self.isBusy) }
         guard duration >= limit else { return true }
         let kind = channel?.method(step.method)?.kind
         let isUpdate = kind == .update || channel?.options.execution == .dedicatedThread

@@ -116,7 +116,7 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
 
     @usableFromInline
     func commitAwaiting(_ space: RingSpace) throws -> PendingReply {
-        try channel.queue.commitAwaiting(space, deadline: channel.deadline)
+        try channel.queue.commit(space, for: .awaiting(deadline: channel.deadline))
     }
 
     @usableFromInline

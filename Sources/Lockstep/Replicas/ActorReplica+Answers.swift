@@ -26,11 +26,10 @@ extension ActorReplica {
         guard queue.payloadMax > 0 else { return }
         let bytes = answer.message(
             to: question, of: message.sender, method: header.method, sizeMax: queue.payloadMax)
+        let call = CallArguments(message: bytes)
         do {
-            guard try !queue.sendNow(bytes) else { return }
-            Task(executorPreference: PollerTasks(queue.poller)) { [queue] in
-                try await queue.sendWhenThereIsRoom(bytes)
-            }
+            guard try queue.trySend(call, for: .none) == nil else { return }
+            Task(executorPreference: PollerTasks(queue.poller)) { [queue] in try await queue.send(call, nil, deadline: .max) }
         } catch {
             // The view is over, as it is where the asker waits.
         }

@@ -51,7 +51,7 @@ extension ActorReplica {
         switch header.kind {
         case .call, .askedUpdate, .askedQuery, .answer, .report: break
         case .timer:
-            if let timer: EffectID.Place = try? header.content(of: payload) {
+            if let timer: EffectID.Place = try? header.origin(of: payload) {
                 _ = system.withEffects { $0.timers.take(timer) }
             }
         case .done:
@@ -59,7 +59,7 @@ extension ActorReplica {
             driver.noteDone(done.place)
             _ = system.withEffects { $0.outbox.remove(done.place) }
         case .forwarded:
-            guard let id = try? header.origin(of: payload) else { break }
+            guard let id: EffectID = try? header.origin(of: payload) else { break }
             let failure = system.withEffects { $0.forwarded.skip(id, because: error.message) }
             if let failure { reply?.fail(ForwardedFailure(description: failure)) } else { reply?.succeed(()) }
         case .session:

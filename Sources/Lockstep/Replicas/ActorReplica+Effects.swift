@@ -11,7 +11,7 @@ extension ActorReplica {
         do {
             switch header.kind {
             case .forwarded: executeForwarded(header, payload, try header.origin(of: payload), pending, on: actor)
-            case .timer: executeTimer(try header.content(of: payload), on: actor)
+            case .timer: executeTimer(try header.origin(of: payload), on: actor)
             case .done: noteDone(try header.content(of: payload), on: actor)
             case .call, .report, .askedUpdate, .askedQuery, .answer, .clientCall, .session:
                 preconditionFailure("a call is no effect")

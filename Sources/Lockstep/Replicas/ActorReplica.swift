@@ -238,7 +238,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         counts.value.executed[message.sender] += 1
         var pending: PendingReply?
         switch own {
-        case nil, .abandoned:
+        case nil:
             break
         case .reply(let reply):
             pending = reply
@@ -290,6 +290,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     private func answer(_ query: OutgoingQuery, on actor: isolated Actor) {
+        guard !query.reply.isAnswered else { return }
         system.beginQuery(from: system.place)
         switch query.content {
         case .call(let payload):
@@ -400,7 +401,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private func publish(_ hash: StateAudit.Hash) {
         let report = audit.value.note(hash)
         // A ring that is full has better things to carry, and who does not send only compares.
-        _ = try? queue.sendNow(report.message)
+        _ = try? queue.trySend(CallArguments(message: report.message), for: .none)
         for (member, report) in audit.value.takeEarly(of: hash.version) { compare(report, of: member) }
     }
 

@@ -1,24 +1,36 @@
+import Glibc
 import Synchronization
 
 /// A call whose outcome a task waits for, or is about to. The first outcome counts; later ones are dropped.
 ///
 /// If the outcome arrives before the task waits, the task goes on without being suspended.
 ///
-/// `@unchecked Sendable`: the outcome is written once, under the lock, before `isDone` says so, and is only read after.
+/// `@unchecked Sendable`: the outcome is written once, by the first thread that answers, before `phase` says so, and is only read after.
 /// So the language need not check at run time that accesses do not overlap, and that would take longer than they do.
 @usableFromInline
 final class PendingReply: @unchecked Sendable {
-    @usableFromInline let isDone = Atomic<Bool>(false)
-    /// False as long as only those know of it who turn the poller's loop, one at a time: then it is answered without the lock.
-    @exclusivity(unchecked) private(set) var isShared: Bool
+    @usableFromInline let phase = Atomic<UInt8>(Phase.pending)
     private let waiters = Mutex(Waiters())
-    private let cancellation: Cancellation
+    @exclusivity(unchecked) private var cancellation: Cancellation
     /// The identity of the call's message once it is sent. Written before any thread can answer.
     @exclusivity(unchecked) var id: MessageID?
     /// The time at which the caller stops waiting for the message. Written before the message is sent.
-    @exclusivity(unchecked) var deadline = Int64.max
+    @exclusivity(unchecked) var deadline: Int64
     @exclusivity(unchecked) @usableFromInline private(set) var error: (any Error)?
     @exclusivity(unchecked) @usableFromInline private(set) var result = ReplySlot()
+
+    /// The reply of the messages that no caller waits for.
+    static let unawaited = PendingReply()
+
+    @usableFromInline
+    enum Phase {
+        static var pending: UInt8 { 0 }
+        /// A task is suspended, so the thread that answers takes the lock.
+        static var awaited: UInt8 { 1 }
+        /// A thread writes the outcome without the lock.
+        static var answering: UInt8 { 2 }
+        @inlinable static var answered: UInt8 { 3 }
+    }
 
     private struct Waiters {
         // They need no check of their own: each is resumed once, and never dropped.
@@ -52,23 +64,17 @@ final class PendingReply: @unchecked Sendable {
         case waitsOn
     }
 
-    init(onCancel cancellation: Cancellation = .leavesUnknown, isShared: Bool = true) {
-        (self.cancellation, self.isShared) = (cancellation, isShared)
-    }
-
-    /// Others may hear of it from now on.
-    func share() {
-        // If the reply is already shared, other threads may be reading the flag.
-        if !isShared { isShared = true }
+    init(onCancel cancellation: Cancellation = .leavesUnknown, deadline: Int64 = .max) {
+        (self.cancellation, self.deadline) = (cancellation, deadline)
     }
 
     /// True if the call has an outcome.
-    @inlinable var isAnswered: Bool { isDone.load(ordering: .acquiring) }
+    @inlinable var isAnswered: Bool { phase.load(ordering: .acquiring) == Phase.answered }
 
     /// Resets the reply for reuse. It must have an outcome that no task will read again.
     func renew() {
-        (id, error, result, isShared) = (nil, nil, ReplySlot(), false)
-        isDone.store(false, ordering: .relaxed)
+        (id, error, result, cancellation) = (nil, nil, ReplySlot(), .leavesUnknown)
+        phase.store(Phase.pending, ordering: .relaxed)
     }
 
     /// True if it keeps nothing alive.
@@ -86,18 +92,22 @@ final class PendingReply: @unchecked Sendable {
 
     @inline(__always)
     private func answer(_ write: (PendingReply) -> Void) {
-        guard isShared else {
-            guard !isDone.load(ordering: .relaxed) else { return }
+        if leavePending(for: Phase.answering) == Phase.pending {
             write(self)
-            return isDone.store(true, ordering: .releasing)
+            return phase.store(Phase.answered, ordering: .releasing)
         }
         let waiting = waiters.withLock { waiters -> Waiters? in
-            guard !isDone.load(ordering: .relaxed) else { return nil }
+            guard phase.load(ordering: .relaxed) == Phase.awaited else { return nil }
             write(self)
-            isDone.store(true, ordering: .releasing)
+            phase.store(Phase.answered, ordering: .releasing)
             return waiters.takeAll()
         }
         waiting?.resume()
+    }
+
+    /// Enters a phase if the reply is pending, and returns the phase before.
+    private func leavePending(for next: UInt8) -> UInt8 {
+        phase.compareExchange(expected: Phase.pending, desired: next, ordering: .acquiring).original
     }
 
     /// Waits for the outcome.
@@ -115,6 +125,8 @@ final class PendingReply: @unchecked Sendable {
         } onCancel: {
             cancel()
         }
+        // Another thread may be in the few instructions that write the outcome.
+        while !isAnswered { sched_yield() }
     }
 
     /// The outcome, which must be there.
@@ -134,7 +146,7 @@ final class PendingReply: @unchecked Sendable {
 
     private func wait(_ waiter: UnsafeContinuation<Void, Never>) {
         let mustWait = waiters.withLock { waiters in
-            guard !isDone.load(ordering: .relaxed) else { return false }
+            guard leavePending(for: Phase.awaited) <= Phase.awaited else { return false }
             waiters.add(waiter)
             return true
         }

@@ -138,7 +138,7 @@ struct ForwardedCallTests {
             // The call runs, and the member that has made it ends before it can say so.
             let id = EffectID(group: "till", place: EffectID.Place(version: 1, index: 0))
             var call = CallArguments()
-            try call.begin(forwarded: ActorSchema.number(of: "post(_:)"), as: id, stamp: 0)
+            try call.begin(.forwarded, ActorSchema.number(of: "post(_:)"), origin: id, stamp: 0)
             try call.add(-1)
             await #expect(throws: ForwardedFailure.self) { try await books[0].group.channel.forward(call.bytes) }
             #expect(try await books[1].posted(atLeast: 1) == [-1])

@@ -11,6 +11,8 @@ private enum Old {
     struct Order: Codable {
         let count: Int
 
+        init(count: Int) { self.count = count }
+
         init(from decoder: any Decoder) throws {
             count = try decoder.container(keyedBy: CodingKeys.self).decode(Int.self, forKey: .count)
             if count > 10 { throw TooMany() }
@@ -22,6 +24,13 @@ private enum Old {
         private var counts: [Int] = []
 
         distributed func add(_ order: Order) { counts.append(order.count) }
+
+        distributed func addLater(_ count: Int, noteBytes: Int) throws {
+            try after(.zero).add(Order(count: count), note: Array(repeating: 0, count: noteBytes))
+            try after(.zero).add(Order(count: 1))
+        }
+
+        distributed func add(_ order: Order, note: [UInt8]) { counts.append(order.count) }
 
         @Query distributed func orders() -> [Int] { counts }
     }
@@ -35,6 +44,13 @@ private enum New {
         private var counts: [Int] = []
 
         distributed func add(_ order: Order) { counts.append(order.count) }
+
+        distributed func addLater(_ count: Int, noteBytes: Int) throws {
+            try after(.zero).add(Order(count: count), note: Array(repeating: 0, count: noteBytes))
+            try after(.zero).add(Order(count: 1))
+        }
+
+        distributed func add(_ order: Order, note: [UInt8]) { counts.append(order.count) }
 
         @Query distributed func orders() -> [Int] { counts }
     }
@@ -90,4 +106,20 @@ struct MixedBuildTests {
 
     @Test("are told apart by the build ID of their programs")
     func buildID() { #expect(lockstep_build_id() != 0) }
+
+    @Test("A timer that one replica cannot decode runs when that replica is gone", arguments: [0, 100_000])
+    func undecodableTimer(noteBytes: Int) async throws {
+        var options = GroupOptions()
+        options.ringBytes = 1 << 16
+        let nodes = try await TestCluster(size: 2).found()
+        let shop = try await nodes[0].host("shop", options: options) { New.Shop(actorSystem: $0) }
+        let old = try await nodes[1].host("shop", options: options) { Old.Shop(actorSystem: $0) }
+        try await shop.addLater(11, noteBytes: noteBytes)
+        while try await !shop.orders().contains(1) { await Task.yield() }
+        #expect(try await [old.orders(), shop.orders()] == [[1], [1]])
+        await nodes[1].leave()
+        while try await shop.orders().count < 2 { await Task.yield() }
+        #expect(try await shop.orders() == [1, 11])
+        await leave(nodes)
+    }
 }
