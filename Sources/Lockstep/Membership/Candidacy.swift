@@ -36,12 +36,12 @@ struct Candidacy {
     }
 
     /// Follows the views until this node is in one.
-    func follow(_ view: MembershipView, as member: ClusterMember) async throws {
+    func follow(_ view: MembershipView, as membership: Membership) async throws {
         var followed: Set<UInt64> = []
         var asked: Set<UInt64> = []
         var isReady = false
         var looks = 0
-        while member.isOutside {
+        while !membership.joined.isAnswered {
             let current = inbox.told.map { $0.number > view.number ? $0 : view } ?? view
             let asks = looks % Self.looksPerQuestion == 0
             for other in current.members where !followed.contains(other.incarnation) {
@@ -50,21 +50,21 @@ struct Candidacy {
                     continue
                 }
                 switch inbox.answer(of: other.incarnation) {
-                case true? where (try? other.node)?.name == mesh.own.name:
+                case true? where other.name == mesh.own.name:
                     throw nameTaken(by: other)
                 case true?:
-                    member.driver.tell(.connected(other, mirror))
+                    membership.tell { $0.connect(other, mirror) }
                     followed.insert(other.incarnation)
                 case false?:
                     throw TryAgain()
                 case nil:
                     guard asked.insert(other.incarnation).inserted else { continue }
-                    send(.follow(ClusterMessage.NodeRecord(member.me)), to: other.incarnation)
+                    mesh.send(.follow(ClusterMessage.NodeRecord(membership.me)), to: other.incarnation)
                 }
             }
             if !isReady, current.members.allSatisfy({ followed.contains($0.incarnation) }) {
                 isReady = true
-                member.driver.tell(.ready)
+                membership.tell { $0.machine.noteReady() }
             }
             // Members that have come meanwhile have to know this node too.
             if asks { ask(current.members.map(\.incarnation)) }
@@ -100,11 +100,6 @@ struct Candidacy {
     }
 
     private func ask(_ nodes: [UInt64]) {
-        for node in nodes { send(.whichView, to: node) }
-    }
-
-    private func send(_ message: ClusterMessage, to node: UInt64) {
-        guard let bytes = try? message.bytes else { return }
-        mesh.send(ClusterMessage.kind, bytes, to: node)
+        for node in nodes { mesh.send(.whichView, to: node) }
     }
 }

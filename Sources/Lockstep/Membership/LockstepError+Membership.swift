@@ -35,4 +35,18 @@ extension LockstepError {
     }
 
     private static let howToComeBack = "Join again, or let `NodeConfiguration.rejoin` do so."
+
+    /// The reason why a node has not found its cluster.
+    init(_ error: RendezvousError) {
+        let code: Code =
+            switch error {
+            case .nameTaken: .nameTaken
+            case .otherKey, .untrusted: .invalidConfiguration
+            case .versionMismatch, .expectedMismatch: .incompatible
+            case .timedOut: .joinTimedOut
+            case .system, .mappingFailed: .unsupportedHost
+            case .otherUser, .rejected: .rendezvousFailed
+            }
+        self.init(code, error.description, cause: error)
+    }
 }

@@ -9,6 +9,9 @@ extension MemberRecord {
         self.init(peer: peer, incarnation: node.incarnation, votes: node.traits.role.votes, info: writer.bytes)
     }
 
+    /// The name of the node, for messages.
+    var name: String { (try? node.name) ?? "#\(incarnation)" }
+
     /// The node, as it introduced itself.
     var node: MeshNode {
         get throws(ControlFlaw) {

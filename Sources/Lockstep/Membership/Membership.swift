@@ -1,20 +1,41 @@
+import CLockstep
 import LockstepFabric
 import LockstepProtocol
 import Logging
 
-/// Keeps a node's place among the others: joins, tells who is in the cluster, and leaves.
+/// Keeps a node's place in its cluster: it joins, agrees on views with the other members, gets their state, and leaves.
 ///
-/// Members agree on every view by a majority of the one before: what no majority hears of does not happen.
+/// A majority of each view decides the next one. The actor runs on a thread of its own, which sends the node's heartbeats: do not
+/// isolate code of your own to it.
 public actor Membership {
+    nonisolated let me: MemberRecord
+    nonisolated let configuration: NodeConfiguration
+    nonisolated let resources: NodeResources
+    nonisolated let rendezvous: Rendezvous
+    nonisolated let inbox: MeshInbox
+    nonisolated let exchange: StateExchange
     nonisolated let feed: ViewFeed
-    nonisolated let member: ClusterMember
-    /// How long this node waits for the others when it leaves.
-    nonisolated let patience: Duration
-    private let rdma: RDMADevice?
-    /// Where clients of other hosts come in, if this node listens for other hosts.
-    nonisolated let clients: StreamQueue?
-    private let logger: Logger
-    private var leaving: Task<Void, Never>?
+    nonisolated let logger: Logger
+    private nonisolated let thread: MembershipThread
+
+    /// Answered when the node is a member, when others have its state, and when it is out.
+    nonisolated let joined = PendingReply(onCancel: .waitsOn)
+    nonisolated let handedOver = PendingReply(onCancel: .waitsOn)
+    nonisolated let ended = PendingReply(onCancel: .waitsOn)
+
+    // MARK: - Views
+
+    /// The protocol. It reads the memory in `mirrors`, and so must not be used once `ending` is set.
+    var machine: MembershipMachine
+    /// The view that the pollers have begun; nil until this node is a member.
+    var installed: MembershipView?
+    /// A decided view in which the memory of some member is not here yet.
+    var pending: Installation?
+    /// Asks for later views while no majority is heard.
+    var asking: Task<Void, any Error>?
+
+    /// The reports of the last 16 view changes, as this node saw them, the latest last.
+    public private(set) var changes: [ViewChangeReport] = []
 
     /// The view that this node is in, or was in last.
     public nonisolated var view: View { feed.current }
@@ -22,88 +43,111 @@ public actor Membership {
     /// The views of this node, beginning with the current one, until it is out of the cluster.
     public nonisolated var views: AsyncStream<View> { feed.stream() }
 
-    /// Why this node is out of the cluster.
-    nonisolated var ending: LockstepError { member.ending }
+    // MARK: - Peers
 
-    /// Waits until this node is out of the cluster; true if the others have gone on without it.
-    nonisolated func isExcludedAtTheEnd() async -> Bool {
-        await member.waitForEnd()
-        return member.ending.code == .excluded
-    }
-
-    /// This node cannot be a member, for a reason that it ends with.
-    nonisolated func giveUp(_ error: LockstepError) { member.giveUp(error) }
-
-    /// How the last views began, as this node saw it, the latest last: at most 16.
-    public nonisolated var changes: [ViewChangeReport] { member.changes }
-
-    /// Returns the kind of link between this node and a member, and why it was chosen.
-    nonisolated func link(to other: View.Member) -> (NodeStatus.Link, reason: String)? {
-        member.link(to: other.incarnation)
-    }
+    let fabric: NodeFabric
+    /// The memory of every connected node, by incarnation. That of a departed node stays for two views, since it may be
+    /// read until then.
+    var mirrors: [UInt64: any PeerMemory] = [:]
+    /// The node at each place in the fabric's tables.
+    var places: [Peer: MemberRecord] = [:]
+    var dead: Set<UInt64> = []
+    /// Members whose memory is out of reach, and asked for again.
+    var renewed: Set<UInt64> = []
+    /// The members that were silent, and excused, before the last step.
+    var starved = PeerSet()
+    /// The candidates that follow this node's views, by their places.
+    var followers: [Peer: UInt64] = [:]
 
     /// The counts of this node's requests to its RDMA device; nil if it has opened none.
-    package nonisolated var rdmaCounts: NodeStatus.RDMA? { rdma.flatMap { NodeStatus.RDMA($0) } }
+    package nonisolated var rdmaCounts: NodeStatus.RDMA? { rendezvous.network?.rdma.device.flatMap { NodeStatus.RDMA($0) } }
 
-    /// The reason why this node is out of the cluster, if it was not asked to leave.
-    nonisolated var failure: LockstepError? { member.failure }
+    // MARK: - Leaving
 
-    private init(
-        _ feed: ViewFeed, _ member: ClusterMember, _ rdma: RDMADevice?, patience: Duration, clients: StreamQueue?,
-        logger: Logger
-    ) {
-        self.feed = feed
-        self.clients = clients
-        self.member = member
-        self.rdma = rdma
-        self.patience = patience
-        self.logger = logger
-    }
+    /// The reason why this node leaves though it was not asked to.
+    var reasonToLeave: LockstepError?
+    /// True while this member is about to leave, and has state that others need.
+    var isNeeded = false
+    /// Ends this node if the others do not let it go in time.
+    var leaveAlarm: Task<Void, any Error>?
+    /// The reason why this node is out of the cluster; nil until it is.
+    var ending: LockstepError?
+    var isClosed = false
 
-    /// The resources that a node brings into its cluster.
-    struct Parts: Sendable {
-        let region: SharedMemoryRegion
-        let layout: MembershipLayout
-        let pollers: Pollers
-        let catalogueQueue: SendQueue
-        let calls: MemberCalls
-        /// Where the views go on if this is not the node's first incarnation.
-        let feed: ViewFeed?
-        /// True if they go on after the others have excluded the node.
-        let comesBack: Bool
-    }
+    // MARK: - The loop
 
-    /// Finds the other nodes, and forms the first view with them or is taken into theirs.
-    ///
-    /// - Throws: ``Candidacy/TryAgain`` if it has to be tried again, with everything new.
-    static func join(
-        _ configuration: NodeConfiguration, _ parts: Parts, deadline: Int64, logger: Logger
-    ) async throws -> Membership {
-        let inbox = MeshInbox()
-        var request = RendezvousRequest(
-            cluster: configuration.cluster, name: configuration.name, expected: configuration.expecting,
-            incarnation: .random(in: 1 ... .max), region: parts.region, deadline: deadline,
-            key: try configuration.key.load(), logger: logger
-        )
-        request.traits = configuration.traits
-        let rendezvous: Rendezvous
-        do {
-            request.network = try await openNetwork(configuration, parts.region, logger)
-            request.traits.pollers = parts.region.pollers
-            request.traits.rdma = request.network?.rdma.device?.reach
-            rendezvous = try await Rendezvous.join(
-                request, handler: inbox.note,
-                waiting: { logger.info("waiting for nodes", metadata: ["present": "\($0)"]) }
-            )
-        } catch let error as RendezvousError {
-            throw LockstepError(error)
+    /// Starts as a member of the cluster's first view, or as a candidate that follows `view` from outside.
+    init(
+        _ me: MemberRecord, in view: MembershipView, _ configuration: NodeConfiguration, _ resources: NodeResources,
+        _ rendezvous: Rendezvous, _ inbox: MeshInbox, feed: ViewFeed?, logger: Logger
+    ) throws {
+        (self.me, self.configuration, self.resources) = (me, configuration, resources)
+        (self.rendezvous, self.inbox, self.logger) = (rendezvous, inbox, logger)
+        // No task sees view 0: the join returns when a real one is published.
+        self.feed = try feed ?? ViewFeed(View(MembershipView(number: 0, members: [me]), me: me))
+        exchange = StateExchange(pollers: resources.pollers, mesh: rendezvous.mesh) {
+            inbox.mirror(of: $0).map { $0 is SharedMemoryMirror }
         }
-        let joining = Joining(configuration, parts, request, rendezvous, inbox, logger: logger)
-        let (member, feed) = try await joining.run()
-        return Membership(
-            feed, member, request.network?.rdma.device, patience: configuration.failureTimeout * 10,
-            clients: request.network?.endpoint.clients, logger: logger)
+        thread = MembershipThread(waker: resources.region.waker(of: .membership))
+        fabric = NodeFabric(own: resources.region, me: me.peer, channel: .membership)
+        machine = MembershipMachine(
+            me: me, view: view, region: resources.region.region, layout: resources.layout, settings: configuration.membershipSettings, now: now())
+        resources.calls.begin(over: rendezvous.mesh)
+        do {
+            try thread.start { self.assumeIsolated { $0.run() } }
+        } catch {
+            throw LockstepError(.unsupportedHost, error.description, cause: error)
+        }
+        inbox.serve(self)
     }
+
+    /// The membership's own thread.
+    public nonisolated var unownedExecutor: UnownedSerialExecutor { thread.asUnownedSerialExecutor() }
+
+    /// Runs a closure on the actor unless the node is out by then. Unlike tasks, closures run in the order of the calls.
+    nonisolated func tell(_ body: @escaping @Sendable (isolated Membership) -> Void) {
+        guard !ended.isAnswered else { return }
+        thread.run { self.assumeIsolated { if $0.ending == nil { body($0) } } }
+    }
+
+    /// Turns and sleeps until this node is out of the cluster. The actor's other methods run between two steps.
+    private func run() {
+        do {
+            let life = try resources.holdLife(resources.region)
+            if machine.view.rank(of: me) != nil { try found() }
+            while ending == nil { fabric.park(until: machine.deadline, unless: turn) }
+            _ = consume life
+        } catch {
+            failJoining(error as? LockstepError ?? LockstepError(.unsupportedHost, "\(error)", cause: error))
+        }
+        fabric.connect(only: [:])
+        mirrors = [:]
+        ended.succeed(ending ?? .hasLeft)
+    }
+
+    /// Steps the machine once; false if the thread may sleep.
+    private func turn() -> Bool {
+        let hasRunJobs = thread.runJobs()
+        guard ending == nil else { return true }
+        noteDeaths()
+        noteStarved()
+        exchangeStalls()
+        machine.hostTime = UInt64(lockstep_realtime_ns())
+        let effects = machine.step(now: now())
+        for effect in effects { perform(effect) }
+        if resources.pollers.lease.set(until: machine.leaseEnd) { resources.pollers.run { $0.noteLease() } }
+        if let report = machine.takeReport().flatMap({ ViewChangeReport($0) }) {
+            changes = (changes + [report]).suffix(16)
+            logger.info("the view has changed", metadata: ["change": "\(report)"])
+        }
+        return hasRunJobs || !effects.allSatisfy(isHeartbeat)
+    }
+
+    private func isHeartbeat(_ effect: MembershipEffect) -> Bool {
+        if case .push(let ranges, _) = effect { ranges.allSatisfy { $0 == resources.layout.pulse } } else { false }
+    }
+
+    // MARK: - The operator
 
     /// Goes on without members that are silent and have ended for good, where the rest are no majority.
     ///
@@ -116,61 +160,26 @@ public actor Membership {
     ///
     /// - Parameter names: The names of the members, as ``View/members`` has them.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/invalidConfiguration`` if one of them is heard, or is no member.
-    public nonisolated func forget(_ names: [String]) async throws {
-        let reply = PendingReply(onCancel: .ends)
-        guard member.driver.tell(.forget(names, reply)) else { throw ending }
-        try await reply.value(as: Void.self)
-        logger.warning("members are forgotten", metadata: ["members": "\(names.joined(separator: ", "))"])
-    }
-
-    private static func openNetwork(
-        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ logger: Logger
-    ) async throws -> NodeNetwork? {
-        guard let security = configuration.fabric.security, let address = configuration.listen else { return nil }
-        let rdma: RDMAUse
-        do {
-            rdma = try RDMAUse(configuration, own: region)
-        } catch {
-            throw LockstepError(error)
+    public func forget(_ names: [String]) throws {
+        if let ending { throw ending }
+        let records = try names.map { name in
+            guard let record = machine.view.members.first(where: { $0.name == name }) else {
+                throw LockstepError(
+                    .invalidConfiguration,
+                    "No member of view \(machine.view.number) is called \"\(name)\": `lockstep status` lists them."
+                )
+            }
+            guard record != me, machine.suspects.contains(record.peer) else {
+                throw LockstepError(
+                    .invalidConfiguration,
+                    "The member \"\(name)\" is heard, so it lives: let it leave, or end its process.")
+            }
+            return record
         }
-        let own = NodeIdentity(cluster: configuration.cluster, name: configuration.name)
-        let endpoint = try await StreamEndpoint(
-            at: address, StreamCaller(security, of: own, logger: logger), logger: logger)
-        logger.info("listening", metadata: ["at": "\(endpoint.address)", "fabric": "\(configuration.fabric)"])
-        return NodeNetwork(
-            endpoint: endpoint, seeds: configuration.seeds, sharesMemory: configuration.fabric.sharesMemory,
-            rdma: rdma)
-    }
-
-    /// Asks the others to go on without this node, waits until they do, and ends its part. The second time it only
-    /// waits.
-    ///
-    /// - Parameters:
-    ///   - isAbrupt: True for a node that cannot do its part in their change of views: they find it gone.
-    ///   - limit: For how long the node stays if newcomers need what it has, and take nothing.
-    func leave(isAbrupt: Bool = false, limit: Duration = .zero) async {
-        let task =
-            leaving
-            ?? Task { [member, patience, logger] in
-                if isAbrupt { member.quit() } else { await member.leave(patience: patience, limit: limit) }
-                logger.info("left")
-            }
-        leaving = task
-        await task.value
-    }
-}
-
-extension LockstepError {
-    fileprivate init(_ error: RendezvousError) {
-        let code: Code =
-            switch error {
-            case .nameTaken: .nameTaken
-            case .otherKey, .untrusted: .invalidConfiguration
-            case .versionMismatch, .expectedMismatch: .incompatible
-            case .timedOut: .joinTimedOut
-            case .system, .mappingFailed: .unsupportedHost
-            case .otherUser, .rejected: .rendezvousFailed
-            }
-        self.init(code, error.description, cause: error)
+        for record in records {
+            dead.insert(record.incarnation)
+            machine.noteDead(record.peer, incarnation: record.incarnation)
+        }
+        logger.warning("members are forgotten", metadata: ["members": "\(names.joined(separator: ", "))"])
     }
 }

@@ -2,22 +2,22 @@ import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
-/// Receives the events of a node's mesh, before and after the node becomes a member.
+/// Receives the events of a node's mesh, also before the node has a ``Membership``.
+///
+/// Calls and chunks of state are handled on the mesh's thread: their bytes must not delay heartbeats.
 final class MeshInbox: Sendable {
     private let state = Mutex(State())
 
     private struct State {
         /// The memory of every node that is connected.
         var mirrors: [UInt64: any PeerMemory] = [:]
-        /// Why it is of its kind.
+        /// The reason for the choice of fabric, for each such node.
         var reasons: [UInt64: String] = [:]
         /// The newest view that a member has told.
         var told: MembershipView?
         /// Whether members let this node follow their views.
         var answers: [UInt64: Bool] = [:]
-        /// Nodes that follow this one's views, by their places.
-        var followers: [Peer: UInt64] = [:]
-        var member: ClusterMember?
+        var member: Membership?
     }
 
     /// Called on the mesh's thread.
@@ -29,24 +29,25 @@ final class MeshInbox: Sendable {
                 state.reasons[node.id] = reason
                 return state.member
             }
-            member?.noteConnected(node.id, mirror)
+            member?.resources.calls.noteConnected(node.id)
+            member?.tell { $0.noteConnected(node.id, mirror) }
         case .disconnected(let node, _):
             let member = state.withLock { state in
                 state.mirrors[node] = nil
                 state.reasons[node] = nil
                 state.answers[node] = nil
-                state.followers = state.followers.filter { $0.value != node }
                 return state.member
             }
-            member?.calls.noteDisconnected(node)
+            member?.tell { $0.followers = $0.followers.filter { $0.value != node } }
+            member?.resources.calls.noteDisconnected(node)
             member?.exchange.noteDisconnected(node)
         case .message(let node, ClusterMessage.kind, let bytes, let descriptor):
             // A message that no correct node sends is ignored.
             if let message = try? ClusterMessage(bytes) { take(message, from: node, descriptor) }
         case .message(let node, let kind, let bytes, _):
-            state.withLock(\.member)?.calls.take(kind, bytes, from: node)
+            state.withLock(\.member)?.resources.calls.take(kind, bytes, from: node)
         case .failed(let node, _):
-            state.withLock(\.member)?.noteUnreachable(node)
+            state.withLock(\.member)?.tell { $0.noteUnreachable(node) }
         }
     }
 
@@ -54,17 +55,16 @@ final class MeshInbox: Sendable {
         let member = state.withLock(\.member)
         switch message {
         case .whichView:
-            guard let member, let view = member.view else { return }
-            member.send(.view(ClusterMessage.ViewRecord(view)), to: node)
+            member?.tell { $0.tellView(to: node) }
         case .view(let record):
             guard let view = record.view else { return }
             state.withLock { state in
                 if state.told.map({ $0.number < view.number }) ?? true { state.told = view }
             }
-            member?.noteTold(view)
+            member?.tell { $0.noteTold(view) }
         case .follow(let record):
-            guard let member, let record = record.record, record.incarnation == node else { return }
-            member.send(.following(admit(record, member)), to: node)
+            guard let record = record.record, record.incarnation == node else { return }
+            member?.tell { $0.admit(record) }
         case .following(let isAdmitted):
             state.withLock { $0.answers[node] = isAdmitted }
         case .giveState, .state, .chunk, .tookChunks, .noState:
@@ -72,23 +72,10 @@ final class MeshInbox: Sendable {
         }
     }
 
-    /// Lets a node follow the views, unless its place is another's.
-    private func admit(_ record: MemberRecord, _ member: ClusterMember) -> Bool {
-        let mirror: (any PeerMemory)? = state.withLock { state in
-            let other = state.followers[record.peer] ?? record.incarnation
-            let isFree = member.view?.members.allSatisfy { $0.peer != record.peer || $0 == record } ?? false
-            guard isFree, other == record.incarnation else { return nil }
-            state.followers[record.peer] = record.incarnation
-            return state.mirrors[record.incarnation]
-        }
-        if let mirror { member.driver.tell(.connected(record, mirror)) }
-        return mirror != nil
-    }
-
     // MARK: - For the node
 
-    /// From here on the member hears of what concerns it.
-    func serve(_ member: ClusterMember) { state.withLock { $0.member = member } }
+    /// Passes all further events on to a membership.
+    func serve(_ member: Membership) { state.withLock { $0.member = member } }
 
     /// Hears no more, and holds nothing.
     func close() {

@@ -14,10 +14,6 @@ final class Incarnation: Sendable {
     private let clientServer = Mutex<ClientServer?>(nil)
     /// Why the node has left without the poller.
     private let abandonment = Mutex<LockstepError?>(nil)
-    /// Between two reports of a node that has to stay.
-    private static let reportPause = Duration.seconds(5)
-    /// Answered when this node may leave.
-    private let permission = PendingReply(onCancel: .waitsOn)
     /// Answered when leaving no longer has to wait for the poller.
     private let end = PendingReply(onCancel: .waitsOn)
 
@@ -47,22 +43,10 @@ final class Incarnation: Sendable {
     private static func joinOnce(
         _ configuration: NodeConfiguration, _ feed: ViewFeed?, deadline: Int64, _ logger: Logger
     ) async throws -> Incarnation {
-        let homes = try configuration.pollers.homes(near: configuration.deviceNUMANode)
-        let (region, layout) = try makeRegion(configuration, homes)
-        let pollers = Pollers(region, homes: homes)
-        let catalogueQueue = SendQueue(
-            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
-            poller: pollers.first,
-            region: region
-        )
-        let calls = MemberCalls(pollers: pollers)
-        let parts = Membership.Parts(
-            region: region, layout: layout, pollers: pollers, catalogueQueue: catalogueQueue, calls: calls, feed: feed,
-            comesBack: configuration.rejoin == .automatically
-        )
-        let membership = try await Membership.join(configuration, parts, deadline: deadline, logger: logger)
+        let resources = try NodeResources(configuration)
+        let membership = try await Membership.join(configuration, resources, feed: feed, deadline: deadline, logger: logger)
         let registry = GroupRegistry(
-            pollers: pollers, region: region, catalogueQueue: catalogueQueue, calls: calls, view: { membership.view },
+            pollers: resources.pollers, region: resources.region, catalogueQueue: resources.catalogueQueue, calls: resources.calls, view: { membership.view },
             configuration: configuration, logger: logger
         )
         let incarnation = Incarnation(membership, registry, cluster: configuration.cluster, logger)
@@ -74,26 +58,6 @@ final class Incarnation: Sendable {
         }
         incarnation.serveClients(configuration)
         return incarnation
-    }
-
-    private static func makeRegion(
-        _ configuration: NodeConfiguration, _ homes: [PollerHome]
-    ) throws(LockstepError) -> (SharedMemoryRegion, MembershipLayout) {
-        do {
-            try NodeFabric.checkKernel()
-            let region = try SharedMemoryRegion(
-                name: "lockstep-\(configuration.cluster)-\(configuration.name)", size: configuration.regionBytes,
-                pollers: homes.count
-            )
-            // The catalogue's part comes first in every region, so that all members know where it is.
-            let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
-            precondition(place == .catalogue, "the first allocations of every region must be the catalogue's")
-            // And then the membership's.
-            let row = try region.allocate(MembershipLayout(start: 0).size)
-            return (region, MembershipLayout(start: row))
-        } catch {
-            throw LockstepError(.unsupportedHost, error.description, cause: error)
-        }
     }
 
     private func watch(stallTimeout: Duration) throws(LockstepError) {
@@ -109,7 +73,7 @@ final class Incarnation: Sendable {
     private func serveClients(_ configuration: NodeConfiguration) {
         do {
             let server = try ClientServer(
-                configuration, registry, membership.views, comingIn: membership.clients, logger: logger)
+                configuration, registry, membership.views, comingIn: membership.rendezvous.network?.endpoint.clients, logger: logger)
             clientServer.withLock { $0 = server }
         } catch {
             logger.warning("clients cannot call this node", metadata: ["reason": "\(error)"])
@@ -123,42 +87,22 @@ final class Incarnation: Sendable {
     /// How the node stands.
     func status() async throws -> NodeStatus {
         try await registry.status(
-            ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts, link: membership.link)
+            ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts, link: { membership.inbox.link(to: $0.incarnation) })
     }
 
     /// The reason why the node is out of its cluster, if it was not asked to leave.
-    var failure: LockstepError? { abandonment.withLock(\.self) ?? membership.failure }
-
-    /// Lets others take over what only this node has, if there are any. It gives up if none of them takes anything for as long as a
-    /// call may take.
-    func handOver() async {
-        guard registry.pollers.first.run({ [permission] loop in loop.noteLeaving(permission) }) else { return }
-        let (exchange, limit) = (membership.member.exchange, registry.callTimeout)
-        let alarm = Task { [membership, registry, permission] in
-            try await sleep(for: membership.patience)
-            registry.pollers.first.run { $0.answerLeaveWaiters(unheard: true) }
-            try await exchange.waitWhileGiving(limit: limit) { false }
-            permission.succeed(())
+    var failure: LockstepError? {
+        get async {
+            let ending = await membership.waitForEnd()
+            return abandonment.withLock(\.self) ?? (ending.code == .notMember ? nil : ending)
         }
-        let reports = Task { [logger] in
-            while true {
-                try await sleep(for: Self.reportPause)
-                let given = exchange.given.map { "\(($0 * 100).rounded(.down)) %" }.joined(separator: ", ")
-                logger.info("this node stays until others have what only it has", metadata: ["given": "\(given)"])
-            }
-        }
-        defer {
-            alarm.cancel()
-            reports.cancel()
-        }
-        try? await permission.value(as: Void.self)
     }
 
     /// Leaves, unless it is out already, and waits until the poller has ended every shard. Nothing happens the second
     /// time.
     func leave(because error: LockstepError = LockstepError.hasLeft) async {
         stopServing()
-        await membership.leave(limit: registry.callTimeout)
+        await membership.leave()
         registry.pollers.runInOrder({ $0.stop(because: error) }, then: { [end] in end.succeed(()) })
         try? await end.value(as: Void.self)
         registry.leave(because: error)
@@ -219,7 +163,6 @@ final class Incarnation: Sendable {
         registry.catalogueQueue.abandon(because: error)
         registry.calls.end(because: error)
         registry.pollers.run { $0.stop(because: error) }
-        permission.succeed(())
         end.succeed(())
         stopWatching()
         Task { [membership] in await membership.leave(isAbrupt: true) }

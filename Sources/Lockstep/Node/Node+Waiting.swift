@@ -17,7 +17,7 @@ extension Node {
             tasks.addTask {
                 for await view in membership.views where view.members.count >= count { return view }
                 try Task.checkCancellation()
-                throw membership.ending
+                throw await membership.waitForEnd()
             }
             tasks.addTask {
                 try await sleep(for: timeout)

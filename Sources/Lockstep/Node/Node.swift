@@ -224,7 +224,7 @@ public final class Node: Sendable {
         }
         if let shutdown = LinkedModules.shutdown { await shutdown.cancelWhenShuttingDown(stay) } else { await stay() }
         await leave()
-        if let failure = lifecycle.incarnation.failure { throw failure }
+        if let failure = await lifecycle.incarnation.failure { throw failure }
     }
 }
 

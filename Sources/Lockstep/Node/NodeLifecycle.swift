@@ -88,7 +88,7 @@ final class NodeLifecycle: Sendable {
             return state.keeper
         }
         keeper?.cancel()
-        await incarnation.handOver()
+        await incarnation.membership.handOver()
         await incarnation.leave()
         await keeper?.value
         incarnation.membership.feed.end()
@@ -99,8 +99,8 @@ final class NodeLifecycle: Sendable {
     // MARK: - Coming back
 
     private func keep() async {
-        while await incarnation.membership.isExcludedAtTheEnd() {
-            await incarnation.leave(because: incarnation.membership.ending)
+        while case let ending = await incarnation.membership.waitForEnd(), ending.code == .excluded {
+            await incarnation.leave(because: ending)
             guard let next = await comeBack() else { return }
             guard await move(to: next) else { return await next.leave() }
         }

@@ -39,7 +39,7 @@ package final class Rendezvous: Sendable {
     package let outcome: Outcome
     package let mesh: Mesh
     private let address: ClusterAddress
-    private let network: NodeNetwork?
+    let network: NodeNetwork?
 
     private init(_ outcome: Outcome, mesh: Mesh, address: ClusterAddress, network: NodeNetwork?) {
         self.outcome = outcome

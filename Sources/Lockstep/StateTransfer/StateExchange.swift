@@ -101,7 +101,7 @@ final class StateExchange: Sendable {
                 if let node = state.withLock({ $0.sources[question.source] }) { mesh.connect(to: node) }
                 return refuse(question.request, because: nil)
             }
-            send(
+            mesh.send(
                 .giveState(group: question.group.name, request: question.request, view: question.view),
                 to: question.source
             )
@@ -132,13 +132,13 @@ final class StateExchange: Sendable {
             give(GroupID(group), request: request, in: view, to: node)
         case .state(let request, let position, let updates, let executed, let slots):
             guard let (shard, view, incoming) = accept(request, slots, descriptor) else {
-                return send(.tookChunks(request: request, count: .max), to: node)
+                return mesh.send(.tookChunks(request: request, count: .max), to: node)
             }
             let snapshot = ReplicaSnapshot(updates: updates, executed: executed, state: .incoming(incoming))
             pollers.poller(ofShard: shard).run { $0.putState(shard, position: position, in: view, snapshot) }
         case .chunk(let request, let chunk):
             guard let incoming = state.withLock({ $0.incoming[request]?.state }) else {
-                return send(.tookChunks(request: request, count: .max), to: node)
+                return mesh.send(.tookChunks(request: request, count: .max), to: node)
             }
             incoming.put(chunk)
         case .noState(let request, let reason):
@@ -181,10 +181,10 @@ final class StateExchange: Sendable {
     private func note(_ progress: IncomingState.Progress, of request: UInt64, from source: UInt64) {
         switch progress {
         case .taken(let count):
-            send(.tookChunks(request: request, count: count), to: source)
+            mesh.send(.tookChunks(request: request, count: count), to: source)
         case .isOver(let isWhole):
             state.withLock { _ = $0.incoming.removeValue(forKey: request) }
-            if !isWhole { send(.tookChunks(request: request, count: .max), to: source) }
+            if !isWhole { mesh.send(.tookChunks(request: request, count: .max), to: source) }
         }
     }
 
@@ -204,7 +204,7 @@ final class StateExchange: Sendable {
     // MARK: - Giving
 
     /// Waits while others take what this node has: until `isOver`, or until none of them has taken anything for so long.
-    func waitWhileGiving(limit: Duration, until isOver: @Sendable () -> Bool) async throws {
+    nonisolated(nonsending) func waitWhileGiving(limit: Duration, until isOver: () -> Bool) async throws {
         var (taken, deadline) = (state.withLock(\.taken), limit.deadline)
         while !isOver(), now() < deadline {
             try await sleep(for: min(limit, lookPause))
@@ -221,7 +221,7 @@ final class StateExchange: Sendable {
         pollers.poller(of: group).run { [self] loop in
             loop.giveState(of: group, in: view) { [self] given in
                 guard let (position, snapshot) = given, case .captured(let state) = snapshot.state else {
-                    return send(.noState(request: request, reason: nil), to: node)
+                    return mesh.send(.noState(request: request, reason: nil), to: node)
                 }
                 // It is encoded elsewhere, so that the replica goes on meanwhile.
                 BlockingThread.run(named: "lockstep-state") { [self] in
@@ -230,7 +230,7 @@ final class StateExchange: Sendable {
                     } catch is StateInterruption {
                         // The requesting node no longer wants the state.
                     } catch {
-                        send(.noState(request: request, reason: "\(error)"), to: node)
+                        mesh.send(.noState(request: request, reason: "\(error)"), to: node)
                     }
                 }
             }
@@ -243,11 +243,11 @@ final class StateExchange: Sendable {
         guard
             let outgoing = try? OutgoingState(
                 bytes: captured.weight, handsOverMemory: sharesMemory(receiver.node) ?? false, messages: messages,
-                send: { [self] in send(.chunk(request: receiver.request, $0), to: receiver.node) }
+                send: { [self] in mesh.send(.chunk(request: receiver.request, $0), to: receiver.node) }
             )
         else {
             // There is no memory for it now.
-            return send(.noState(request: receiver.request, reason: nil), to: receiver.node)
+            return mesh.send(.noState(request: receiver.request, reason: nil), to: receiver.node)
         }
         let isWanted = state.withLock { state in
             if !state.hasEnded { state.outgoing[receiver] = outgoing }
@@ -256,7 +256,7 @@ final class StateExchange: Sendable {
         guard isWanted else { return }
         defer { state.withLock { _ = $0.outgoing.removeValue(forKey: receiver) } }
         let descriptor = try outgoing.block?.descriptor.map { try Descriptor(copying: $0) }
-        send(
+        mesh.send(
             .state(
                 request: receiver.request, position: position, updates: snapshot.updates, executed: snapshot.executed,
                 slots: outgoing.block == nil ? nil : outgoing.slots
@@ -265,9 +265,12 @@ final class StateExchange: Sendable {
         )
         try captured.write(to: outgoing)
     }
+}
 
-    private func send(_ message: ClusterMessage, with descriptor: Descriptor? = nil, to node: UInt64) {
+extension MeshPort {
+    /// Sends a message to a node. Without a connection to it, nothing happens.
+    func send(_ message: ClusterMessage, with descriptor: Descriptor? = nil, to node: UInt64) {
         guard let bytes = try? message.bytes else { return }
-        mesh.send(ClusterMessage.kind, bytes, with: descriptor, to: node)
+        send(ClusterMessage.kind, bytes, with: descriptor, to: node)
     }
 }

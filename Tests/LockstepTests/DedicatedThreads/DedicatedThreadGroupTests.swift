@@ -105,6 +105,7 @@ struct DedicatedThreadGroupTests {
             let slow = try await nodes[0].host("slow", options: onDedicatedThread()) { Slow(actorSystem: $0) }
             #expect(await code { _ = try await slow.pass(#function) } == .outcomeUnknown)
             #expect(await code { _ = try await slow.numbers() } == .notExecuted)
+            #expect(await code { _ = try await slow.reading(.local).numbers() } == .notExecuted)
             latch.open()
             while try await slow.group.status().updates < 1 { await Task.yield() }
         }

@@ -24,7 +24,7 @@ extension ProcessTests {
             // Each view would write in the memory of the view before the last.
             for number in 1...4 {
                 let before = nodes[0].membership.view.number
-                nodes[0].membership.member.requestView(in: before)
+                nodes[0].membership.requestView(in: before)
                 _ = try await nodes[0].view { $0.number > before }
                 for group in groups { for _ in 0..<10_000 { try await send(UInt8(number + 1), over: group) } }
             }

@@ -22,7 +22,9 @@ struct TestCluster: Sendable {
     /// The log lines of all nodes.
     let log = LogLines()
 
-    func join(_ node: String) async throws -> Node {
+    func join(_ node: String) async throws -> Node { try await Node.join(configuration(node), logger: log.logger) }
+
+    func configuration(_ node: String) -> NodeConfiguration {
         var configuration = NodeConfiguration(cluster: name, name: node, expecting: size)
         configuration.failureTimeout = failureTimeout ?? .seconds(seeds.isEmpty || sharesMemory ? 2 : 30)
         configuration.callTimeout = callTimeout
@@ -34,7 +36,7 @@ struct TestCluster: Sendable {
             let seed = zip("abcdefgh", seeds).first { String($0.0) == node }?.1
             configuration.listen = seed ?? NodeAddress("127.0.0.1", port: 0)
         }
-        return try await Node.join(configuration, logger: log.logger)
+        return configuration
     }
 
     /// The nodes of the first view, named by letters.

@@ -1,6 +1,5 @@
 import LockstepFabric
 import LockstepTesting
-import Synchronization
 import Testing
 
 @testable import Lockstep
@@ -9,35 +8,33 @@ import Testing
 @Suite("A member that was never reached", .timeLimit(.minutes(1)))
 struct UnreachedMemberTests {
     /// View 2 takes in a node that this one cannot reach, and ends at once for that reason. Its end must find it begun.
-    @Test func doesNotKeepItsViewFromBeginningBeforeItEnds() throws {
-        let (own, other) = (SharedMemoryRegion.fresh(), SharedMemoryRegion.fresh())
-        let layout = MembershipLayout(
-            start: try own.allocate(MembershipLayout(start: 0, capacity: 256).size), capacity: 256)
-        let members = (0..<3).map { place in
-            let node = MeshNode(
-                name: "abc".map(String.init)[place], incarnation: UInt64(place) + 1, process: 1,
-                regionSize: SharedMemoryRegion.testSize)
-            return MemberRecord(Peer(place), node)
+    @Test("A view with an unreachable member begins before it ends")
+    func viewBeginsBeforeItEnds() async throws {
+        var configuration = TestCluster(size: 1).configuration("a")
+        configuration.failureTimeout = .milliseconds(100)
+        let (own, other) = (try NodeResources(configuration), try NodeResources(configuration))
+        let size = configuration.regionBytes
+        let members = ["a", "b", "c"].enumerated().map { place, name in
+            MemberRecord(Peer(place), MeshNode(name: name, incarnation: UInt64(place) + 1, process: 1, regionSize: size))
         }
         let view = MembershipView(number: 1, members: Array(members[..<2]))
-        decide(to: view, add: members[2], in: other, layout)
+        let inbox = MeshInbox()
+        let memory = try SharedMemoryMirror(descriptor: other.region.descriptor, size: size)
+        inbox.note(.connected(try members[1].node, memory, because: ""))
+        let rendezvous = try await RendezvousNode("a", in: configuration.cluster, expecting: 1).join()
+        let membership = try Membership(members[0], in: view, configuration, own, rendezvous, inbox, feed: nil, logger: LogLines().logger)
+        membership.requestView(in: 1)
+        while await !isWedged(own.pollers.first, in: 1) { try await Task.sleep(for: .milliseconds(1)) }
 
-        let host = RecordingHost()
-        let memory = try SharedMemoryMirror(descriptor: other.descriptor, size: SharedMemoryRegion.testSize)
-        let orders = Mutex([MembershipDriver.Order.connected(members[1], memory)])
-        let thread = try BlockingThread(name: "loop") {
-            let loop = try? MembershipLoop(
-                me: members[0], view: view, region: own, layout: layout, settings: MembershipSettings(), host: host)
-            loop?.run {
-                if host.events.last == "wedge 2" { return [.stop] }
-                return orders.withLock { orders in
-                    defer { orders = [] }
-                    return orders
-                }
-            }
-        }
-        thread.finish()
-        #expect(host.events == ["connect", "install 2", "wedge 2"])
+        decide(to: view, add: members[2], in: other.region, own.layout)
+        while await !isWedged(own.pollers.first, in: 2) { try await Task.sleep(for: .milliseconds(1)) }
+        #expect(membership.view.members.map(\.name) == ["a", "b", "c"])
+        await membership.leave(isAbrupt: true)
+        own.pollers.run { $0.stop(because: .hasLeft) }
+    }
+
+    private func isWedged(_ poller: Poller, in view: UInt64) async -> Bool {
+        await withCheckedContinuation { answer in poller.run { answer.resume(returning: $0.isWedged && $0.view.number == view) } }
     }
 
     /// The other member of a view has published what was decided.
@@ -54,33 +51,4 @@ struct UnreachedMemberTests {
         row.write(decision.words, to: \.decision, number: 0, of: view.number)
         row.write(1, at: \.decided, of: view.number)
     }
-}
-
-/// Takes note of what the membership wants done with views.
-private final class RecordingHost: MembershipHost {
-    private let noted = Mutex<[String]>([])
-    let stalls = StallBoard()
-
-    var events: [String] { noted.withLock { $0 } }
-
-    private func note(_ event: String) { noted.withLock { $0.append(event) } }
-
-    func wedge(view: UInt64) { note("wedge \(view)") }
-
-    func install(_ installation: Installation, _ mirrors: [Peer: any PeerMemory]) {
-        note("install \(installation.view.number)")
-    }
-
-    func connect(to nodes: [MemberRecord]) { note("connect") }
-
-    func noteFormed(view: UInt64) {}
-    func renew(_ member: MemberRecord) {}
-    func noteMajority(_ isHeard: Bool) {}
-    func noteLease(until end: Int64) {}
-    func noteSuspects(_ suspects: [MemberRecord]) {}
-    func noteAwaited(_ holders: [MemberRecord]) {}
-    func noteStarved(_ member: MemberRecord) {}
-    func noteEnd(of node: UInt64) {}
-    func noteChange(_ change: ViewChangeTrace) {}
-    func end(_ exclusion: Exclusion) {}
 }

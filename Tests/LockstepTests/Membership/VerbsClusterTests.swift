@@ -76,8 +76,8 @@ struct VerbsClusterTests {
         for host in 1...3 { try rig.run("cut_off \(host)") }
         // Until the devices have given each other up.
         for node in nodes {
-            for other in view.members where other.incarnation != node.membership.member.me.incarnation {
-                while (node.membership.member.inbox.mirror(of: other.incarnation) as? any RemoteMemory)?.isOpen == true
+            for other in view.members where other.incarnation != node.membership.me.incarnation {
+                while (node.membership.inbox.mirror(of: other.incarnation) as? any RemoteMemory)?.isOpen == true
                 {
                     try await Task.sleep(for: .milliseconds(10))
                 }

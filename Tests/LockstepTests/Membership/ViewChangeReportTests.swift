@@ -8,7 +8,7 @@ struct ViewChangeReportTests {
     /// The report of the first change at a node, which may come a moment after the view.
     private func report(of node: Node) async -> ViewChangeReport {
         while true {
-            if let report = node.membership.changes.first { return report }
+            if let report = await node.membership.changes.first { return report }
             await Task.yield()
         }
     }
@@ -65,7 +65,7 @@ struct ViewChangeReportTests {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         for _ in 0..<9 { await (try await cluster.join("late")).leave() }
-        let changes = nodes[0].membership.changes
+        let changes = await nodes[0].membership.changes
         #expect(changes.count == 16)
         #expect(zip(changes, changes.dropFirst()).allSatisfy { $0.view + 1 == $1.view })
         #expect(changes.first.map { $0.view > 2 } == true)

@@ -218,7 +218,7 @@ struct StateTransferTests {
     @Test("is waited for as long as others take some of it")
     func isHandedOverHoweverLongItTakes() async throws {
         try await withCluster(of: 1) { nodes in
-            let exchange = nodes[0].membership.member.exchange
+            let exchange = nodes[0].membership.exchange
             let hasEnded = Atomic<Bool>(false)
             async let taking: Void = {
                 for chunk in 0..<150 as Range<UInt64> {

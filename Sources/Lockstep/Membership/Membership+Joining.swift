@@ -1,0 +1,112 @@
+import LockstepFabric
+import LockstepProtocol
+import Logging
+
+// The way of a node from the rendezvous into its first view.
+extension Membership {
+    /// Finds the other nodes, and forms the first view with them or is taken into theirs. Nothing is left open if it throws.
+    ///
+    /// - Parameter feed: The views of the node's earlier incarnations, if it had any.
+    /// - Throws: ``Candidacy/TryAgain`` if it has to be tried again, with new resources.
+    static func join(
+        _ configuration: NodeConfiguration, _ resources: NodeResources, feed: ViewFeed? = nil, deadline: Int64, logger: Logger
+    ) async throws -> Membership {
+        let inbox = MeshInbox()
+        let rendezvous = try await meet(configuration, resources.region, inbox, deadline: deadline, logger)
+        func start(_ me: MemberRecord, in view: MembershipView) throws -> Membership {
+            try Membership(me, in: view, configuration, resources, rendezvous, inbox, feed: feed, logger: logger)
+        }
+        do {
+            let membership: Membership
+            switch rendezvous.outcome {
+            case .founded(let rank, let nodes):
+                guard feed == nil else { throw clusterIsGone }
+                let view = MembershipView(number: 1, members: nodes.enumerated().map { MemberRecord(Peer($0), $1) })
+                membership = try start(view.members[rank], in: view)
+            case .candidate(_, let members):
+                let candidacy = Candidacy(inbox: inbox, mesh: rendezvous.mesh, members: members, deadline: deadline)
+                let (me, view) = try await candidacy.begin()
+                membership = try start(me, in: view)
+                do {
+                    try await candidacy.follow(view, as: membership)
+                } catch {
+                    await membership.failJoining(error)
+                }
+            }
+            try await membership.joined.value(as: Void.self)
+            return membership
+        } catch {
+            inbox.close()
+            rendezvous.leave()
+            throw error
+        }
+    }
+
+    /// Begins the cluster's first view, in which every member has the empty catalogue.
+    func found() throws {
+        for member in machine.view.members where member != me {
+            guard let mirror = inbox.mirror(of: member.incarnation) else {
+                throw LockstepError(
+                    .joinTimedOut, "The node \"\(member.name)\" died while the first view was formed. Start it again, and this one.")
+            }
+            connect(member, mirror)
+        }
+        try begin(machine.view, by: nil)
+    }
+
+    /// Lets the join throw an error, unless it has succeeded meanwhile.
+    func failJoining(_ error: any Error) {
+        guard !joined.isAnswered else { return }
+        joined.fail(error)
+        end(.left)
+    }
+
+    private static let clusterIsGone = LockstepError(
+        .stateLost,
+        """
+        The cluster that had gone on without this node is gone, and the state of its groups with it: end this process, and \
+        start all nodes anew.
+        """
+    )
+
+    private static func meet(
+        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ inbox: MeshInbox, deadline: Int64, _ logger: Logger
+    ) async throws -> Rendezvous {
+        var request = RendezvousRequest(
+            cluster: configuration.cluster, name: configuration.name, expected: configuration.expecting,
+            incarnation: .random(in: 1 ... .max), region: region, deadline: deadline,
+            key: try configuration.key.load(), logger: logger
+        )
+        request.traits = configuration.traits
+        do {
+            request.network = try await openNetwork(configuration, region, logger)
+            request.traits.pollers = region.pollers
+            request.traits.rdma = request.network?.rdma.device?.reach
+            return try await Rendezvous.join(
+                request, handler: inbox.note,
+                waiting: { logger.info("waiting for nodes", metadata: ["present": "\($0)"]) }
+            )
+        } catch let error as RendezvousError {
+            throw LockstepError(error)
+        }
+    }
+
+    private static func openNetwork(
+        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ logger: Logger
+    ) async throws -> NodeNetwork? {
+        guard let security = configuration.fabric.security, let address = configuration.listen else { return nil }
+        let rdma: RDMAUse
+        do {
+            rdma = try RDMAUse(configuration, own: region)
+        } catch {
+            throw LockstepError(error)
+        }
+        let own = NodeIdentity(cluster: configuration.cluster, name: configuration.name)
+        let endpoint = try await StreamEndpoint(
+            at: address, StreamCaller(security, of: own, logger: logger), logger: logger)
+        logger.info("listening", metadata: ["at": "\(endpoint.address)", "fabric": "\(configuration.fabric)"])
+        return NodeNetwork(
+            endpoint: endpoint, seeds: configuration.seeds, sharesMemory: configuration.fabric.sharesMemory,
+            rdma: rdma)
+    }
+}

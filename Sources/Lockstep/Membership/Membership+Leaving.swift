@@ -1,0 +1,71 @@
+import LockstepProtocol
+import Logging
+
+// The way of a node out of its cluster.
+extension Membership {
+    /// The time that this node waits for the other members when it leaves.
+    private var patience: Duration { configuration.failureTimeout * 10 }
+
+    /// Waits until other members have the state that only this node has. Gives up if none of them takes any of it for as long as a call
+    /// may take.
+    func handOver() async {
+        guard resources.pollers.first.run({ [handedOver] in $0.noteLeaving(handedOver) }) else { return }
+        let alarm = Task {
+            try await sleep(for: patience)
+            resources.pollers.first.run { $0.answerLeaveWaiters(unheard: true) }
+            try await exchange.waitWhileGiving(limit: configuration.callTimeout) { false }
+            handedOver.succeed(())
+        }
+        let reports = Task {
+            while true {
+                try await sleep(for: .seconds(5))
+                let given = exchange.given.map { "\(($0 * 100).rounded(.down)) %" }.joined(separator: ", ")
+                logger.info("this node stays until others have what only it has", metadata: ["given": "\(given)"])
+            }
+        }
+        try? await handedOver.value(as: Void.self)
+        alarm.cancel()
+        reports.cancel()
+    }
+
+    /// Asks the other members to go on without this node, waits until they do, and closes its connections. If they lack a majority, the
+    /// node goes all the same.
+    ///
+    /// - Parameter isAbrupt: True for a node that cannot do its part in their change of views: they find it gone.
+    func leave(isAbrupt: Bool = false) async {
+        if isAbrupt { end(.left) }
+        if ending == nil, leaveAlarm == nil {
+            machine.noteLeaving(true)
+            leaveAlarm = Task {
+                try await sleep(for: patience)
+                try await exchange.waitWhileGiving(limit: configuration.callTimeout) { !isNeeded }
+                end(.left)
+            }
+        }
+        resources.calls.end(because: await waitForEnd())
+        guard !isClosed else { return }
+        isClosed = true
+        inbox.close()
+        rendezvous.leave()
+        logger.info("left")
+    }
+
+    /// Waits until this node is out of the cluster, and returns the reason.
+    nonisolated func waitForEnd() async -> LockstepError { (try? await ended.value()) ?? .hasLeft }
+
+    /// Stops the machine and the shards. The thread ends after this job.
+    func end(_ exclusion: Exclusion) {
+        guard ending == nil else { return }
+        let error = reasonToLeave ?? LockstepError(exclusion)
+        ending = error
+        leaveAlarm?.cancel()
+        asking?.cancel()
+        exchange.close()
+        handedOver.succeed(())
+        guard installed != nil else { return joined.fail(error) }
+        logger.info("this node is out of the cluster", metadata: ["reason": "\(error.message)"])
+        // An excluded member delivers nothing more: only the others know the trims.
+        resources.pollers.runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
+        if exclusion == .left || configuration.rejoin != .automatically { feed.end() }
+    }
+}

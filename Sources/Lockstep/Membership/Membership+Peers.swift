@@ -1,0 +1,152 @@
+import LockstepFabric
+import LockstepProtocol
+import Logging
+
+// Tells the machine what the mesh and the kernel know of other nodes.
+extension Membership {
+    // MARK: - Connections
+
+    /// The members that this node has to stay connected with.
+    private var neededMembers: [MemberRecord] { (pending?.view.members ?? []) + (installed?.members ?? []) }
+
+    func noteConnected(_ node: UInt64, _ memory: any PeerMemory) {
+        if let record = neededMembers.first(where: { $0.incarnation == node }) { connect(record, memory) }
+    }
+
+    func noteUnreachable(_ node: MeshNode) {
+        if neededMembers.contains(where: { $0.incarnation == node.id }) { rendezvous.mesh.connectAgain(to: node) }
+    }
+
+    /// Lets the machine read the row of a node.
+    func connect(_ record: MemberRecord, _ mirror: any PeerMemory) {
+        guard record != me else { return }
+        if let former = mirrors[record.incarnation] { return replace(former, by: mirror, of: record) }
+        if let other = places[record.peer] {
+            guard !isMember(other) else { return }
+            _ = fabric.disconnect(other.peer)
+        }
+        mirrors[record.incarnation] = mirror
+        places[record.peer] = record
+        fabric.connect(record.peer, mirror)
+        machine.noteConnected(record.peer, incarnation: record.incarnation, mirror.mirror)
+        if let installation = pending { install(installation) }
+    }
+
+    /// Replaces the memory of a node that has reconnected. Data pushed to it may be lost, so the view has to end; until
+    /// then only rows come from the new memory.
+    private func replace(_ former: any PeerMemory, by mirror: any PeerMemory, of record: MemberRecord) {
+        guard mirror is any RemoteMemory, mirror !== former, places[record.peer] == record else { return }
+        _ = fabric.disconnect(record.peer)
+        mirrors[record.incarnation] = mirror
+        renewed.remove(record.incarnation)
+        fabric.connect(record.peer, mirror)
+        machine.noteBroken(record.peer, incarnation: record.incarnation)
+        machine.noteConnected(record.peer, incarnation: record.incarnation, mirror.mirror)
+    }
+
+    private func isMember(_ record: MemberRecord) -> Bool { machine.view.rank(of: record) != nil }
+
+    /// Releases the memory of nodes that were gone in the view before.
+    func releaseDeparted(after installation: Installation) {
+        let kept = Set((installation.view.members + installation.previous.members).map(\.incarnation))
+        for (peer, record) in places where !kept.contains(record.incarnation) && isGone(record) {
+            noteEnd(of: record.incarnation)
+            machine.noteForgotten(peer, incarnation: record.incarnation)
+            _ = fabric.disconnect(peer)
+            places[peer] = nil
+            mirrors[record.incarnation] = nil
+            dead.remove(record.incarnation)
+            renewed.remove(record.incarnation)
+        }
+    }
+
+    /// True if nothing comes of a node any more.
+    private func isGone(_ record: MemberRecord) -> Bool {
+        dead.contains(record.incarnation) || fabric.life(of: record.peer) == .lost
+    }
+
+    private func noteEnd(of node: UInt64) {
+        resources.pollers.first.run { $0.noteEnd(of: node) }
+    }
+
+    // MARK: - Signs of life
+
+    /// Notes the processes that the kernel reports dead, and the connections that have ended.
+    func noteDeaths() {
+        for (peer, record) in places where !dead.contains(record.incarnation) {
+            switch fabric.life(of: peer) {
+            case .died, .left:
+                dead.insert(record.incarnation)
+                noteEnd(of: record.incarnation)
+                machine.noteDead(peer, incarnation: record.incarnation)
+            case .lost:
+                machine.noteLost(peer, incarnation: record.incarnation)
+                if isMember(record), renewed.insert(record.incarnation).inserted { renew(record) }
+            case .alive, .notStarted:
+                break
+            }
+        }
+    }
+
+    private func renew(_ member: MemberRecord) {
+        guard let node = try? member.node else { return }
+        logger.warning("the connection to a member has ended, and is made anew", metadata: ["member": "\(node.name)"])
+        rendezvous.mesh.renew(node)
+    }
+
+    /// Excuses the members of this host that are silent only because they get no processor.
+    func noteStarved() {
+        let former = starved
+        let overdue = machine.overdue(at: now())
+        guard !overdue.isEmpty || !former.isEmpty else { return }
+        starved = PeerSet(overdue.filter { fabric.isStarved($0) })
+        for peer in starved {
+            guard let record = places[peer] else { continue }
+            machine.noteStarved(peer, incarnation: record.incarnation)
+            guard !former.contains(peer) else { continue }
+            logger.info("a member is silent because its host has no processor for it", metadata: ["member": "\(record.name)"])
+        }
+    }
+
+    /// Tells the other members of an update that takes long, and reads what they say, if there is one.
+    func exchangeStalls() {
+        machine.stall = resources.pollers.stalls.word
+        guard machine.stall != 0 else { return }
+        let members = machine.view.members.filter { $0 != me }
+        resources.pollers.stalls.note(
+            others: Dictionary(uniqueKeysWithValues: members.map { ($0.incarnation, machine.stall(of: $0)) }))
+    }
+
+    // MARK: - Questions about views
+
+    /// Tells a node the installed view.
+    func tellView(to node: UInt64) {
+        if let installed { rendezvous.mesh.send(.view(ClusterMessage.ViewRecord(installed)), to: node) }
+    }
+
+    /// Ends this node if a member has installed a later view without it.
+    func noteTold(_ told: MembershipView) {
+        guard let installed, installed.number < told.number, told.rank(of: me) == nil else { return }
+        end(.replaced(view: told.number))
+    }
+
+    /// Lets a candidate follow the views, unless another node has its place.
+    func admit(_ candidate: MemberRecord) {
+        let node = candidate.incarnation
+        guard installed?.members.allSatisfy({ $0.peer != candidate.peer || $0 == candidate }) == true,
+            followers[candidate.peer] ?? node == node, let memory = inbox.mirror(of: node)
+        else { return rendezvous.mesh.send(.following(false), to: node) }
+        followers[candidate.peer] = node
+        connect(candidate, memory)
+        rendezvous.mesh.send(.following(true), to: node)
+    }
+
+    /// Asks the other members again and again whether they have gone on without this node. The fabric may be broken for good, and
+    /// then their rows do not show it.
+    func askForLaterViews() async throws {
+        while let installed, ending == nil {
+            for member in installed.members where member != me { rendezvous.mesh.send(.whichView, to: member.incarnation) }
+            try await sleep(for: .milliseconds(100))
+        }
+    }
+}

@@ -1,0 +1,180 @@
+import LockstepFabric
+import LockstepProtocol
+import Logging
+
+// Carries out the decisions of the machine.
+extension Membership {
+    func perform(_ effect: MembershipEffect) {
+        switch effect {
+        case .push(let ranges, let peers): push(ranges, to: peers)
+        case .wedge(let view):
+            // A view must begin before it ends, also if one of its members was not reached.
+            if let pending { begin(pending) }
+            resources.pollers.wedge(view: view) { report in self.tell { $0.machine.noteWedged(report) } }
+        case .install(let installation): install(installation)
+        case .formed(let view): logger.debug("every member has the view", metadata: ["view": "\(view)"])
+        case .excluded(let exclusion): end(exclusion)
+        case .majority(let isHeard): noteMajority(isHeard)
+        case .suspects(let peers): log(.info, "members are not heard", naming: peers)
+        case .awaits(let peers):
+            log(
+                .warning,
+                """
+                no view begins before a member is heard again that alone has the state of a group. If it has ended for good, say so \
+                with `lockstep members forget`
+                """, naming: peers)
+        }
+    }
+
+    private func push(_ ranges: [Range<Int>], to peers: PeerSet) {
+        for range in ranges { fabric.push(range, to: peers) }
+        // A heartbeat wakes no peer: a sleeping peer reads it soon enough.
+        guard ranges.contains(where: { $0 != resources.layout.pulse }) else { return fabric.flush(peers) }
+        fabric.notify(peers, of: Bell.all) { true }
+    }
+
+    private func log(_ level: Logger.Level, _ message: Logger.Message, naming peers: PeerSet) {
+        let names = peers.compactMap { places[$0]?.name }.sorted()
+        if !names.isEmpty { logger.log(level: level, message, metadata: ["members": "\(names.joined(separator: ", "))"]) }
+    }
+
+    private func noteMajority(_ isHeard: Bool) {
+        asking?.cancel()
+        guard !isHeard else { return logger.info("a majority of the view is heard again") }
+        logger.error(
+            """
+            less than a majority of the view is heard: nothing new is delivered until that changes. If the silent members have \
+            ended for good, say so with `lockstep members forget`
+            """)
+        resources.pollers.run { $0.failInFlight(.noMajority) }
+        asking = Task { try await askForLaterViews() }
+    }
+
+    // MARK: - Installing
+
+    /// Begins a decided view as soon as the memory of all its members is here.
+    func install(_ installation: Installation) {
+        let missing = installation.view.members.filter { $0 != me && mirrors[$0.incarnation] == nil }
+        guard !missing.isEmpty else { return begin(installation) }
+        pending = installation
+        for member in missing {
+            if let memory = inbox.mirror(of: member.incarnation) {
+                tell { $0.connect(member, memory) }
+            } else if let node = try? member.node {
+                rendezvous.mesh.connect(to: node)
+            }
+        }
+    }
+
+    private func begin(_ installation: Installation) {
+        pending = nil
+        do {
+            try begin(installation.view, by: installation)
+            releaseDeparted(after: installation)
+        } catch {
+            failJoining(error)
+            end(.replaced(view: installation.view.number + 1))
+        }
+    }
+
+    /// Hands a view to the pollers. The cluster's first view has no installation.
+    func begin(_ next: MembershipView, by installation: Installation?) throws {
+        let view = try View(next, me: me, change: installation.map(View.Change.init))
+        let memories = try next.members.filter { $0 != me }.reduce(into: [Peer: any PeerMemory]()) { memories, member in
+            memories[member.peer] = try mirrors[member.incarnation] ?? UnreachedMemory(size: member.node.regionSize)
+        }
+        let members = Set(view.members.map(\.incarnation))
+        exchange.keep(only: members)
+        resources.calls.keep(only: members)
+        if installed != nil, let installation {
+            let connect = { @Sendable (fabric: any Fabric) in (fabric as? NodeFabric)?.connect(only: memories) ?? () }
+            return resources.pollers.install(view, installation, connect: connect) { hasCatalogue in
+                self.tell { $0.noteInstalled(next, hasCatalogue: hasCatalogue) }
+                // On the poller, so that a caller that has a result of the view finds the view too.
+                self.publish(view)
+            }
+        }
+        let isFirst = installation == nil
+        try startPollers(in: view, memories, hasCatalogue: isFirst)
+        noteInstalled(next, hasCatalogue: isFirst)
+        publish(view)
+        logger.info("joined", metadata: ["view": "\(view)"])
+        if isFirst { logger.info("the cluster begins, and no group has any state") }
+        joined.succeed(())
+    }
+
+    private func startPollers(in view: View, _ memories: [Peer: any PeerMemory], hasCatalogue: Bool) throws(LockstepError) {
+        let pollers = resources.pollers
+        do {
+            for poller in pollers.all {
+                let fabric = NodeFabric(own: resources.region, me: me.peer, memories: memories, channel: .poller(poller.index))
+        try poller.start(on: fabric) { [self] poller, fabric in
+            let isFirst = poller === pollers.first
+            return PollerLoop(
+                poller: poller, fabric: fabric, view: view,
+                catalogue: isFirst
+                    ? Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: logger) : nil,
+                catalogueQueue: resources.catalogueQueue, others: isFirst ? pollers.others : [], membership: self
+            )
+        }
+            }
+        } catch {
+            // Some may run already.
+            pollers.run { $0.stop(because: error) }
+            throw error
+        }
+    }
+
+    private func noteInstalled(_ view: MembershipView, hasCatalogue: Bool) {
+        installed = view
+        if hasCatalogue { machine.noteInstalled(view.number) }
+    }
+
+    /// Shows a view to the nodes that come later, and to the tasks of this one.
+    private nonisolated func publish(_ view: View) {
+        do {
+            try rendezvous.setMembers(view.members.map { MeshNode($0) }, view: view.number)
+        } catch {
+            logger.error("newcomers cannot be answered", metadata: ["error": "\(error)"])
+        }
+        logger.debug("a view begins", metadata: ["view": "\(view)"])
+        feed.publish(view)
+    }
+}
+
+// MARK: - Requests of the pollers
+
+extension Membership: MembershipPort {
+    nonisolated func requestView(in view: UInt64) { tell { $0.machine.noteChangeWanted(in: view) } }
+
+    nonisolated func noteCatalogue(in view: UInt64) { tell { $0.machine.noteInstalled(view) } }
+
+    nonisolated func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64) {
+        tell { $0.exchange.ask(sources, for: group, shard: shard, in: view) }
+    }
+
+    nonisolated func transfer(to shard: Int) -> StateProgress? { exchange.progress(of: shard) }
+
+    nonisolated func noteRestored(group: Int, in view: UInt64) { tell { $0.machine.noteRestored(group: group, in: view) } }
+
+    nonisolated func noteLeaving(_ mayLeave: Bool) {
+        tell {
+            $0.isNeeded = !mayLeave
+            $0.machine.noteLeaving(mayLeave)
+        }
+    }
+
+    nonisolated func giveUp(_ error: LockstepError) {
+        logger.critical("this node leaves", metadata: ["reason": "\(error.message)"])
+        tell {
+            $0.reasonToLeave = $0.reasonToLeave ?? error
+            $0.machine.noteLeaving(true)
+        }
+    }
+
+    nonisolated var callDeadline: Int64? { resources.calls.deadline }
+
+    nonisolated func expireCalls(at now: Int64) { resources.calls.expire(at: now) }
+
+    nonisolated func endCalls(because error: LockstepError) { resources.calls.end(because: error) }
+}

@@ -1,0 +1,35 @@
+import LockstepFabric
+import LockstepProtocol
+
+/// The memory, pollers and queues that one incarnation of a node brings into its cluster.
+struct NodeResources: Sendable {
+    let region: SharedMemoryRegion
+    /// The place of the membership's row in every region.
+    let layout: MembershipLayout
+    let pollers: Pollers
+    let catalogueQueue: SendQueue
+    let calls: MemberCalls
+    /// Lets the kernel tell peers when the calling thread ends. Tests let it fail.
+    var holdLife: @Sendable (SharedMemoryRegion) throws -> LifeHold = { try LifeHold($0) }
+
+    init(_ configuration: NodeConfiguration) throws {
+        let homes = try configuration.pollers.homes(near: configuration.deviceNUMANode)
+        do {
+            try NodeFabric.checkKernel()
+            region = try SharedMemoryRegion(
+                name: "lockstep-\(configuration.cluster)-\(configuration.name)", size: configuration.regionBytes,
+                pollers: homes.count
+            )
+            // The catalogue's part comes first in every region, so that all members know where it is.
+            let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
+            precondition(place == .catalogue, "the first allocations of every region must be the catalogue's")
+            layout = MembershipLayout(start: try region.allocate(MembershipLayout(start: 0).size))
+        } catch {
+            throw LockstepError(.unsupportedHost, error.description, cause: error)
+        }
+        pollers = Pollers(region, homes: homes)
+        catalogueQueue = SendQueue(
+            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize, poller: pollers.first, region: region)
+        calls = MemberCalls(pollers: pollers)
+    }
+}

@@ -1,0 +1,40 @@
+import Glibc
+import LockstepFabric
+import Logging
+import Testing
+
+@testable import Lockstep
+
+@Suite("The thread of the membership", .timeLimit(.minutes(1)))
+struct MembershipThreadTests {
+    @Test("A join fails with the system call that keeps the membership from starting")
+    func failsToStart() async throws {
+        let configuration = TestCluster(size: 1).configuration("a")
+        var resources = try NodeResources(configuration)
+        resources.holdLife = { _ in throw FabricError.system("set_robust_list", EPERM, mend: "Allow the call.") }
+        let error = await #expect(throws: LockstepError.self) {
+            try await Membership.join(configuration, resources, deadline: .max, logger: LogLines().logger)
+        }
+        #expect(error?.code == .unsupportedHost)
+        #expect(error?.message.contains("set_robust_list") == true)
+    }
+
+    @Test("The membership answers its callers while its node leaves, and afterwards")
+    func answersAfterTheEnd() async throws {
+        let node = try await TestCluster(size: 1).found()[0]
+        await withTaskGroup { tasks in
+            for _ in 0..<8 { tasks.addTask { for _ in 0..<200 { _ = await node.membership.changes } } }
+            await node.leave()
+        }
+        #expect(await code { try await node.membership.forget(["b"]) } == .notMember)
+    }
+
+    @Test("A task that has called the membership does not go on on its thread")
+    func callersLeaveTheThread() async throws {
+        let node = try await TestCluster(size: 1).found()[0]
+        let thread = await { (_: isolated Membership) in currentThread() }(node.membership)
+        _ = await node.membership.changes
+        #expect(currentThread() != thread)
+        await node.leave()
+    }
+}
