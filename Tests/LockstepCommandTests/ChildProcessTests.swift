@@ -5,13 +5,13 @@ import Testing
 /// Long enough for any machine: no test is about time.
 let patience = Duration.seconds(60)
 
-@Suite
+@Suite("Child processes")
 struct ChildProcessTests {
     private func shell(_ script: String) throws -> ChildProcess {
         try ChildProcess("/bin/sh", ["-c", script])
     }
 
-    @Test
+    @Test("A child's standard output and standard error are read line by line")
     func givesTheLinesOfOutputAndErrors() async throws {
         let child = try shell("echo one; echo two >&2; printf three")
         let (status, lines) = try await child.finish(within: patience)
@@ -20,7 +20,7 @@ struct ChildProcessTests {
         #expect(child.isAtEnd)
     }
 
-    @Test
+    @Test("A child's status gives its exit code or signal")
     func saysHowAProcessEnded() async throws {
         #expect(try await shell("exit 3").exitStatus(within: patience) == .code(3))
         #expect(try await shell("kill -9 $$").exitStatus(within: patience) == .signal(SIGKILL))
@@ -28,7 +28,7 @@ struct ChildProcessTests {
         #expect("\(ProcessStatus.signal(SIGKILL))" == "was ended by signal 9 (Killed)")
     }
 
-    @Test
+    @Test("A line of a child can be awaited while the child runs")
     func givesLinesAsTheyCome() async throws {
         let child = try shell("echo ready; exec sleep 1000")
         #expect(try await child.line(within: patience) { $0 == "ready" } == "ready")
@@ -37,7 +37,7 @@ struct ChildProcessTests {
         #expect(try await child.exitStatus(within: patience) == .signal(SIGTERM))
     }
 
-    @Test
+    @Test("Waiting for a line that never comes throws an error with the child's output")
     func saysWhatCameInsteadOfTheExpectedLine() async throws {
         let child = try shell("echo something else")
         let error = try await #require(throws: ProcessError.self) {
@@ -46,7 +46,7 @@ struct ChildProcessTests {
         #expect(error.description.contains("something else"))
     }
 
-    @Test
+    @Test("A child can be stopped and resumed")
     func stopsAndResumes() async throws {
         let child = try shell("echo ready; exec sleep 1000")
         _ = try await child.line(within: patience)
@@ -56,7 +56,7 @@ struct ChildProcessTests {
         #expect(try await state(of: child.id, becomes: "S"))
     }
 
-    @Test
+    @Test("A child that ignores SIGTERM is killed after the grace period")
     func endsEvenWhatIgnoresTheRequest() async throws {
         let stubborn = try shell("trap '' TERM; echo ready; while :; do sleep 1000; done")
         let willing = try shell("echo ready; exec sleep 1000")
@@ -66,7 +66,7 @@ struct ChildProcessTests {
         #expect(willing.status == .signal(SIGTERM))
     }
 
-    @Test
+    @Test("A child process ends when its handle is released")
     func leavesNothingBehind() async throws {
         var child: ChildProcess? = try shell("exec sleep 1000")
         let id = try #require(child?.id)
@@ -75,13 +75,13 @@ struct ChildProcessTests {
         #expect(kill(id, 0) == -1 && errno == ESRCH)
     }
 
-    @Test
+    @Test("Starting a missing program throws an error with its path")
     func namesAProgramThatCannotBeStarted() throws {
         let error = try #require(throws: ProcessError.self) { try ChildProcess("/no/such/program") }
         #expect(error.description.contains("/no/such/program"))
     }
 
-    @Test
+    @Test("Twenty concurrent children each keep their own output")
     func startsManyAtOnce() async throws {
         try await withThrowingTaskGroup { group in
             for number in 0..<20 {

@@ -1,9 +1,9 @@
 import LockstepTesting
 import Testing
 
-@Suite
+@Suite("The command line")
 struct CommandLineTests {
-    @Test
+    @Test("The help lists the public commands and hides the internal one")
     func helpListsTheCommands() async throws {
         let run = try await CommandRun("--help")
         #expect(run.status == .code(0))
@@ -14,10 +14,12 @@ struct CommandLineTests {
         #expect(try await CommandRun("demo", "--help").text.contains("--kill"))
     }
 
-    @Test(arguments: [
-        ["--members", "0"], ["--members", "65"], ["--seconds", "0"], ["--callers", "0"],
-        ["--callers", "1025"],
-    ])
+    @Test(
+        "The demo rejects an option that is out of range",
+        arguments: [
+            ["--members", "0"], ["--members", "65"], ["--seconds", "0"], ["--callers", "0"],
+            ["--callers", "1025"],
+        ])
     func refusesWhatIsOutOfRange(arguments: [String]) async throws {
         let run = try await CommandRun("demo", arguments[0], arguments[1])
         #expect(run.status == .code(64))
@@ -25,13 +27,13 @@ struct CommandLineTests {
         #expect(run.text.contains("not \(arguments[1])."), "\(run.text)")
     }
 
-    @Test
+    @Test("An unknown option or command exits with code 64")
     func refusesWhatItDoesNotKnow() async throws {
         #expect(try await CommandRun("demo", "--speed", "9").status == .code(64))
         #expect(try await CommandRun("dance").status == .code(64))
     }
 
-    @Test
+    @Test("The doctor reports on the host and fails only for a bad finding")
     func theDoctorNamesWhatItHasLookedAt() async throws {
         let run = try await CommandRun("doctor")
         for word in ["kernel", "core", "NUMA", "RDMA", "over shared memory, each within", "over TCP"] {

@@ -5,9 +5,9 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("The latency histogram")
 struct LatencyHistogramTests {
-    @Test
+    @Test("A histogram bucket's limit is within 1/32 of its values")
     func bucketsAreNarrowAndInOrder() {
         var previous = -1
         for value in (0..<200).map(UInt64.init) + [1_000, 65_535, 1_000_000, 1 << 40, .max] {
@@ -19,7 +19,7 @@ struct LatencyHistogramTests {
         }
     }
 
-    @Test
+    @Test("A histogram reports percentiles within the precision of its buckets")
     func percentilesAreNearTheTruth() {
         var histogram = LatencyHistogram()
         #expect(histogram.percentile(0.5) == 0)
@@ -31,9 +31,9 @@ struct LatencyHistogramTests {
     }
 }
 
-@Suite
+@Suite("Demo messages")
 struct DemoMessageTests {
-    @Test
+    @Test("A demo message survives a round trip through its text line")
     func survivesBeingWrittenAndRead() {
         let progress = DemoProgress(nanoseconds: 1, calls: 2, updates: 3, view: 4, members: 5)
         #expect(DemoMessage(DemoMessage.progress(progress).line) == .progress(progress))
@@ -43,15 +43,17 @@ struct DemoMessageTests {
         #expect(DemoMessage(DemoMessage.result(result).line) == .result(result))
     }
 
-    @Test(arguments: [
-        "", "warning: slow", "#lockstep-demo", "#lockstep-demo progress ns=1", "#lockstep-demo dance a=1",
-    ])
+    @Test(
+        "A log line or a malformed line is not parsed as a demo message",
+        arguments: [
+            "", "warning: slow", "#lockstep-demo", "#lockstep-demo progress ns=1", "#lockstep-demo dance a=1",
+        ])
     func leavesOtherLinesToTheLog(line: String) {
         #expect(DemoMessage(line) == nil)
     }
 }
 
-@Suite
+@Suite("The demo's comparison of replicas")
 struct ComparisonTests {
     private func results(_ states: [(updates: UInt64, hash: UInt64)]) -> Comparison {
         let names = (0..<states.count).map(DemoWatch.name)
@@ -64,33 +66,33 @@ struct ComparisonTests {
         )
     }
 
-    @Test
+    @Test("Equal replicas are reported with their update count and hash")
     func praisesEqualCopies() {
         let sentences = results([(1_234, 255), (1_234, 255), (1_234, 255)]).sentences(outOf: 3)
         #expect(sentences == ["All three copies are equal: 1,234 updates, hash 00000000000000ff."])
     }
 
-    @Test
+    @Test("Replicas that differ are listed one by one")
     func namesWhatDiffers() {
         let comparison = results([(10, 1), (10, 2)])
         #expect(!comparison.isEqual)
         #expect(comparison.sentences(outOf: 2).last == "    bravo: 10 updates, hash 0000000000000002")
     }
 
-    @Test
+    @Test("The comparison says when only some replicas are left")
     func countsThoseThatAreLeft() {
         let sentences = results([(10, 1), (10, 1)]).sentences(outOf: 3)
         #expect(sentences.first?.hasPrefix("The two copies that are left are equal") == true)
     }
 
-    @Test
+    @Test("Replicas without updates do not count as equal")
     func isNotContentWithNothing() {
         #expect(!results([(0, 1), (0, 1)]).isEqual)
         #expect(!results([]).isEqual)
     }
 }
 
-@Suite
+@Suite("The demo's display")
 struct DemoPictureTests {
     private func picture(members: Int) -> DemoPicture {
         let cells = (0..<members).map { number in
@@ -102,14 +104,14 @@ struct DemoPictureTests {
         return DemoPicture(members: cells, seconds: 5)
     }
 
-    @Test(arguments: [1, 3, 10, 64], [(80, 24), (200, 60), (40, 10)])
+    @Test("The demo's display fits the terminal", arguments: [1, 3, 10, 64], [(80, 24), (200, 60), (40, 10)])
     func fitsTheTerminal(members: Int, size: (Int, Int)) {
         let lines = picture(members: members).lines(in: (columns: size.0, rows: size.1))
         #expect(lines.count < size.1)
         for line in lines { #expect(visibleLength(line) <= size.0, "\(line)") }
     }
 
-    @Test
+    @Test("Bars and sparklines are drawn to scale")
     func drawsBarsAndSparks() {
         #expect(DemoPicture.bar(0.5, 4) == "██  ")
         #expect(DemoPicture.bar(1, 4) == "████")
@@ -127,9 +129,9 @@ struct DemoPictureTests {
     }
 }
 
-@Suite
+@Suite("Number formatting")
 struct NumberTextTests {
-    @Test
+    @Test("Numbers are printed with grouped digits, and durations with a unit")
     func writesNumbersForPeople() {
         #expect(1_234_567.grouped == "1,234,567")
         #expect((-1_000).grouped == "-1,000")

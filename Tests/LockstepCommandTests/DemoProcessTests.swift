@@ -3,9 +3,9 @@ import LockstepTesting
 import Testing
 
 /// The built program, with real processes. One at a time: each starts several.
-@Suite(.serialized)
+@Suite("The demo command", .serialized)
 struct DemoProcessTests {
-    @Test
+    @Test("A demo of three processes ends with equal replicas")
     func threeCopiesAreEqual() async throws {
         let run = try await CommandRun("demo", "--seconds", "1", "--plain")
         #expect(run.status == .code(0), "\(run.text)")
@@ -14,14 +14,14 @@ struct DemoProcessTests {
         #expect(run.lines.last?.hasPrefix("All three copies are equal: ") == true)
     }
 
-    @Test
+    @Test("The demo runs with one member")
     func oneMemberIsEnough() async throws {
         let run = try await CommandRun("demo", "--seconds", "1", "--plain", "--members", "1")
         #expect(run.status == .code(0), "\(run.text)")
         expectEqualCopies(run, members: 1)
     }
 
-    @Test
+    @Test("Two demos run at once in separate clusters")
     func twoDemosDoNotDisturbEachOther() async throws {
         async let one = CommandRun("demo", "--seconds", "1", "--plain", "--members", "2", "--callers", "4")
         async let other = CommandRun("demo", "--seconds", "1", "--plain", "--members", "2", "--callers", "4")
@@ -32,7 +32,7 @@ struct DemoProcessTests {
         #expect(try await one.lines.first != other.lines.first)
     }
 
-    @Test
+    @Test("`demo --kill` replaces killed members and runs each update exactly once")
     func theKilledAreReplacedAndNothingIsLost() async throws {
         let run = try await CommandRun("demo", "--kill", "--seconds", "2", "--callers", "4")
         #expect(run.status == .code(0), "\(run.text)")
@@ -42,7 +42,7 @@ struct DemoProcessTests {
         #expect(run.lines.last?.hasSuffix(", and each is on every replica exactly once.") == true)
     }
 
-    @Test
+    @Test("The demo reports a member killed from outside and ends the others")
     func aKilledMemberIsReported() async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "4", "--plain"])
         let members = try await membersAtWork(in: demo)
@@ -54,7 +54,7 @@ struct DemoProcessTests {
         expectGone(members.map(\.process))
     }
 
-    @Test(arguments: [SIGINT, SIGTERM])
+    @Test("Interrupting the demo ends its members", arguments: [SIGINT, SIGTERM])
     func anInterruptionEndsTheMembers(signal: Int32) async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain"])
         let members = try await membersAtWork(in: demo)
@@ -65,7 +65,7 @@ struct DemoProcessTests {
         expectGone(members.map(\.process))
     }
 
-    @Test
+    @Test("Members exit when the demo is killed")
     func theMembersDieWithAKilledDemo() async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain"])
         let members = try await membersAtWork(in: demo)

@@ -4,7 +4,7 @@ import Testing
 @testable import Lockstep
 
 /// The built program, and members that know each other by TCP alone.
-@Suite
+@Suite("The members command")
 struct MembersProcessTests {
     private let cluster = "members-\(UInt64.random(in: .min ... .max))"
     /// On an address of this host that no other test has.
@@ -23,7 +23,8 @@ struct MembersProcessTests {
         try await CommandRun(["members", "forget", "b", "--cluster", cluster] + words)
     }
 
-    @Test func forgetsAMemberThatHasEnded() async throws {
+    @Test("`members forget` requires --yes and removes only a silent member")
+    func forgetsAMemberThatHasEnded() async throws {
         async let first = join("a")
         async let second = join("b")
         let (a, b) = try await (first, second)

@@ -9,7 +9,7 @@ import Testing
 @testable import LockstepFleet
 
 /// The built program, and a demonstration for it to look at.
-@Suite(.serialized)
+@Suite("The status command", .serialized)
 struct StatusProcessTests {
     private func cluster(of demo: ChildProcess) async throws -> String {
         let line = try await demo.line(within: patience) { $0.contains("by the name demo-") }
@@ -17,7 +17,8 @@ struct StatusProcessTests {
         return String(try #require(words.first { $0.hasPrefix("demo-") }))
     }
 
-    @Test func saysWhatTheNodesOfAClusterSay() async throws {
+    @Test("The status command shows running members and groups as text and as JSON")
+    func saysWhatTheNodesOfAClusterSay() async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain", "--members", "2"])
         let cluster = try await cluster(of: demo)
         _ = try await demo.line(within: patience) { $0.contains("updates ") }
@@ -46,7 +47,8 @@ struct StatusProcessTests {
         _ = try await demo.finish(within: patience)
     }
 
-    @Test func saysWhoWasStopped() async throws {
+    @Test("The status command explains why a stopped member was removed")
+    func saysWhoWasStopped() async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain"])
         let cluster = try await cluster(of: demo)
         let line = try await demo.line(within: patience) { $0.hasPrefix("Processes: ") }
@@ -63,7 +65,8 @@ struct StatusProcessTests {
         _ = try await demo.finish(within: patience)
     }
 
-    @Test func saysThatThereIsNoNode() async throws {
+    @Test("The status command fails if no node of the cluster runs on the host")
+    func saysThatThereIsNoNode() async throws {
         let run = try await CommandRun("status", "--cluster", "nobody")
         #expect(run.status == .code(1))
         #expect(run.text.contains("No node of a cluster \"nobody\" runs on this host"), "\(run.text)")

@@ -6,7 +6,8 @@ import Testing
 
 @Suite("Barriers and latches", .timeLimit(.minutes(2)))
 struct BarrierTests {
-    @Test func letAllOfAGenerationGo() async throws {
+    @Test("A barrier releases all parties together in each generation")
+    func letAllOfAGenerationGo() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in
             let generations = Shared<[UInt64: Int]>([:])
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -30,7 +31,8 @@ struct BarrierTests {
         }
     }
 
-    @Test func breakForAllWhenOneDies() async throws {
+    @Test("A barrier breaks when a waiting member dies")
+    func breakForAllWhenOneDies() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let waiting = Task {
                 await code { try await coordinations[0].barrier("step", parties: 3).wait() }
@@ -45,7 +47,8 @@ struct BarrierTests {
         }
     }
 
-    @Test func mayForgetWhoGoes() async throws {
+    @Test("A barrier set to forget departures stays usable after a cancelled wait")
+    func mayForgetWhoGoes() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let barriers = try coordinations.map { try $0.barrier("step", parties: 2, departure: .isForgotten) }
             let waiting = Task { try await barriers[0].wait() }
@@ -63,7 +66,8 @@ struct BarrierTests {
         }
     }
 
-    @Test func checkTheirNumbersAndDeadlines() async throws {
+    @Test("A barrier reports a timeout and a conflicting or invalid party count")
+    func checkTheirNumbersAndDeadlines() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let barrier = try coordinations[0].barrier("step", parties: 2)
             #expect(await code { try await barrier.wait(timeout: .milliseconds(5)) } == .timedOut)
@@ -76,7 +80,8 @@ struct BarrierTests {
         }
     }
 
-    @Test func beginAndEndTogether() async throws {
+    @Test("Parties enter and leave a double barrier together")
+    func beginAndEndTogether() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in
             let counts = Shared((begun: 0, ended: 0))
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -97,7 +102,8 @@ struct BarrierTests {
         }
     }
 
-    @Test func endWithoutWhoDies() async throws {
+    @Test("A double barrier does not wait for a member that dies inside it")
+    func endWithoutWhoDies() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let inside = try coordinations[0].countdownLatch("inside", count: 3)
             let tasks = try coordinations.enumerated().map { place, coordination in
@@ -121,7 +127,8 @@ struct BarrierTests {
         }
     }
 
-    @Test func openAtZeroAndStayOpen() async throws {
+    @Test("A latch opens at zero and stays open until it is reset")
+    func openAtZeroAndStayOpen() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let latches = try coordinations.map { try $0.countdownLatch("loaded", count: 2) }
             let waiting = Task { try await latches[1].wait() }

@@ -32,15 +32,17 @@ private func withMembersAndClients(
     }
 }
 
-@Suite("What clients share with members", .timeLimit(.minutes(2)))
+@Suite("Coordination between clients and members", .timeLimit(.minutes(2)))
 struct ClientTests {
-    @Test func hasOneHolderAtATime() async throws {
+    @Test("Clients and members take turns holding a lock")
+    func hasOneHolderAtATime() async throws {
         try await withMembersAndClients { members, _, clients in
             try await expectTurns(of: members + clients.map(\.coordination), each: 20)
         }
     }
 
-    @Test func isFreeWhenTheClientCloses() async throws {
+    @Test("Closing a client releases its lock and ends its waits")
+    func isFreeWhenTheClientCloses() async throws {
         try await withMembersAndClients { members, _, clients in
             let held = try await clients[0].coordination.lock("x").acquire()
             let next = Task { try await members[1].lock("x").acquire() }
@@ -56,7 +58,8 @@ struct ClientTests {
         }
     }
 
-    @Test func isFreeWhenNobodyHasItAnyMore() async throws {
+    @Test("Dropping a client's coordination releases its lock")
+    func isFreeWhenNobodyHasItAnyMore() async throws {
         try await withCoordinations(of: 1) { members, nodes in
             let client = try await connect(to: nodes[0])
             func acquire() async throws { _ = try await client.coordination().lock("x").acquire() }
@@ -67,7 +70,8 @@ struct ClientTests {
         }
     }
 
-    @Test func bringsAllToOnePlace() async throws {
+    @Test("Clients and members meet at barriers and latches")
+    func bringsAllToOnePlace() async throws {
         try await withMembersAndClients { members, _, clients in
             let all = members + clients.map(\.coordination)
             let generations = Shared<Set<UInt64>>([])
@@ -89,7 +93,8 @@ struct ClientTests {
         }
     }
 
-    @Test func isHandedOutToThemToo() async throws {
+    @Test("Clients and members share a work queue")
+    func isHandedOutToThemToo() async throws {
         try await withMembersAndClients { members, _, clients in
             let queues = clients.map { $0.coordination.queue("jobs", of: String.self) }
             let first = Task { try await queues[0].withNext { $0 } }
@@ -100,7 +105,8 @@ struct ClientTests {
         }
     }
 
-    @Test func isSeenByThem() async throws {
+    @Test("A client observes leaders, topic messages and map changes")
+    func isSeenByThem() async throws {
         try await withMembersAndClients { members, _, clients in
             let client = clients[0].coordination
             var leaders = client.election("office").leaders.makeAsyncIterator()
@@ -123,7 +129,8 @@ struct ClientTests {
     }
 
     /// Values and lists travel in parts.
-    @Test func isSeenByThemHoweverLargeItIs() async throws {
+    @Test("A client watches a map with large values")
+    func isSeenByThemHoweverLargeItIs() async throws {
         try await withMembersAndClients { members, _, clients in
             let (own, theirs) = (
                 members[0].map("files", of: [UInt8].self), clients[0].coordination.map("files", of: [UInt8].self)
@@ -139,7 +146,8 @@ struct ClientTests {
         }
     }
 
-    @Test func saysWhatIsWrong() async throws {
+    @Test("A client gets the errors for a conflict, a timeout and a reentrant lock")
+    func saysWhatIsWrong() async throws {
         try await withMembersAndClients { members, _, clients in
             let hold = try await members[0].semaphore("s", permits: 2).acquire()
             let other = try clients[0].coordination.semaphore("s", permits: 3)
@@ -154,7 +162,8 @@ struct ClientTests {
     }
 
     /// The client's session is never closed: it ends because the client falls silent.
-    @Test func isFreeSomeTimeAfterTheClientWasKilled() async throws {
+    @Test("A killed client's lock is released when its session expires")
+    func isFreeSomeTimeAfterTheClientWasKilled() async throws {
         async let end: Void = withTaskExecutorPreference(OwnThreads()) { await expectToBeKilled() }
         let node = try await Node.join(NodeConfiguration(cluster: "holder-\(getpid())", name: "a", expecting: 1))
         let coordination = try await node.coordination()
@@ -179,7 +188,8 @@ struct ClientTests {
     }
 
     /// A client that hears nothing from the cluster must consider its holds lost, without being told.
-    @Test func isLostWithoutTheCluster() async throws {
+    @Test("A client that hears nothing from the cluster loses its lock")
+    func isLostWithoutTheCluster() async throws {
         try await withCoordinations(of: 1) { _, nodes in
             let client = try await connect(to: nodes[0], sessionTimeout: .seconds(2), callTimeout: .seconds(1))
             var found: Coordination?
@@ -204,7 +214,8 @@ struct ClientTests {
         }
     }
 
-    @Test func needsMembersThatShare() async throws {
+    @Test("A client gets `groupNotHosted` if no member hosts coordination")
+    func needsMembersThatShare() async throws {
         try await withCluster(of: 1) { nodes in
             let client = try await connect(to: nodes[0], callTimeout: .seconds(1))
             var error: LockstepError?

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Coordination in simulation")
 struct CoordinationSimulationTests {
-    @Test("keeps its promises through every fault", arguments: 0..<4)
+    @Test("Simulated coordination keeps its guarantees under all faults", arguments: 0..<4)
     func allPromisesKept(part: UInt64) {
         for seed in 1 + part * 10..<1 + (part + 1) * 10 {
             let violation = CoordinationSimulation(seed: seed).run().violation
@@ -19,30 +19,30 @@ struct CoordinationSimulationTests {
         (.earlyFinish, 4, .items), (.missedNews, 9, .progress),
     ]
 
-    @Test("fails with each of the flaws", arguments: flaws)
+    @Test("The coordination simulation detects each injected flaw", arguments: flaws)
     func everyFlawIsFound(flaw: CoordinationFlaw, seed: UInt64, property: Violation.Property) {
         #expect(CoordinationSimulation(seed: seed, flaw: flaw).run().violation?.property == property)
         #expect(CoordinationSimulation(seed: seed).run().violation == nil)
     }
 
-    @Test("has a seed for every flaw")
+    @Test("Every coordination flaw has a seed that exposes it")
     func everyFlawHasItsSeed() {
         #expect(Set(Self.flaws.map(\.flaw)) == Set(CoordinationFlaw.allCases))
     }
 
     /// 36: the membership of a node went on while its poller was stopped, and the simulation read the poller's state.
-    @Test("passes what early versions failed", arguments: [36] as [UInt64])
+    @Test("The coordination simulation passes the seeds that once failed", arguments: [36] as [UInt64])
     func formerFailures(seed: UInt64) {
         #expect(CoordinationSimulation(seed: seed).run().violation == nil)
     }
 
-    @Test("does the same again for the same seed", arguments: [1, 14] as [UInt64])
+    @Test("The same seed gives the same coordination trace", arguments: [1, 14] as [UInt64])
     func tracesRepeat(seed: UInt64) {
         let first = CoordinationSimulation(seed: seed, isTraced: true).run()
         #expect(first.trace == CoordinationSimulation(seed: seed, isTraced: true).run().trace)
     }
 
-    @Test("has members and clients do everything, and lose what they hold")
+    @Test("The coordination simulation covers holds, losses, barriers, queues, values and clients")
     func runsAreWorthIt() {
         let results = (1...60 as ClosedRange<UInt64>).map { CoordinationSimulation(seed: $0).run() }
         #expect(results.count(where: \.hadMajority) > 30)

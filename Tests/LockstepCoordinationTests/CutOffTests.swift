@@ -4,10 +4,11 @@ import Testing
 @testable import Lockstep
 @testable import LockstepCoordination
 
-@Suite("What a member holds that is cut off", .timeLimit(.minutes(2)))
+@Suite("Locks of a member that is cut off", .timeLimit(.minutes(2)))
 struct CutOffTests {
     /// No other member may get a silent member's hold before that member has given it up.
-    @Test func isGivenUpBeforeOthersHaveIt() async throws {
+    @Test("A holder's closure is cancelled after its node's lease expires")
+    func isGivenUpBeforeOthersHaveIt() async throws {
         try await withCoordinations(of: 1) { _, nodes in
             let scopes = Scopes(patience: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
             let ticket = Ticket(client: 1, number: 1)
@@ -24,7 +25,8 @@ struct CutOffTests {
     }
 
     /// A stopped process does not see its lease expire, and finishes its closure when it resumes.
-    @Test func isNotBelievedToHaveKeptItIfNobodyCouldWatch() async throws {
+    @Test("A closure that returns after its hold expired throws `lost`")
+    func isNotBelievedToHaveKeptItIfNobodyCouldWatch() async throws {
         let time = Shared(Duration.zero)
         let scopes = Scopes(patience: .seconds(3600)) { time.withLock { $0 } }
         let ticket = Ticket(client: 1, number: 1)
@@ -44,7 +46,7 @@ struct CutOffTests {
         return GroupView(view, [], former: Set(gone.map(\.incarnation)))
     }
 
-    @Test(arguments: [true, false])
+    @Test("A silent member keeps its lock for the grace period, and a dead member does not", arguments: [true, false])
     func isKeptForAWhileIfItsHolderMayNotKnow(isSilent: Bool) async throws {
         var options = Coordination.Options()
         options.grace = .milliseconds(300)
@@ -62,7 +64,8 @@ struct CutOffTests {
     }
 
     /// A lock is lost after the grace period, although no member answers.
-    @Test func endsWithoutTheOthers() async throws {
+    @Test("A member without a majority loses its lock, and a new request times out")
+    func endsWithoutTheOthers() async throws {
         var options = Coordination.Options()
         options.grace = .seconds(1)
         try await withCoordinations(of: 3, options, isOneHost: false) { coordinations, nodes in
@@ -78,7 +81,8 @@ struct CutOffTests {
         }
     }
 
-    @Test func needsTimeToBeKept() async throws {
+    @Test("A grace period that is too short is rejected")
+    func needsTimeToBeKept() async throws {
         try await withCluster(of: 1) { nodes in
             var options = Coordination.Options()
             options.grace = .milliseconds(1)

@@ -6,7 +6,8 @@ import Testing
 
 @Suite("Elections", .timeLimit(.minutes(2)))
 struct ElectionTests {
-    @Test func haveOneLeaderATermThatEverybodySees() async throws {
+    @Test("Candidates lead one after another, with growing terms")
+    func haveOneLeaderATermThatEverybodySees() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in
             let elections = coordinations.map { $0.election("scheduler") }
             var leaders = elections[2].leaders.makeAsyncIterator()
@@ -26,7 +27,8 @@ struct ElectionTests {
         }
     }
 
-    @Test func replaceALeaderThatDies() async throws {
+    @Test("The next candidate leads when the leader dies")
+    func replaceALeaderThatDies() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let dying = try await coordinations[2].election("scheduler").campaign(as: "c")
             let term = try await withThrowingTaskGroup(of: FencingToken.self) { group in
@@ -43,7 +45,8 @@ struct ElectionTests {
     }
 
     /// The present leader, and then only what came after.
-    @Test func tellNothingOfThePast() async throws {
+    @Test("A stream of leaders starts with the current leader")
+    func tellNothingOfThePast() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let election = coordinations[0].election("scheduler")
             let leaders = election.leaders

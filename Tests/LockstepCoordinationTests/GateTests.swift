@@ -5,7 +5,8 @@ import Testing
 
 @Suite("Read-write locks and semaphores", .timeLimit(.minutes(2)))
 struct GateTests {
-    @Test func letManyReadOrOneWrite() async throws {
+    @Test("Readers share a read-write lock, and a writer holds it alone")
+    func letManyReadOrOneWrite() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let state = Shared((readers: 0, writers: 0, mostReaders: 0))
             // Both must be inside at once, or neither goes on.
@@ -44,7 +45,8 @@ struct GateTests {
         }
     }
 
-    @Test func letNobodyOvertake() async throws {
+    @Test("A late reader does not overtake a waiting writer")
+    func letNobodyOvertake() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let lock = coordinations[0].readWriteLock("x")
             let order = Shared<[String]>([])
@@ -63,7 +65,8 @@ struct GateTests {
         }
     }
 
-    @Test func giveAsManyPermitsAsThereAre() async throws {
+    @Test("A semaphore never grants more permits than it has")
+    func giveAsManyPermitsAsThereAre() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let used = Shared(0)
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -87,7 +90,8 @@ struct GateTests {
         }
     }
 
-    @Test func checkTheirNumbers() async throws {
+    @Test("A semaphore rejects invalid and conflicting permit counts")
+    func checkTheirNumbers() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let semaphore = try coordinations[0].semaphore("x", permits: 2)
             #expect(await code { _ = try coordinations[0].semaphore("x", permits: 0) } == .invalid)

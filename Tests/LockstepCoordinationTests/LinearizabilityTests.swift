@@ -4,7 +4,7 @@ import Testing
 @testable import Lockstep
 @testable import LockstepCoordination
 
-@Suite("Histories of what members share", .timeLimit(.minutes(2)))
+@Suite("Linearizability of coordination", .timeLimit(.minutes(2)))
 struct HistoryTests {
     /// Runs tasks on three members, of which one dies in the middle: first it is said which tasks are about to.
     private func withDeath(
@@ -37,7 +37,8 @@ struct HistoryTests {
         }
     }
 
-    @Test func ofLocksAreLinearizable() async throws {
+    @Test("A lock stays linearizable when a member dies")
+    func ofLocksAreLinearizable() async throws {
         let history = History<LockModel>()
         try await withDeath { coordination, client, _ in
             let lock = coordination.lock("x")
@@ -65,7 +66,8 @@ struct HistoryTests {
         return try #require(hold.withLock { $0 })
     }
 
-    @Test func ofRegistersAreLinearizable() async throws {
+    @Test("Registers stay linearizable when a member dies")
+    func ofRegistersAreLinearizable() async throws {
         let history = History<VersionedModel>()
         try await withDeath { coordination, client, step in
             let key = "r\(step % 3)"
@@ -87,7 +89,8 @@ struct HistoryTests {
     }
 
     /// The check itself must notice a lock that two have.
-    @Test func wouldNotBeWithTwoHolders() {
+    @Test("The lock model rejects two holders and a falling token")
+    func wouldNotBeWithTwoHolders() {
         let operations: [HistoryOperation<LockModel.Input, UInt64>] = [
             HistoryOperation(.acquire(1), 5, at: 1...2), HistoryOperation(.acquire(2), 6, at: 3...4),
             HistoryOperation(.release(1), 0, at: 5...6),

@@ -7,13 +7,15 @@ import Testing
 
 @Suite("Locks", .timeLimit(.minutes(2)))
 struct LockTests {
-    @Test func haveOneHolderAtATimeWithTokensThatGrow() async throws {
+    @Test("Tasks on three members hold a lock one at a time")
+    func haveOneHolderAtATimeWithTokensThatGrow() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in
             try await expectTurns(of: (0..<12).map { coordinations[$0 % 3] }, each: 10)
         }
     }
 
-    @Test func areGivenInTheOrderOfArrival() async throws {
+    @Test("Waiters get a lock in the order of their requests")
+    func areGivenInTheOrderOfArrival() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let first = try await coordinations[0].lock("x").acquire()
             let order = Shared<[Int]>([])
@@ -32,7 +34,8 @@ struct LockTests {
         }
     }
 
-    @Test func areGivenToNewcomersThatAskAtOnce() async throws {
+    @Test("A member that has just joined can take a lock")
+    func areGivenToNewcomersThatAskAtOnce() async throws {
         try await withCoordinations(of: 2) { coordinations, nodes in
             for number in 0..<10 {
                 var configuration = nodes[0].configuration
@@ -45,7 +48,8 @@ struct LockTests {
         }
     }
 
-    @Test func haveGreaterTokensInTheNextCluster() async throws {
+    @Test("Fencing tokens keep growing in a new cluster")
+    func haveGreaterTokensInTheNextCluster() async throws {
         let tokens = Shared<[FencingToken]>([])
         for _ in 0..<2 {
             try await withCoordinations(of: 1) { coordinations, _ in
@@ -57,13 +61,15 @@ struct LockTests {
         #expect(tokens.withLock { zip($0, $0.dropFirst()).allSatisfy { $0 < $1 } })
     }
 
-    @Test func mayBeWaitedForForEver() async throws {
+    @Test("A lock accepts an extremely long timeout")
+    func mayBeWaitedForForEver() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             try await coordinations[0].lock("x").withLock(timeout: .seconds(Int64.max)) { _ in }
         }
     }
 
-    @Test func doNotDisturbEachOther() async throws {
+    @Test("Locks with different names are independent")
+    func doNotDisturbEachOther() async throws {
         try await withCoordinations(of: 1) { coordinations, nodes in
             try await nodes[0].lock("x").withLock { _ in
                 try await coordinations[0].lock("y").withLock { _ in }
@@ -71,7 +77,8 @@ struct LockTests {
         }
     }
 
-    @Test func refuseTheirHolder() async throws {
+    @Test("Taking a lock again in the same task throws `reentrant`")
+    func refuseTheirHolder() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let lock = coordinations[0].lock("x")
             let inside = await code {
@@ -84,7 +91,8 @@ struct LockTests {
         }
     }
 
-    @Test func giveUpAtTheDeadline() async throws {
+    @Test("A waiter that times out leaves the lock's queue")
+    func giveUpAtTheDeadline() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let hold = try await coordinations[0].lock("x").acquire()
             let failure = await code {
@@ -98,7 +106,8 @@ struct LockTests {
         }
     }
 
-    @Test func leaveNothingOfWhoIsCancelled() async throws {
+    @Test("A cancelled waiter leaves the lock's queue")
+    func leaveNothingOfWhoIsCancelled() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let hold = try await coordinations[0].lock("x").acquire()
             let waiting = Task { try await coordinations[1].lock("x").acquire() }
@@ -111,7 +120,8 @@ struct LockTests {
         }
     }
 
-    @Test func areFreeAfterTheClosure() async throws {
+    @Test("A lock is released when its closure throws or is cancelled")
+    func areFreeAfterTheClosure() async throws {
         struct Failure: Error {}
         try await withCoordinations(of: 1) { coordinations, _ in
             let lock = coordinations[0].lock("x")
@@ -127,7 +137,7 @@ struct LockTests {
         }
     }
 
-    @Test(arguments: [true, false])
+    @Test("A member's locks are released by the first view without it", arguments: [true, false])
     func ofAMemberAreFreeWithTheViewWithoutIt(isAbrupt: Bool) async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let lost = try await coordinations[2].lock("x").acquire()
@@ -146,7 +156,8 @@ struct LockTests {
         }
     }
 
-    @Test func ofANodeThatLeavesAreGivenBackBeforeOthersHaveThem() async throws {
+    @Test("A leaving member's closure ends before the next holder gets the lock")
+    func ofANodeThatLeavesAreGivenBackBeforeOthersHaveThem() async throws {
         try await withCoordinations(of: 2) { coordinations, nodes in
             let end = End()
             let (lock, other) = (coordinations[1].lock("x"), coordinations[0].lock("x"))

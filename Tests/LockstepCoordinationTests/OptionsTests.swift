@@ -2,9 +2,10 @@ import Lockstep
 import LockstepCoordination
 import Testing
 
-@Suite("The options of coordination", .timeLimit(.minutes(1)))
+@Suite("Coordination options", .timeLimit(.minutes(1)))
 struct OptionsTests {
-    @Test func aMemberWithoutAReplicaTakesOverFromOneThatLeaves() async throws {
+    @Test("A spare takes over the coordination state when a replica leaves")
+    func aMemberWithoutAReplicaTakesOverFromOneThatLeaves() async throws {
         var options = Coordination.Options()
         options.replicas = 2
         try await withCoordinations(of: 3, options) { shared, nodes in
@@ -19,7 +20,8 @@ struct OptionsTests {
         }
     }
 
-    @Test func aResultThatIsTooLargeForTheRingCountsAsAnAttempt() async throws {
+    @Test("A job whose result is too large fails for both worker and caller")
+    func aResultThatIsTooLargeForTheRingCountsAsAnAttempt() async throws {
         var options = Coordination.Options()
         options.group.ringBytes = 1 << 14
         try await withCoordinations(of: 1, options) { shared, _ in

@@ -10,7 +10,8 @@ struct ProgramTests {
     // MARK: - A job queue
 
     /// Each job has a result, though one of the processes that do them is killed.
-    @Test func jobQueue() async throws {
+    @Test("Every job gets a result although a worker process is killed")
+    func jobQueue() async throws {
         let cluster = "jobs-\(getpid())"
         try await withProcesses { processes in
             for name in ["b", "c"] { startWorker(name, in: cluster, processes) }
@@ -50,7 +51,8 @@ struct ProgramTests {
     // MARK: - A configuration store
 
     /// Processes that come later have a store of many keys, and of one value that is large.
-    @Test func configurationStore() async throws {
+    @Test("A late process receives a store of 20,000 keys and a large value")
+    func configurationStore() async throws {
         let cluster = "settings-\(getpid())"
         let node = try await Node.join(configuration(cluster, "a", expecting: 1))
         let settings = try await node.coordination(storeOptions).map("settings", of: [UInt8].self)
@@ -89,7 +91,8 @@ struct ProgramTests {
     // MARK: - Active and standby
 
     /// One process at a time is active, and no call of a client is lost while each of them is restarted.
-    @Test func activeAndStandby() async throws {
+    @Test("An active-standby service loses no client call in a rolling restart")
+    func activeAndStandby() async throws {
         let cluster = "service-\(getpid())"
         let names = ["a", "b", "c"]
         try await withProcesses { processes in
@@ -151,7 +154,8 @@ struct ProgramTests {
     // MARK: - Callers with deadlines
 
     /// Each call ends while a member is stopped, and what became of it can be found out.
-    @Test func callersWithDeadlines() async throws {
+    @Test("Calls end while a member is stopped, and their outcome can be checked")
+    func callersWithDeadlines() async throws {
         let cluster = "callers-\(getpid())"
         try await withProcesses { processes in
             startMember("c", in: cluster, processes)

@@ -18,7 +18,8 @@ struct StateTests {
 
     private func numbers(_ claims: [Gate.Claim]) -> [UInt64] { claims.map(\.party.ticket.number) }
 
-    @Test func gatesLetInAsManyAsThereIsRoomForInOrder() {
+    @Test("A gate admits waiters in order, as far as its capacity allows")
+    func gatesLetInAsManyAsThereIsRoomForInOrder() {
         var gate = gate(3, [1, 3, 1, 2])
         var admitted = gate.admit(token: 1)
         #expect(numbers(admitted) == [0])
@@ -38,7 +39,8 @@ struct StateTests {
         #expect(!isFound)
     }
 
-    @Test func gatesForgetWhoWaitsAndWhoIsIn() {
+    @Test("A gate removes all holds and waits of one owner")
+    func gatesForgetWhoWaitsAndWhoIsIn() {
         var gate = gate(2, [2, 1, 2, 1])
         _ = gate.admit(token: 1)
         var isFound = gate.remove(party(2).ticket)
@@ -50,7 +52,8 @@ struct StateTests {
         #expect(!isFound)
     }
 
-    @Test func barriersBreakOnlyForWhoIsLeft() {
+    @Test("A departure breaks a barrier or is forgotten, as configured")
+    func barriersBreakOnlyForWhoIsLeft() {
         for breaks in [true, false] {
             var gathering = Gathering(parties: 3, breaks: breaks)
             gathering.add(party(1))
@@ -63,7 +66,8 @@ struct StateTests {
         }
     }
 
-    @Test func doubleBarriersEndWithTheLastInside() {
+    @Test("A double barrier opens when all parties have entered, and again when all are gone")
+    func doubleBarriersEndWithTheLastInside() {
         var assembly = Assembly(parties: 2)
         var told = assembly.enter(party(1)) + assembly.remove { $0 == party(1) }
         #expect(told == [] && assembly.isEmpty)
@@ -77,7 +81,8 @@ struct StateTests {
         #expect(told == [party(11)] && assembly.isEmpty)
     }
 
-    @Test func latchesLetGoWhoWaitedForAsMuchAsThereIs() {
+    @Test("A latch releases the waiters whose count is reached")
+    func latchesLetGoWhoWaitedForAsMuchAsThereIs() {
         var latch = Latch()
         #expect(latch.isUnused)
         latch.wait(for: 3, party(1))
@@ -94,7 +99,8 @@ struct StateTests {
         #expect(latch.isUnused)
     }
 
-    @Test func queuesTakeBackInTheirOrder() {
+    @Test("A failed consumer's item returns to the front of the queue")
+    func queuesTakeBackInTheirOrder() {
         var queue = ItemQueue()
         for number in 1...3 { queue.offer(ItemQueue.Item(number: UInt64(number), bytes: [])) }
         queue.wait(party(1, of: 1))
@@ -108,7 +114,8 @@ struct StateTests {
         #expect(!isFound)
     }
 
-    @Test func queuesGiveUpWhatEndsItsConsumers() {
+    @Test("An item is dead after its last failed attempt, and its caller is told")
+    func queuesGiveUpWhatEndsItsConsumers() {
         var queue = ItemQueue()
         var item = ItemQueue.Item(number: 1, bytes: [])
         (item.retries.attemptsMax, item.caller) = (2, party(9))
@@ -130,7 +137,8 @@ struct StateTests {
         #expect(queue.isIdle)
     }
 
-    @Test func pausesGrow() {
+    @Test("The retry pause doubles up to its limit")
+    func pausesGrow() {
         let policy = RetryPolicy(pauseMax: .seconds(5))
         #expect([1, 2, 3, 4, 99].map(policy.pause) == [1, 2, 4, 5, 5].map { .seconds($0) })
     }

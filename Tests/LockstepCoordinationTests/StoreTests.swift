@@ -6,7 +6,8 @@ import Testing
 
 @Suite("Shared values", .timeLimit(.minutes(2)))
 struct StoreTests {
-    @Test func areCountedTogether() async throws {
+    @Test("A shared counter returns each sum once and rejects an overflow")
+    func areCountedTogether() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in
             let seen = Shared<[Int]>([])
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -27,7 +28,8 @@ struct StoreTests {
         }
     }
 
-    @Test func areComparedAndSet() async throws {
+    @Test("A conditional write to a register succeeds only for the current version")
+    func areComparedAndSet() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let registers = coordinations.map { $0.register("plan", of: String.self) }
             #expect(try await registers[0].get() == nil)
@@ -42,7 +44,8 @@ struct StoreTests {
         }
     }
 
-    @Test func areWatchedByPrefix() async throws {
+    @Test("A map watcher sees the current entries, then the changes under its prefix")
+    func areWatchedByPrefix() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let maps = coordinations.map { $0.map("settings", of: Int.self) }
             try await maps[0].set(1, for: "a/1")
@@ -67,7 +70,8 @@ struct StoreTests {
         }
     }
 
-    @Test func areSaidToAllInOneOrder() async throws {
+    @Test("All subscribers of a topic receive its messages in the same order")
+    func areSaidToAllInOneOrder() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in
             let readers = coordinations.map { $0.topic("alerts", of: String.self).messages }
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -94,9 +98,10 @@ struct StoreTests {
     }
 }
 
-@Suite("Queues of work", .timeLimit(.minutes(2)))
+@Suite("Work queues", .timeLimit(.minutes(2)))
 struct WorkQueueTests {
-    @Test func giveEachItemToOne() async throws {
+    @Test("Each queue item is processed by one consumer")
+    func giveEachItemToOne() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in
             let done = Shared<[Int]>([])
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -119,7 +124,8 @@ struct WorkQueueTests {
 
     private struct Failure: Error {}
 
-    @Test func giveAgainWhatWasNotDone() async throws {
+    @Test("An item that fails every attempt stays dead until it is retried")
+    func giveAgainWhatWasNotDone() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let queue = coordinations[0].queue(
                 "jobs", of: String.self, retries: RetryPolicy(attemptsMax: 2, pause: .milliseconds(1)))
@@ -135,7 +141,8 @@ struct WorkQueueTests {
         }
     }
 
-    @Test func goOnBehindAnItemThatFails() async throws {
+    @Test("An item that waits for a retry does not block the queue")
+    func goOnBehindAnItemThatFails() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let queue = coordinations[0].queue(
                 "jobs", of: String.self, retries: RetryPolicy(attemptsMax: 9, pause: .seconds(3600)))
@@ -150,7 +157,8 @@ struct WorkQueueTests {
         }
     }
 
-    @Test func keepAnItemForLater() async throws {
+    @Test("A delayed item is handed out only when it is due")
+    func keepAnItemForLater() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let queues = coordinations.map { $0.queue("jobs", of: String.self) }
             try await queues[0].add("later", after: .seconds(3600))
@@ -160,7 +168,8 @@ struct WorkQueueTests {
         }
     }
 
-    @Test func giveTheResultToWhoWaitsForIt() async throws {
+    @Test("`perform` returns the worker's result or reports its failure")
+    func giveTheResultToWhoWaitsForIt() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let queues = coordinations.map {
                 $0.queue("jobs", of: Int.self, retries: RetryPolicy(attemptsMax: 1, pause: .zero))
@@ -178,7 +187,8 @@ struct WorkQueueTests {
         }
     }
 
-    @Test func giveAgainWhatTheDeadHad() async throws {
+    @Test("A dead consumer's item goes to another consumer")
+    func giveAgainWhatTheDeadHad() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let queues = coordinations.map { $0.queue("jobs", of: String.self) }
             let latch = try coordinations[2].countdownLatch("taken", count: 1)
@@ -200,7 +210,8 @@ struct WorkQueueTests {
     }
 
     /// An item that will go to another consumer is not done, though the closure has returned.
-    @Test func sayThatAnItemIsNotDoneOnWhoIsOut() async throws {
+    @Test("A consumer whose node leaves gets `lost`, even if its closure returns")
+    func sayThatAnItemIsNotDoneOnWhoIsOut() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let queues = coordinations.map { $0.queue("jobs", of: String.self) }
             try await queues[0].add("job")
@@ -228,7 +239,8 @@ struct ShareTests {
             })
     }
 
-    @Test func areOfEverybodyAndStable() {
+    @Test("Items spread over all members, and only a departed member's items move")
+    func areOfEverybodyAndStable() {
         let before = owners(among: ["a", "b", "c"])
         let after = owners(among: ["a", "c"])
         #expect(before.count == items.count && after.count == items.count)
@@ -238,7 +250,8 @@ struct ShareTests {
         #expect(Shares.owner(of: "x", among: []) == nil)
     }
 
-    @Test func areDividedAgainAtEachView() async throws {
+    @Test("A member's share grows when another member leaves")
+    func areDividedAgainAtEachView() async throws {
         try await withCluster(of: 2) { nodes in
             var shares: [AsyncStream<[Int]>.Iterator] = nodes.map { $0.shares(of: Array(0..<20)).makeAsyncIterator() }
             let first = await shares[0].next() ?? []

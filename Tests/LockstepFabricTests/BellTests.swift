@@ -4,7 +4,7 @@ import Testing
 
 @testable import LockstepFabric
 
-@Suite("The bells of the fabric of shared memory", .timeLimit(.minutes(2)))
+@Suite("Shared-memory doorbells", .timeLimit(.minutes(2)))
 struct BellTests {
     private let pair: Pair
     private let (taker, ringer): (NodeFabric, NodeFabric)
@@ -15,7 +15,7 @@ struct BellTests {
         (taker, ringer) = (pair.fabric(0), pair.fabric(1))
     }
 
-    @Test("are taken in the order in which they were rung, each once")
+    @Test("Doorbells are received once each, in the order in which they were rung")
     func order() {
         for bell in [3, 1, 1, 0, Bell.all - 1] { ring(bell) }
         #expect(taken() == [3, 1, 1, 0, Bell.all - 1])
@@ -24,14 +24,14 @@ struct BellTests {
         #expect(taken() == [7])
     }
 
-    @Test("are not one's own")
+    @Test("A node does not receive its own doorbell")
     func ownBells() {
         taker.notify(PeerSet([Peer(1)]), of: 5) { true }
         #expect(taken().isEmpty)
         #expect(taken(by: ringer) == [5])
     }
 
-    @Test("are remembered as long as there is room")
+    @Test("Doorbells are kept up to the capacity of their buffer")
     func remembered() {
         for turn in 0..<3 {
             for bell in 0..<Bell.countMax { ring(bell) }
@@ -39,7 +39,9 @@ struct BellTests {
         }
     }
 
-    @Test("tell who comes too late to look at everything", arguments: [1, 2, Bell.countMax, 5 * Bell.countMax])
+    @Test(
+        "A reader that misses doorbells is told to check every shard",
+        arguments: [1, 2, Bell.countMax, 5 * Bell.countMax])
     func lapped(excess: Int) {
         ring(1)
         #expect(taken() == [1])
@@ -50,7 +52,7 @@ struct BellTests {
         #expect(taken() == [3])
     }
 
-    @Test("vouch for what was pushed before them, also while they are being rung")
+    @Test("Data written before a doorbell is visible when the doorbell is received")
     func concurrent() async throws {
         let pair = pair
         let last = 50_000 as UInt64
@@ -86,7 +88,7 @@ struct BellTests {
 
     // MARK: - Waking
 
-    @Test("wake who sleeps only if it is needed", arguments: [false, true])
+    @Test("A doorbell wakes a parked peer only if the sender asks for it", arguments: [false, true])
     func wakesWhenNeeded(isNeeded: Bool) {
         let before = wakeWord
         var asked = 0
@@ -102,7 +104,7 @@ struct BellTests {
         #expect(taken() == [1])
     }
 
-    @Test("ask nobody whether to wake peers that are awake, or that are not meant")
+    @Test("A doorbell considers no wake-up for a peer that is awake or not addressed")
     func asksOnlyForSleepers() {
         let before = wakeWord
         ringer.notify(toTaker, of: 1) {
@@ -119,7 +121,7 @@ struct BellTests {
         #expect(wakeWord == before)
     }
 
-    @Test("end a sleep that begins behind the last look")
+    @Test("A doorbell rung during the last check prevents the sleep")
     func duringLastLook() {
         taker.park(until: nil) {
             ring(4)
@@ -146,7 +148,7 @@ struct BellTests {
     }
 }
 
-@Suite("A set of words to wait on", .timeLimit(.minutes(2)))
+@Suite("Wait sets", .timeLimit(.minutes(2)))
 struct WaitSetTests {
     private let memory: SharedMemoryRegion
     private let offsets: [Int]
@@ -159,7 +161,7 @@ struct WaitSetTests {
 
     private var set: WaitSet { WaitSet(offsets.map { memory.region.mirror.watchedWord($0) }) }
 
-    @Test("does not sleep on a word that has changed since it was looked at", arguments: 0..<3)
+    @Test("A wait set does not sleep on a word that has already changed", arguments: 0..<3)
     func changed(place: Int) {
         var set = set
         set.expectWhatIsThere()
@@ -168,7 +170,7 @@ struct WaitSetTests {
         #expect(memory.region.mirror.watchedWord(offsets[place]).value == 1)
     }
 
-    @Test("wakes up when any of its words is raised and woken", arguments: 0..<3)
+    @Test("A wait set wakes when any of its words is raised", arguments: 0..<3)
     func woken(place: Int) async {
         let (memory, offset, isAsleep) = (memory, offsets[place], Flag())
         let words = offsets.map { memory.region.mirror.watchedWord($0) }
@@ -188,7 +190,7 @@ struct WaitSetTests {
         await sleeping
     }
 
-    @Test("wakes up at its deadline when nothing changes")
+    @Test("A wait set wakes at its deadline when no word changes")
     func deadline() async {
         let words = offsets.map { memory.region.mirror.watchedWord($0) }
         let deadline = lockstep_monotonic_ns() + 1_000_000

@@ -2,9 +2,9 @@ import Testing
 
 @testable import LockstepFabric
 
-@Suite("Links of the fabric", .timeLimit(.minutes(2)))
+@Suite("Fabric links", .timeLimit(.minutes(2)))
 struct FabricLinkTests {
-    @Test("are added while the fabric runs, and a later node may have the place of an earlier one")
+    @Test("A running fabric accepts new links and reuses the slot of a former peer")
     func reuse() throws {
         let pair = try Pair(name: "links")
         let fabric = NodeFabric(own: pair.regions[0], me: Peer(0))
@@ -22,7 +22,7 @@ struct FabricLinkTests {
         #expect(bells(of: fabric) == [0, 0])
     }
 
-    @Test("keep the places of those who stay")
+    @Test("Disconnecting a peer leaves the other links in place")
     func places() throws {
         let pairs = try (0..<3).map { try Pair(name: "places-\($0)") }
         let mirrors = Dictionary(uniqueKeysWithValues: pairs.enumerated().map { (Peer($0 + 1), $1.memories[1]) })
@@ -35,7 +35,7 @@ struct FabricLinkTests {
         #expect(fabric.mirror(of: Peer(2)).loadAcquiring(pairs[0].offset) == 1)
     }
 
-    @Test("wake only the thread of their own channel")
+    @Test("A link wakes only the thread of its own channel")
     func channels() async throws {
         let pair = try Pair(name: "channels")
         let poller = pair.fabric(0)
@@ -48,7 +48,7 @@ struct FabricLinkTests {
         #expect(bells(of: poller).isEmpty)
     }
 
-    @Test("ring no bell for more of the same, which the peer goes on looking for")
+    @Test("A repeated doorbell is omitted while the peer keeps polling that shard")
     func standingBells() throws {
         let pair = try Pair(name: "standing", .copied)
         let (pusher, looker) = (pair.fabric(0), pair.fabric(1))

@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepFabric
 
 /// The guarantees of every fabric. A lost wake-up shows as a test that hangs until the time limit.
-@Suite("The promise of a fabric", .timeLimit(.minutes(2)))
+@Suite("Fabric guarantees", .timeLimit(.minutes(2)))
 struct FabricPromiseTests {
     @Test("Two pushes become visible in order", arguments: FabricKind.allCases)
     func order(kind: FabricKind) async throws {
@@ -37,7 +37,7 @@ struct FabricPromiseTests {
         #expect(isInOrder)
     }
 
-    @Test("Each word is whole", arguments: FabricKind.allCases)
+    @Test("A reader never sees a torn word", arguments: FabricKind.allCases)
     func wholeWords(kind: FabricKind) async throws {
         let pair = try Pair(name: "words", kind)
         let range = pair.offset + 8..<pair.offset + 8 + 512
@@ -84,7 +84,8 @@ struct FabricPromiseTests {
         #expect(mirror.loadAcquiring(pair.offset) == 1)
     }
 
-    @Test("Who is disconnected writes nothing any more", arguments: FabricKind.allCases.filter(\.carriesValues))
+    @Test(
+        "A disconnected peer can no longer write to its mirror", arguments: FabricKind.allCases.filter(\.carriesValues))
     func fencing(kind: FabricKind) throws {
         let pair = try Pair(name: "fence", kind)
         let (first, second) = (pair.fabric(0), pair.fabric(1))
@@ -102,7 +103,7 @@ struct FabricPromiseTests {
         #expect(mirror.loadAcquiring(pair.offset) == before)
     }
 
-    @Test("What is flushed without a bell arrives, and rings none", arguments: FabricKind.allCases)
+    @Test("A flush delivers data without a doorbell", arguments: FabricKind.allCases)
     func silent(kind: FabricKind) throws {
         let pair = try Pair(name: "silent", kind)
         let (first, second) = (pair.fabric(0), pair.fabric(1))
@@ -115,7 +116,7 @@ struct FabricPromiseTests {
         #expect(bells.isEmpty)
     }
 
-    @Test("Bells come in order, or as one that stands for all", arguments: FabricKind.allCases)
+    @Test("Doorbells arrive in order, or merge into one for all shards", arguments: FabricKind.allCases)
     func bells(kind: FabricKind) throws {
         let pair = try Pair(name: "bells", kind)
         let (first, second) = (pair.fabric(0), pair.fabric(1))
@@ -134,7 +135,9 @@ struct FabricPromiseTests {
         while taken(1, by: second).last != 7 {}
     }
 
-    @Test("No wake-up is lost", arguments: FabricKind.allCases, [FabricChannel.polling, .membership])
+    @Test(
+        "Two peers that wake each other in turn lose no wake-up", arguments: FabricKind.allCases,
+        [FabricChannel.polling, .membership])
     func pingPong(kind: FabricKind, channel: FabricChannel) async throws {
         let pair = try Pair(name: "ping-pong", kind)
         let rounds = 1...2_000 as ClosedRange<UInt64>
@@ -156,7 +159,7 @@ struct FabricPromiseTests {
         #expect(pair.memories.allSatisfy { $0.mirror.loadAcquiring(pair.offset) == rounds.upperBound })
     }
 
-    @Test("What comes during the last look ends the sleep", arguments: FabricKind.allCases)
+    @Test("A push during the last check ends the sleep", arguments: FabricKind.allCases)
     func lastLook(kind: FabricKind) throws {
         let pair = try Pair(name: "look", kind)
         let (sleeper, pusher) = (pair.fabric(0), pair.fabric(1))

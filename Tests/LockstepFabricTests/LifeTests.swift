@@ -5,11 +5,11 @@ import Testing
 @testable import LockstepFabric
 
 /// Processes that are killed and stopped are in the tests of the mesh, where they can be met.
-@Suite("Life", .timeLimit(.minutes(2)))
+@Suite("Peer liveness in shared memory", .timeLimit(.minutes(2)))
 struct LifeTests {
     private func life(of node: Int, in pair: Pair) -> Life { pair.memories[node].life(seenBy: Peer(1 - node)) }
 
-    @Test("has not started before somebody holds it, and has left when it is let go")
+    @Test("A node is alive while a thread holds its life word, and has left afterwards")
     func leaving() async throws {
         let pair = try Pair(name: "leaving")
         #expect(life(of: 0, in: pair) == .notStarted)
@@ -24,7 +24,7 @@ struct LifeTests {
         #expect(life(of: 0, in: pair) == .left)
     }
 
-    @Test("ends with its thread, which wakes every peer's thread for the membership")
+    @Test("The death of a node's thread wakes the membership thread of every peer")
     func death() async throws {
         let three = try (0..<3).map { try SharedMemoryRegion(name: "death-\($0)", size: regionSize) }
         let mirror = try SharedMemoryMirror(descriptor: three[0].descriptor, size: regionSize)
@@ -42,7 +42,7 @@ struct LifeTests {
         #expect(await [first, second] == [.died, .died])
     }
 
-    @Test("is starved while it could go on and is silent, and not while it waits for something")
+    @Test("A runnable thread counts as starved, and a waiting or dead thread does not")
     func starving() async throws {
         let pair = try Pair(name: "starving")
         let mayRest = Flag()
@@ -64,7 +64,7 @@ struct LifeTests {
         }
     }
 
-    @Test("is starved while the kernel holds it up")
+    @Test("A thread in uninterruptible sleep counts as starved")
     func heldUp() async throws {
         let pair = try Pair(name: "held-up")
         let mirror = try #require(pair.memories[0] as? SharedMemoryMirror)
@@ -94,7 +94,7 @@ struct LifeTests {
         }
     }
 
-    @Test("is not starved as far as is known where numbers of threads mean something else")
+    @Test("A thread in another or an unknown PID namespace does not count as starved")
     func foreignNumbers() async throws {
         let pair = try Pair(name: "numbers")
         await onThread {
@@ -108,7 +108,7 @@ struct LifeTests {
         }
     }
 
-    @Test("begins again where the former has left or died")
+    @Test("A life word can be held again after its holder has left or died")
     func again() async throws {
         let pair = try Pair(name: "again")
         for _ in 0..<3 {
@@ -119,7 +119,7 @@ struct LifeTests {
         }
     }
 
-    @Test("cannot be ended by another thread")
+    @Test("A thread cannot release another thread's life word")
     func foreignEnd() async throws {
         let region = try SharedMemoryRegion(name: "foreign", size: regionSize)
         await onThread { #expect(lockstep_life_begin(region.life) == 0) }

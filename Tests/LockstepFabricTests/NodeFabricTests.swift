@@ -4,9 +4,9 @@ import Testing
 @testable import LockstepFabric
 
 /// A lost wake-up shows as a test that never ends; the limit ends it.
-@Suite("The fabric of shared memory", .timeLimit(.minutes(2)))
+@Suite("The shared-memory fabric", .timeLimit(.minutes(2)))
 struct NodeFabricTests {
-    @Test("reads its own region as its own mirror")
+    @Test("A node's own mirror is its region")
     func ownMirror() throws {
         let pair = try Pair(name: "own")
         let fabric = pair.fabric(0)
@@ -15,7 +15,7 @@ struct NodeFabricTests {
         #expect(fabric.mirror(of: Peer(1)).loadAcquiring(pair.offset) == 0)
     }
 
-    @Test("wakes a parked peer with a bell")
+    @Test("A doorbell wakes a parked peer")
     func bellWakes() async throws {
         let pair = try Pair(name: "push")
         async let sleeper: Void = onThread { pair.await(1, on: pair.fabric(0), of: 0) }
@@ -26,7 +26,7 @@ struct NodeFabricTests {
         await sleeper
     }
 
-    @Test("wakes a parked poller from another thread of its own process")
+    @Test("A thread wakes a parked poller of its own process")
     func wakerWakes() async throws {
         let pair = try Pair(name: "waker")
         let hasWork = Flag()
@@ -43,7 +43,7 @@ struct NodeFabricTests {
         await sleeper
     }
 
-    @Test("does not sleep when there is work, and asks when everybody can see that it is about to sleep")
+    @Test("A poller announces its sleep before the last check, and stays awake if it finds work")
     func lastLook() throws {
         let pair = try Pair(name: "look")
         let parked = pair.regions[0].region.futexWord(FabricChannel.polling.parkedOffset)
@@ -56,7 +56,7 @@ struct NodeFabricTests {
         #expect(parked.value == 0)
     }
 
-    @Test("knows the cores that peers want, as long as they are awake")
+    @Test("A node sees the cores that its peers want while they are awake")
     func wantedCores() async throws {
         let pair = try Pair(name: "cores")
         let (one, other) = (pair.fabric(0), pair.fabric(1))
@@ -70,7 +70,7 @@ struct NodeFabricTests {
         #expect(other.coresWantedByPeers(beside: 0) == [3])
     }
 
-    @Test("wakes up at a deadline, also at one that has passed", arguments: [-1_000_000_000, 0, 2_000_000])
+    @Test("A parked poller wakes at its deadline, even one in the past", arguments: [-1_000_000_000, 0, 2_000_000])
     func deadline(delay: Int64) async throws {
         let pair = try Pair(name: "deadline")
         let deadline = lockstep_monotonic_ns() + delay
@@ -78,7 +78,7 @@ struct NodeFabricTests {
         #expect(lockstep_monotonic_ns() >= deadline)
     }
 
-    @Test("leaves the processor to others while a peer does not hear that it is about to sleep")
+    @Test("A poller does not spin while a peer fails to acknowledge its parking")
     func deafPeer() async throws {
         let region = try SharedMemoryRegion(name: "deaf", size: regionSize)
         let memory = DeafMemory(try MirrorMemory(size: regionSize))
@@ -97,7 +97,7 @@ struct NodeFabricTests {
         #expect(looks < 200)
     }
 
-    @Test("does not sleep through a push that comes during the last look")
+    @Test("A poller does not sleep through a push during its last check")
     func pushDuringLastLook() throws {
         let pair = try Pair(name: "race")
         let (sleeper, pusher) = (pair.fabric(0), pair.fabric(1))
@@ -108,7 +108,7 @@ struct NodeFabricTests {
         #expect(sleeper.mirror(of: Peer(1)).loadAcquiring(pair.offset) == 1)
     }
 
-    @Test("loses none of 20,000 wake-ups each way")
+    @Test("Two peers lose none of 20,000 wake-ups each way")
     func pingPong() async throws {
         let pair = try Pair(name: "ping-pong")
         let rounds = 1...20_000 as ClosedRange<UInt64>
@@ -130,13 +130,13 @@ struct NodeFabricTests {
         #expect(pair.memories.allSatisfy { $0.mirror.loadAcquiring(pair.offset) == rounds.upperBound })
     }
 
-    @Test("runs on this kernel")
+    @Test("The host's kernel supports the fabric")
     func kernel() throws { try NodeFabric.checkKernel() }
 }
 
-@Suite("A set of peers")
+@Suite("Peer sets")
 struct PeerSetTests {
-    @Test("holds what was put in, in order, up to the last peer there can be")
+    @Test("A peer set holds peers 0 to 63 and lists them in order")
     func members() {
         var set = PeerSet([Peer(63), Peer(0), Peer(7)])
         set.insert(Peer(8))

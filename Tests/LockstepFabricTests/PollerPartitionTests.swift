@@ -3,7 +3,7 @@ import Testing
 @testable import LockstepFabric
 
 /// Threads of two nodes with several pollers each.
-@Suite("Partitions", .timeLimit(.minutes(1)))
+@Suite("Poller partitions", .timeLimit(.minutes(1)))
 struct PollerPartitionTests {
     static let counts = [(1, 1), (2, 2), (1, 2), (4, 1), (2, 8)]
 
@@ -46,7 +46,7 @@ struct PollerPartitionTests {
         }
     }
 
-    @Test("A partition wakes the thread that has it, and no other", arguments: FabricKind.allCases, counts)
+    @Test("A partition wakes only the thread that owns it", arguments: FabricKind.allCases, counts)
     func wakes(kind: FabricKind, counts: (Int, Int)) async throws {
         for partition in [0, 3, 6] {
             let pair = try Pair(name: "wakes", kind, pollers: [counts.0, counts.1])

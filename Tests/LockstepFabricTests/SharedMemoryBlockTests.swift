@@ -3,9 +3,9 @@ import Testing
 
 @testable import LockstepFabric
 
-@Suite("A block of memory that is handed over")
+@Suite("Shared memory blocks")
 struct SharedMemoryBlockTests {
-    @Test(arguments: [1, 4095, 4096, 1_000_003])
+    @Test("A mapped block shows the bytes that its creator writes", arguments: [1, 4095, 4096, 1_000_003])
     func hasWhatItsMakerWrites(_ count: Int) throws {
         let made = try SharedMemoryBlock(name: "block", size: count)
         let taken = try SharedMemoryBlock(mapping: try #require(made.descriptor), size: made.size)
@@ -17,13 +17,15 @@ struct SharedMemoryBlockTests {
         }
     }
 
-    @Test func isRefusedWithAnotherSize() throws {
+    @Test("A block cannot be mapped with a larger size")
+    func isRefusedWithAnotherSize() throws {
         let made = try SharedMemoryBlock(name: "block", size: 100)
         let descriptor = try #require(made.descriptor)
         #expect(throws: FabricError.self) { _ = try SharedMemoryBlock(mapping: descriptor, size: 101) }
     }
 
-    @Test func isRefusedIfItsOwnerCouldShrinkIt() throws {
+    @Test("A pipe cannot be mapped as a block")
+    func isRefusedIfItsOwnerCouldShrinkIt() throws {
         var ends: [Int32] = [0, 0]
         try #require(pipe(&ends) == 0)
         defer { ends.forEach { close($0) } }

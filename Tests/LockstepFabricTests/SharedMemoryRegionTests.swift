@@ -4,9 +4,9 @@ import Testing
 
 @testable import LockstepFabric
 
-@Suite("A region of shared memory")
+@Suite("Shared memory regions")
 struct SharedMemoryRegionTests {
-    @Test("cannot be mapped for writing by anybody else")
+    @Test("Only its owner can write to a region")
     func noForeignWriting() throws {
         let region = try SharedMemoryRegion(name: "sealed", size: regionSize)
         let map = mmap(nil, regionSize, PROT_READ | PROT_WRITE, MAP_SHARED, region.descriptor, 0)
@@ -15,14 +15,14 @@ struct SharedMemoryRegionTests {
         #expect(write(region.descriptor, "x", 1) == -1)
     }
 
-    @Test("keeps its size", arguments: [0, regionSize / 2, regionSize * 2])
+    @Test("A region cannot be resized", arguments: [0, regionSize / 2, regionSize * 2])
     func fixedSize(size: Int) throws {
         let region = try SharedMemoryRegion(name: "sealed", size: regionSize)
         #expect(ftruncate(region.descriptor, size) == -1)
         #expect(errno == EPERM)
     }
 
-    @Test("shows its owner's writes to who has mapped it")
+    @Test("A mirror shows the writes of the region's owner")
     func mirrored() throws {
         let region = try SharedMemoryRegion(name: "mirrored", size: regionSize)
         let peer = try SharedMemoryMirror(descriptor: region.descriptor, size: regionSize)
@@ -36,7 +36,7 @@ struct SharedMemoryRegionTests {
         }
     }
 
-    @Test("stays mapped by a peer when its owner is gone")
+    @Test("A mirror stays readable after the region's owner is gone")
     func outlivesItsOwner() throws {
         var region: SharedMemoryRegion? = try SharedMemoryRegion(name: "orphan", size: regionSize)
         let offset = try #require(try region?.allocate(8))
@@ -46,7 +46,7 @@ struct SharedMemoryRegionTests {
         withExtendedLifetime(mirror) { #expect(mirror.mirror.loadAcquiring(offset) == 7) }
     }
 
-    @Test("is not mapped with a wrong size", arguments: [4096, regionSize - 1, regionSize * 2])
+    @Test("A region cannot be mapped with a wrong size", arguments: [4096, regionSize - 1, regionSize * 2])
     func wrongSize(size: Int) throws {
         let region = try SharedMemoryRegion(name: "wrong-size", size: regionSize)
         #expect(throws: FabricError.self) {
@@ -54,7 +54,7 @@ struct SharedMemoryRegionTests {
         }
     }
 
-    @Test("is told from other sealed memory")
+    @Test("Sealed memory that is not a region is rejected")
     func notARegion() throws {
         var descriptor: Int32 = -1
         var base: UnsafeMutableRawPointer?
@@ -69,7 +69,7 @@ struct SharedMemoryRegionTests {
         #expect(error?.description == "A peer handed over memory that is not a region of Lockstep.")
     }
 
-    @Test("is told from a file that could shrink")
+    @Test("A file that could shrink is rejected as a region")
     func notSealed() throws {
         let file = try #require(tmpfile())
         defer { fclose(file) }
@@ -79,7 +79,7 @@ struct SharedMemoryRegionTests {
         }
     }
 
-    @Test("of another layout is refused with both numbers")
+    @Test("A region of another format version is rejected with both version numbers")
     func otherLayout() throws {
         let region = try SharedMemoryRegion(name: "other-layout", size: regionSize)
         region.region.store(99, at: SharedMemoryLayout.versionOffset)
@@ -90,12 +90,12 @@ struct SharedMemoryRegionTests {
         #expect(error?.description.contains(numbers) == true)
     }
 
-    @Test("too small for the fabric's own words cannot be made")
+    @Test("A region too small for the fabric's header cannot be created")
     func tooSmall() {
         #expect(throws: FabricError.self) { try SharedMemoryRegion(name: "small", size: 4096) }
     }
 
-    @Test("leaves nothing behind, whether it was mapped or refused")
+    @Test("A region leaks no descriptor or mapping, whether accepted or rejected")
     func nothingLeaks() throws {
         let name = "leak-\(UInt64.random(in: 0 ... .max))"
         for _ in 0..<50 {
@@ -113,7 +113,7 @@ struct SharedMemoryRegionTests {
 
 @Suite("The arena of a region")
 struct ArenaTests {
-    @Test("gives zeroed memory, aligned to cache lines, to one taker each")
+    @Test("Allocations are zeroed, disjoint and aligned to cache lines")
     func allocations() throws {
         let region = try SharedMemoryRegion(name: "arena", size: regionSize)
         var end = SharedMemoryRegion.firstAllocation
@@ -126,7 +126,7 @@ struct ArenaTests {
         }
     }
 
-    @Test("gives all it has, and then says how to get more")
+    @Test("A full region's error says to raise `regionBytes`")
     func exhaustion() throws {
         let region = try SharedMemoryRegion(name: "arena", size: regionSize)
         let rest = regionSize - SharedMemoryRegion.firstAllocation

@@ -5,26 +5,32 @@ import Testing
 @testable import LockstepFabric
 @testable import LockstepNetwork
 
-@Suite("Frames of the fabric over TCP")
+@Suite("Frames of the TCP fabric")
 struct TCPFrameTests {
-    @Test(arguments: [0..<8, 64..<128, (1 << 39)..<(1 << 39) + 8, 8..<8 + TCPFrame.bytesMax])
+    @Test(
+        "A frame header encodes the frame's byte range",
+        arguments: [0..<8, 64..<128, (1 << 39)..<(1 << 39) + 8, 8..<8 + TCPFrame.bytesMax])
     func haveTheRangeThatTheirHeadSays(range: Range<Int>) {
         #expect(TCPFrame.range(TCPFrame.head(of: range), within: 1 << 40) == range)
     }
 
-    @Test(arguments: [4..<12, 8..<12, 1 << 16..<1 << 16 + 8, (1 << 16) - 8..<(1 << 16) + 8])
+    @Test(
+        "A frame that is unaligned or outside the region is rejected",
+        arguments: [4..<12, 8..<12, 1 << 16..<1 << 16 + 8, (1 << 16) - 8..<(1 << 16) + 8])
     func areRefusedIfTheyAreNotOfWordsWithinTheRegion(range: Range<Int>) {
         #expect(TCPFrame.range(TCPFrame.head(of: range), within: 1 << 16) == nil)
     }
 
-    @Test func areRefusedIfTheyAreTooLong() {
+    @Test("An oversized frame is rejected")
+    func areRefusedIfTheyAreTooLong() {
         #expect(TCPFrame.range(.max << 40, within: 1 << 40) == nil)
     }
 }
 
-@Suite("Connections of the fabric over TCP", .timeLimit(.minutes(2)))
+@Suite("Connections of the TCP fabric", .timeLimit(.minutes(2)))
 struct TCPFabricTests {
-    @Test func endTogetherWhenGarbageComes() throws {
+    @Test("A connection that receives garbage is closed")
+    func endTogetherWhenGarbageComes() throws {
         let region = try SharedMemoryRegion(name: "garbage", size: regionSize)
         let memory = try TCPMemory(size: regionSize, isCalled: true)
         let group = MultiThreadedEventLoopGroup.singleton
@@ -43,7 +49,8 @@ struct TCPFabricTests {
     }
 
     /// Much leaves on the connection's thread, and little on the one that flushes.
-    @Test func keepTheOrderOfMuchAndLittle() async throws {
+    @Test("Large and small pushes arrive in order")
+    func keepTheOrderOfMuchAndLittle() async throws {
         let pair = try Pair(name: "sizes", .tcp)
         let (bulk, flag) = (try pair.regions[0].allocate(1 << 16), try pair.regions[0].allocate(8))
         let words = stride(from: bulk, to: bulk + 1 << 16, by: 8)
@@ -75,7 +82,8 @@ struct TCPFabricTests {
         #expect(isInOrder)
     }
 
-    @Test func endWhenAPeerDoesNotReadForTooLong() throws {
+    @Test("A connection is closed when its peer stops reading")
+    func endWhenAPeerDoesNotReadForTooLong() throws {
         let region = try SharedMemoryRegion(name: "deaf", size: regionSize)
         let memory = try TCPMemory(size: regionSize, isCalled: false, waitingBytesMax: 1 << 20)
         let group = MultiThreadedEventLoopGroup.singleton

@@ -6,7 +6,7 @@ import Testing
 @testable import LockstepFabric
 @testable import LockstepNetwork
 
-@Suite("What comes on a connection of the fabric over TCP", .timeLimit(.minutes(2)))
+@Suite("Split and damaged TCP frames", .timeLimit(.minutes(2)))
 struct TCPFrameDamageTests {
     /// Where the bytes of groups begin; nothing else is written here.
     private static let start = SharedMemoryLayout.arenaOffset
@@ -39,7 +39,8 @@ struct TCPFrameDamageTests {
         return bytes
     }
 
-    @Test func arrivesWholeHoweverItIsCut() throws {
+    @Test("Frames arrive intact however the stream is split")
+    func arrivesWholeHoweverItIsCut() throws {
         let region = try SharedMemoryRegion(name: "cut", size: regionSize)
         for seed in 0..<40 as Range<UInt64> {
             var random = SeededRandom(seed: seed)
@@ -60,7 +61,8 @@ struct TCPFrameDamageTests {
         }
     }
 
-    @Test func writesNothingBesideTheMirrorWhateverItIs() throws {
+    @Test("Damaged frames may close the connection but never crash the node")
+    func writesNothingBesideTheMirrorWhateverItIs() throws {
         let region = try SharedMemoryRegion(name: "damage", size: regionSize)
         var ended = 0
         for seed in 0..<500 as Range<UInt64> {

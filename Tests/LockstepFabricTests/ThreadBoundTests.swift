@@ -1,7 +1,7 @@
 import LockstepFabric
 import Testing
 
-@Suite("A value that belongs to one thread")
+@Suite("Thread-bound values")
 struct ThreadBoundTests {
     private final class Witness {
         let onEnd: () -> Void
@@ -9,7 +9,7 @@ struct ThreadBoundTests {
         deinit { onEnd() }
     }
 
-    @Test("is read and changed in place")
+    @Test("A thread-bound value is read and changed in place")
     func changes() {
         let list = ThreadBound([1, 2])
         list.value.append(3)
@@ -17,14 +17,14 @@ struct ThreadBoundTests {
         #expect(list.value == [3, 2, 3])
     }
 
-    @Test("may be read while it is read")
+    @Test("A thread-bound value allows nested reads")
     func reads() {
         let list = ThreadBound([1, 2])
         let sums = list.value.map { $0 + list.value.count }
         #expect(sums == [3, 4])
     }
 
-    @Test("ends with its owner")
+    @Test("A thread-bound value is released with its owner")
     func ends() {
         var ends = 0
         do {

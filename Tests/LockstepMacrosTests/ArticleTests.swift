@@ -48,16 +48,16 @@ extension Report {
     }
 }
 
-@Suite("The examples of the documentation")
+@Suite("Documentation examples")
 struct ArticleTests {
-    @Test(arguments: Example.all)
+    @Test("Each documentation example compiles", arguments: Example.all)
     func compile(_ example: Example) throws {
         let report = try #require(try Example.reports.get()[example.block.article])
 
         #expect(report.complaints(about: example.block).isEmpty, "\(report.text)")
     }
 
-    @Test
+    @Test("Every article has an example and compiles without diagnostics")
     func areCompleteWithoutAWarning() throws {
         #expect(try Example.articles.get().allSatisfy { $0.blocks.count >= 1 })
         for (name, report) in try Example.reports.get() {
@@ -65,7 +65,7 @@ struct ArticleTests {
         }
     }
 
-    @Test
+    @Test("An article's Swift blocks are found with their line numbers")
     func areFoundWithTheirPlaces() {
         let article = Article(
             name: "a.md",
@@ -89,7 +89,7 @@ struct ArticleTests {
         #expect(article.blocks.map(\.isDeclarations) == [true, false])
     }
 
-    @Test
+    @Test("A compile error is attributed to the example that causes it")
     func thatAreWrongAreReportedWhereTheyAre() throws {
         let article = Article(
             name: "wrong.md",
@@ -114,7 +114,7 @@ struct ArticleTests {
     }
 
     /// A reader takes a later example for one that follows the earlier ones.
-    @Test
+    @Test("A later example can use or redeclare the names of an earlier one")
     func mayUseNamesAgain() throws {
         let article = Article(
             name: "again.md",

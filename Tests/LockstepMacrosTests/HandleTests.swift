@@ -9,35 +9,35 @@ public func open(_ shop: Shop.Handle) async throws {
 }
 
 /// The methods of handles, which it is enough to compile: a call needs a group.
-@Suite
+@Suite("Generated handles")
 struct HandleTests {
-    @Test
+    @Test("A handle has an async throwing method for each distributed method")
     func hasTheMethodsOfTheActor() {
         let _: (Shelf.Handle) -> (Int, String) async throws -> Int = Shelf.Handle.receive(_:of:)
         let _: (Shelf.Handle) -> (String) async throws -> Int = Shelf.Handle.quantity(of:)
         let _: (Shelf.Handle) -> () async throws -> Void = Shelf.Handle.clear
     }
 
-    @Test
+    @Test("A handle exposes distributed properties")
     func hasTheProperties() {
         let _: (Shelf.Handle) async throws -> Int = { shelf in try await shelf.total }
         let _: (Shelf.Handle) async throws -> [String: Int] = { shelf in try await shelf.default }
         let _: (Shelf.Handle) async throws -> [Answer<Int>] = { shelf in try await shelf.all.total }
     }
 
-    @Test
+    @Test("A generic actor has a generic handle")
     func nestsInGenericActors() {
         let _: (Box<Int>.Handle) -> (Int) async throws -> Int? = Box<Int>.Handle.put(_:)
         let _: (Box<Int>.Handle) async throws -> Void = { box in try await box.group() }
     }
 
-    @Test
+    @Test("A nested actor with conditional members has a handle")
     func keepsConditions() {
         let _: (Warehouse.Conditional.Handle) -> (Int) async throws -> Void =
             Warehouse.Conditional.Handle.always(_:)
     }
 
-    @Test
+    @Test("A handle keeps default arguments and unusual names")
     func keepsLabelsDefaultsAndAttributes() {
         let _: (Shelf.Handle) async throws -> Void = { shelf in try await shelf.receive(1) }
         let _: (Awkward.Handle) async throws -> Awkward.Item? = { awkward in
@@ -49,7 +49,7 @@ struct HandleTests {
         }
     }
 
-    @Test
+    @Test("A pipeline method returns a `Call` for its result")
     func beginsUpdates() {
         let _: (Shelf.Handle.Pipeline) -> (Int, String) async throws -> Call<Int> =
             Shelf.Handle.Pipeline.receive(_:of:)
@@ -64,7 +64,7 @@ struct HandleTests {
         }
     }
 
-    @Test
+    @Test("A method on `all` returns an array of answers")
     func asksAll() {
         let _: (Shelf.Handle.All) -> (Int, String) async throws -> [Answer<Int>] = Shelf.Handle.All.receive(_:of:)
         let _: (Shelf.Handle) async throws -> Int? = { shelf in
@@ -73,7 +73,7 @@ struct HandleTests {
         }
     }
 
-    @Test
+    @Test("A handle can address one member with `on` or `next`")
     func callsOneMember() {
         let _: (Porter.Handle, View.Member) async throws -> Int = { porter, member in
             try await porter.on(member).drop()
@@ -90,7 +90,7 @@ struct HandleTests {
         }
     }
 
-    @Test
+    @Test("Queries are synchronous inside a wait condition")
     func asksConditions() {
         let _: (Shelf.Queries) -> (String) -> Int = Shelf.Queries.quantity(of:)
         let _: (Shelf.Queries) -> Int = { shelf in shelf.total }
@@ -100,7 +100,7 @@ struct HandleTests {
         }
     }
 
-    @Test
+    @Test("A deferred update returns an `EffectID`")
     func leavesUpdatesForLater() {
         let _: (Shelf.Deferred) -> (Int, String) throws -> EffectID = Shelf.Deferred.receive(_:of:)
         let _: (Shelf.Deferred) throws -> Void = { shelf in
@@ -113,7 +113,7 @@ struct HandleTests {
         let _: (Box<Int>.Deferred) -> (Int) throws -> EffectID = Box<Int>.Deferred.put(_:)
     }
 
-    @Test
+    @Test("An actor may use the names `group`, `pipeline` and `Pipeline`")
     func leavesTheNamesOfThePipelineToTheUser() {
         let _: (Box<Int>.Handle) async throws -> Void = { box in try await box.pipeline.group().value }
         let _: (Plumber.Handle) async throws -> Pipeline = { plumber in

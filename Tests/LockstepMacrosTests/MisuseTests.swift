@@ -40,9 +40,9 @@ struct Misuse: Sendable, CustomTestStringConvertible {
     static let report = Result { try Compiler().verify((all + tables).map(\.file)) }
 }
 
-@Suite
+@Suite("Macro diagnostics")
 struct MisuseTests {
-    @Test(arguments: Misuse.all)
+    @Test("A misuse is reported once, at the right place", arguments: Misuse.all)
     func isReportedOnceAtTheRightPlace(_ misuse: Misuse) throws {
         let source = try String(contentsOf: misuse.file, encoding: .utf8)
         let report = try Misuse.report.get()
@@ -51,7 +51,7 @@ struct MisuseTests {
         #expect(report.lines(about: misuse.file).isEmpty, "\(report.text)")
     }
 
-    @Test(arguments: Misuse.tables)
+    @Test("Every row of a table of misuses is reported", arguments: Misuse.tables)
     func isReportedInEveryRow(_ table: Misuse) throws {
         let source = try String(contentsOf: table.file, encoding: .utf8)
         let report = try Misuse.report.get()
@@ -60,7 +60,7 @@ struct MisuseTests {
         #expect(report.lines(about: table.file).isEmpty, "\(report.text)")
     }
 
-    @Test(arguments: Misuse.elsewhere)
+    @Test("A misuse found in generated code is reported once, at the user's line", arguments: Misuse.elsewhere)
     func isReportedOnceAtItsLineFromTheMacrosCode(_ misuse: Misuse) throws {
         let expected = try misuse.firstError()
         let report = try Compiler().check([misuse.file])
@@ -70,7 +70,7 @@ struct MisuseTests {
         #expect(report.errors.first?.hasSuffix(expected.end) == true)
     }
 
-    @Test(arguments: Misuse.repeated)
+    @Test("A misuse with several errors is reported first at its own line", arguments: Misuse.repeated)
     func isReportedFirstAtItsLine(_ misuse: Misuse) throws {
         let expected = try misuse.firstError()
         let report = try Compiler().check([misuse.file])
@@ -79,7 +79,7 @@ struct MisuseTests {
         #expect(report.errors.first?.hasSuffix(expected.end) == true)
     }
 
-    @Test
+    @Test("The misuse examples produce only the expected diagnostics")
     func nothingElseIsReported() throws {
         let report = try Misuse.report.get()
 

@@ -1,9 +1,9 @@
 import Lockstep
 import Testing
 
-@Suite
+@Suite("Generated schemas")
 struct SchemaTests {
-    @Test
+    @Test("A schema names the actor and lists its methods in order")
     func listsTheMethodsInTheOrderOfTheSource() {
         #expect(Shelf.schema.type == "Shelf")
         #expect(
@@ -12,14 +12,14 @@ struct SchemaTests {
             ])
     }
 
-    @Test
+    @Test("A method's number is derived from its name")
     func numbersTheMethodsByTheirNames() {
         for method in Shelf.schema.methods + Awkward.schema.methods {
             #expect(method.number == ActorSchema.number(of: method.name))
         }
     }
 
-    @Test
+    @Test("Overloads are numbered by their parameter types")
     func numbersOverloadedMethodsByTheirTypesToo() {
         let methods = Plumber.schema.methods.filter { $0.name == "cut(_:)" }
         #expect(
@@ -31,19 +31,19 @@ struct SchemaTests {
         #expect(Plumber.schema.methods.contains { $0.number == ActorSchema.number(of: "cut(_:at:)") })
     }
 
-    @Test
+    @Test("A schema marks the queries")
     func tellsQueriesFromUpdates() {
         #expect(Shelf.schema.methods.filter(\.isQuery).map(\.name) == ["quantity(of:)", "total()", "default()"])
         #expect(Awkward.schema.methods.filter(\.isQuery).map(\.name) == ["of (any) kind()"])
     }
 
-    @Test
+    @Test("A schema distinguishes updates, queries and direct calls")
     func tellsDirectMethodsFromBoth() {
         let kinds = Porter.schema.methods.map(\.kind)
         #expect(kinds == [.update, .direct, .direct, .direct, .query, .query, .query])
     }
 
-    @Test
+    @Test("A signature lists the parameter types and the result type")
     func spellsTheTypesWithTheResultLast() {
         let signatures = Shelf.schema.methods.map(\.signature)
         #expect(
@@ -52,24 +52,24 @@ struct SchemaTests {
             ])
     }
 
-    @Test
+    @Test("A schema spells void, optional and nested result types")
     func hasOneSpellingForNoResult() {
         let results = Awkward.schema.methods.map { $0.signature.last }
         #expect(results == ["Int", "Int", "Void", "Item?", "[[Int]]"])
     }
 
-    @Test
+    @Test("A schema writes escaped names without backticks")
     func leavesOutBackticks() {
         #expect(Awkward.schema.methods.map(\.name).contains("default(in:switch:_:)"))
         #expect(Type.schema == ActorSchema(type: "Type", methods: []))
     }
 
-    @Test
+    @Test("A schema lists only the methods that are compiled in")
     func keepsConditions() {
         #expect(Warehouse.Conditional.schema.methods.map(\.name) == ["always(_:)", "both()"])
     }
 
-    @Test
+    @Test("A schema describes the replicated properties and their types")
     func listsTheReplicatedPropertiesWithTheirTypes() {
         #expect(Shelf.schema.properties == ["stock": "[String: Int]"])
         #expect(Awkward.schema.properties["default"] == "Item?" && Awkward.schema.properties["left"] == "Int")
@@ -77,7 +77,7 @@ struct SchemaTests {
         #expect(Awkward.schema.properties["cache"] == nil)
     }
 
-    @Test
+    @Test("A generic actor's schema uses the concrete types")
     func servesGenericActors() {
         #expect(Box<Int>.schema.methods.map(\.signature) == [["Int", "Int?"], ["Void"]])
     }

@@ -2,12 +2,12 @@ import LockstepSimulation
 import LockstepTesting
 import Testing
 
-@Suite("A checker")
+@Suite("Simulation checkers")
 struct CheckerTests {
     /// Two senders that take turns.
     private let good = [delivery(0, 0, at: 0), delivery(1, 0, at: 1), delivery(0, 1, at: 2)]
 
-    @Test("is content with histories of which one begins with the other")
+    @Test("The order checkers accept a history that is a prefix of another")
     func goodHistories() throws {
         var order = TotalOrderChecker(memberCount: 2)
         try order.check([good, Array(good.prefix(2))])
@@ -18,7 +18,7 @@ struct CheckerTests {
         try completeness.finish(sent: [2, 1])
     }
 
-    @Test("finds two members that disagree on the order")
+    @Test("The order checker detects two members that disagree")
     func differentOrder() {
         let violation = #expect(throws: Violation.self) {
             var checker = TotalOrderChecker(memberCount: 2)
@@ -28,7 +28,7 @@ struct CheckerTests {
         #expect(violation?.sentence.contains("message 1 of member 0 at position 2 at member 1") == true)
     }
 
-    @Test("finds a message at two positions")
+    @Test("The order checker detects a message at two positions")
     func differentPosition() {
         #expect(throws: Violation.self) {
             var checker = TotalOrderChecker(memberCount: 2)
@@ -36,7 +36,7 @@ struct CheckerTests {
         }
     }
 
-    @Test("finds positions that fall, even if all members agree")
+    @Test("The order checker detects falling positions, even if all members agree")
     func fallingPositions() {
         let violation = #expect(throws: Violation.self) {
             var checker = TotalOrderChecker(memberCount: 2)
@@ -45,7 +45,7 @@ struct CheckerTests {
         #expect(violation?.property == .totalOrder)
     }
 
-    @Test("finds a message delivered twice")
+    @Test("The sender checker detects a message delivered twice")
     func twice() {
         let violation = #expect(throws: Violation.self) {
             var checker = SenderOrderChecker(memberCount: 2)
@@ -55,7 +55,7 @@ struct CheckerTests {
         #expect(violation?.sentence == sentence)
     }
 
-    @Test("finds a gap")
+    @Test("The sender checker detects a gap")
     func gap() {
         let violation = #expect(throws: Violation.self) {
             var checker = SenderOrderChecker(memberCount: 2)
@@ -65,7 +65,7 @@ struct CheckerTests {
         #expect(violation?.sentence.hasSuffix("but not message 1.") == true)
     }
 
-    @Test("finds bytes that nobody sent")
+    @Test("The integrity checker detects a message that was never sent")
     func invented() {
         let violation = #expect(throws: Violation.self) {
             try IntegrityChecker().note(delivery(1, nil, at: 3), at: 0)
@@ -74,7 +74,7 @@ struct CheckerTests {
         #expect(violation?.sentence.contains("member 1 never sent") == true)
     }
 
-    @Test("finds a delivery that a member could not have answered for")
+    @Test("The stability checker detects a delivery before all members received the message")
     func unstable() throws {
         let checker = StabilityChecker(memberCount: 3)
         try checker.note(good[0], at: 0) { _ in true }
@@ -83,7 +83,7 @@ struct CheckerTests {
         #expect(violation?.sentence.hasSuffix("which member 2 has not received.") == true)
     }
 
-    @Test("finds what is missing in the end")
+    @Test("The completeness checker detects a message that was never delivered")
     func missing() throws {
         var checker = CompletenessChecker(memberCount: 2)
         try checker.check([good, Array(good.prefix(2))])

@@ -6,12 +6,12 @@ import Testing
 @testable import LockstepProtocol
 
 /// Two members that send, and a third that does not; the first one's claims end late.
-@Suite("A claim that others overtake")
+@Suite("Overtaken ring claims")
 struct LateRecordTests {
     private let shard = TestShard(rings: [1024, 1024, 0])
     private var sender: TestMember { shard[0] }
 
-    @Test("is delivered where it commits, and delays nobody before")
+    @Test("An overtaken claim delays no message and is delivered when it commits")
     func late() throws {
         let first = try #require(sender.claim())
         #expect(sender.post(2))
@@ -22,7 +22,7 @@ struct LateRecordTests {
         #expect(firstBytes == [[2, 1], [2, 1], [2, 1]])
     }
 
-    @Test("may be one of several, in any order", arguments: permutations(of: [0, 1, 2, 3]))
+    @Test("Claims are delivered in the order in which they commit", arguments: permutations(of: [0, 1, 2, 3]))
     func anyOrder(order: [Int]) throws {
         let claims = try (0..<4).map { try #require(sender.claim($0 * 20 + 1)) }
         for place in order {
@@ -32,7 +32,7 @@ struct LateRecordTests {
         #expect(firstBytes == Array(repeating: order.map { UInt8($0) }, count: 3))
     }
 
-    @Test("may be several that commit in one turn, with others between")
+    @Test("Late claims and new messages of one turn keep their commit order")
     func severalAtOnce() throws {
         let claims = try (0..<3).map { _ in try #require(sender.claim()) }
         #expect(sender.post(10))
@@ -51,7 +51,7 @@ struct LateRecordTests {
         }
     }
 
-    @Test("may be a batch", arguments: [1, 5, 11])
+    @Test("An overtaken batch is delivered intact", arguments: [1, 5, 11])
     func batch(size: Int) throws {
         let batch = try #require(sender.claim(size, upTo: 3))
         #expect(sender.post(9))
@@ -64,7 +64,7 @@ struct LateRecordTests {
         }
     }
 
-    @Test("may be a batch of which only a part commits", arguments: [false, true])
+    @Test("Only the committed part of an overtaken batch is delivered", arguments: [false, true])
     func partOfABatch(isLate: Bool) throws {
         let batch = try #require(sender.claim(8, upTo: 3))
         #expect(sender.post(9))
@@ -77,7 +77,7 @@ struct LateRecordTests {
         try expectAllIsFreeAgain()
     }
 
-    @Test("leaves no trace when it is abandoned, in place or after it was passed", arguments: [false, true])
+    @Test("An abandoned claim delivers nothing and frees its space", arguments: [false, true])
     func abandoned(isPassed: Bool) throws {
         // More often than the ring has room for.
         for round in 0..<100 as Range<UInt8> {
@@ -91,7 +91,7 @@ struct LateRecordTests {
         try expectAllIsFreeAgain()
     }
 
-    @Test("never lends its space to others while it is open")
+    @Test("An open claim's space is never reused")
     func spaceIsNotReused() throws {
         let claim = try #require(sender.claim(40))
         let payload = claim.payload(0, in: sender.ring)
@@ -112,7 +112,7 @@ struct LateRecordTests {
         try expectAllIsFreeAgain()
     }
 
-    @Test("does not lend its space either while a member has not released it")
+    @Test("A late record's space is freed only when every member has released it")
     func lateSpaceIsKeptUntilItIsRead() throws {
         let claim = try #require(sender.claim(40))
         #expect(sender.post(1))
@@ -127,7 +127,7 @@ struct LateRecordTests {
         #expect(sender.takeProgress().freedBelow > claim.end)
     }
 
-    @Test("is released by a null when nothing follows its padding")
+    @Test("A large abandoned claim is freed without a further message")
     func trailingPadding() throws {
         let claim = try #require(sender.claim(Record.payloadMax(ring: 1024)))
         sender.claims.abandon(claim)
@@ -136,7 +136,7 @@ struct LateRecordTests {
         #expect(shard.members.allSatisfy { $0.delivered.isEmpty })
     }
 
-    @Test("waits for the next message when its padding is small")
+    @Test("A small abandoned claim is freed by later messages")
     func smallTrailingPadding() throws {
         let claim = try #require(sender.claim(16))
         sender.claims.abandon(claim)
@@ -151,7 +151,7 @@ struct LateRecordTests {
         #expect(firstBytes == [[1, 2], [1, 2], [1, 2]])
     }
 
-    @Test("may come again and again, wherever in the ring it lies")
+    @Test("A late record is delivered from any offset in the ring")
     func manyTurns() throws {
         var count = 0
         for round in 0..<200 as Range<UInt8> {

@@ -4,12 +4,13 @@ import Testing
 @testable import LockstepProtocol
 
 /// A member is stopped, left out, and continued after the others have reused the memory of its view.
-@Suite("A member that was left out while it was stopped")
+@Suite("Members removed while stopped")
 struct LeftOutTests {
     private static let seeds = UInt64(1)...1000
 
     /// Its messages are a prefix of those that the others delivered, and then it throws.
-    @Test func deliversNothingThatTheOthersHaveNot() throws {
+    @Test("A removed member delivers only a prefix of the other members' messages")
+    func deliversNothingThatTheOthersHaveNot() throws {
         for seed in Self.seeds {
             var random = SeededRandom(seed: seed)
             let shard = TestShard(rings: [1024, 1024, 1024], batches: [nil, nil, random.oneIn(2) ? 3 : nil])
@@ -37,7 +38,8 @@ struct LeftOutTests {
         }
     }
 
-    @Test func keepsWhatItHasTaken() throws {
+    @Test("A message in delivery stays intact when the next view reuses the ring")
+    func keepsWhatItHasTaken() throws {
         let shard = TestShard(rings: [1024, 1024])
         _ = shard[0].post(7, size: 200)
         for _ in 0..<3 {
@@ -53,7 +55,8 @@ struct LeftOutTests {
     }
 
     /// The memory changes between the check of a message and its delivery.
-    @Test func runsNothingThatChangedWhileItLooked() throws {
+    @Test("A message overwritten just before its delivery throws `leftOut`")
+    func runsNothingThatChangedWhileItLooked() throws {
         let shard = TestShard(rings: [1024, 1024])
         _ = shard[0].post(7)
         for _ in 0..<3 {

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("A shard of one member")
 struct OrderedMulticastTests {
-    @Test("delivers its own messages in order")
+    @Test("A lone member delivers its own messages in order")
     func delivers() throws {
         let member = TestShard(rings: [1024])[0]
         for byte in 0..<3 as Range<UInt8> { #expect(member.post(byte, size: 1)) }
@@ -16,7 +16,7 @@ struct OrderedMulticastTests {
         #expect(try member.core.next() == nil)
     }
 
-    @Test("has nothing to push when nothing has changed")
+    @Test("A member publishes nothing when nothing has changed")
     func rests() throws {
         let shard = TestShard(rings: [1024])
         #expect(!shard[0].publish())
@@ -27,7 +27,7 @@ struct OrderedMulticastTests {
         #expect(!shard[0].publish())
     }
 
-    @Test("stops with an error before its counters run out")
+    @Test("A shard stops with an error before its counters overflow")
     func exhausted() throws {
         let member = TestShard(rings: [1024], positionMax: 2)[0]
         for _ in 0..<3 { #expect(member.post(0, size: 0)) }

@@ -5,9 +5,9 @@ import Testing
 
 @testable import LockstepProtocol
 
-@Suite("The claims of a ring")
+@Suite("Ring claims")
 struct RingClaimsTests {
-    @Test("keep a header free for each open record, in case it is late")
+    @Test("A ring reserves a spare header for each open record")
     func headerReserve() throws {
         let ring = TestRing()
         // 64 bytes each, 16 more while it is open, and 16 for the word behind the last.
@@ -18,7 +18,7 @@ struct RingClaimsTests {
         #expect(ring.claim(48, upTo: 100)?.count == 3)
     }
 
-    @Test("give as many messages of a batch as there is room for, behind one header")
+    @Test("A batch claim gets as many messages as fit, behind one header")
     func batch() throws {
         let ring = TestRing()
         let few = try #require(ring.claim(48, upTo: 5))
@@ -35,7 +35,7 @@ struct RingClaimsTests {
         #expect(rest.payload(0, in: ring.range) == 336..<384)
     }
 
-    @Test("put messages of a batch at multiples of 8, and what follows at multiples of 16", arguments: 0...40)
+    @Test("Messages of a batch are aligned to 8 bytes, and records to 16", arguments: 0...40)
     func places(size: Int) throws {
         let ring = TestRing()
         let batch = try #require(ring.claim(size, upTo: 5))
@@ -49,7 +49,7 @@ struct RingClaimsTests {
         #expect(payloads[4].upperBound...payloads[4].upperBound + 15 ~= header)
     }
 
-    @Test("cut a batch at the end of the ring, and go on at its start")
+    @Test("A batch is cut at the end of the ring, and the next one starts at the beginning")
     func batchIsCutAtTheEnd() throws {
         let ring = TestRing()
         claimAndFree(3, of: 240, ring)
@@ -61,7 +61,7 @@ struct RingClaimsTests {
         #expect(take(ring).isEmpty, "nothing is padded")
     }
 
-    @Test("pad the end of the ring when a record does not fit there")
+    @Test("A claim that does not fit at the end of the ring leaves padding there")
     func padding() throws {
         let ring = TestRing()
         claimAndFree(3, of: 240, ring)
@@ -75,7 +75,7 @@ struct RingClaimsTests {
     }
 
     @Test(
-        "have room for the longest message wherever the last one ended, once everything is free",
+        "An empty ring has room for the longest message at any offset",
         arguments: [1024, 8192])
     func longestMessage(size: Int) throws {
         let ring = TestRing(size: size)
@@ -87,7 +87,7 @@ struct RingClaimsTests {
         }
     }
 
-    @Test("let each long message begin with a cache line, whatever lies before it")
+    @Test("A long message starts at a cache line")
     func longMessages() throws {
         let ring = TestRing(size: 1 << 15)
         var random = SeededRandom(seed: 5)
@@ -109,7 +109,7 @@ struct RingClaimsTests {
         #expect(paddings < longMessages / 2)
     }
 
-    @Test("are taken in the order of commits, and number their messages in it")
+    @Test("Claims are taken and numbered in commit order")
     func orderOfCommits() throws {
         let ring = TestRing()
         let first = try #require(ring.claim(8))
@@ -123,7 +123,7 @@ struct RingClaimsTests {
         #expect(take(ring).isEmpty)
     }
 
-    @Test("count no message for what is abandoned")
+    @Test("An abandoned claim uses no message number")
     func abandoned() throws {
         let ring = TestRing()
         let first = try #require(ring.claim(8))
@@ -133,7 +133,7 @@ struct RingClaimsTests {
         #expect(take(ring).map(\.isAbandoned) == [true, false])
     }
 
-    @Test("can be committed in part")
+    @Test("A batch claim can be committed in part")
     func split() throws {
         let ring = TestRing()
         let claim = try #require(ring.claim(30, upTo: 4))
@@ -150,7 +150,7 @@ struct RingClaimsTests {
         #expect(take(ring).map(\.claim.count) == [3, 1, 1])
     }
 
-    @Test("wait for space to be freed, whatever older news comes later")
+    @Test("A full ring accepts a claim once space is freed, and ignores stale progress")
     func full() throws {
         let ring = TestRing()
         for _ in 0..<3 { #expect(ring.claim(240) != nil) }
@@ -190,7 +190,7 @@ struct RingOrderTests {
     }
 
     /// Every fourth ring has long messages too.
-    @Test("gives back every message, in the order of commits", arguments: 1...200 as ClosedRange<UInt64>)
+    @Test("A ring returns every message in commit order", arguments: 1...200 as ClosedRange<UInt64>)
     func anyOrder(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let ring = TestRing(size: seed % 4 == 0 ? 8192 : 1024)
@@ -209,7 +209,7 @@ struct RingOrderTests {
     // Readers count the padding before a message with that message. If little follows, they report no further progress,
     // and the sender would wait for room for ever.
 
-    @Test("frees the padding before several messages with the first of them")
+    @Test("Padding before a batch is freed with the batch's first message")
     func paddingBeforeSeveral() throws {
         let ring = TestRing()
         try abandonMuch(ring)
@@ -217,7 +217,7 @@ struct RingOrderTests {
         try expectRoom(in: ring, afterTheFirstOf: 2)
     }
 
-    @Test("frees everything before a late message with it")
+    @Test("Padding before a late message is freed with that message")
     func everythingBeforeALateMessage() throws {
         let ring = TestRing()
         let late = try #require(ring.claim(0))

@@ -5,9 +5,9 @@ import Testing
 
 @testable import LockstepProtocol
 
-@Suite("A ring")
+@Suite("Rings")
 struct RingTests {
-    @Test("gives back what was written, the empty message and the longest one included")
+    @Test("A ring returns messages intact, from empty to the longest")
     func payloads() throws {
         let ring = TestRing()
         let sizes = [0, 1, 15, 16, 17, Record.payloadMax(ring: ring.range.count)]
@@ -21,7 +21,7 @@ struct RingTests {
         #expect(ring.reader.takePassedBytes() == 0)
     }
 
-    @Test("shows no record of a round that has not been sent")
+    @Test("A reader sees no record of a round that has not been sent")
     func notBeyondSent() throws {
         let ring = TestRing()
         #expect(ring.append(8, 5))
@@ -29,7 +29,7 @@ struct RingTests {
         #expect(try ring.reader.nextRound(below: 6) == 5)
     }
 
-    @Test("goes on at its start when a record ends exactly at its end")
+    @Test("A ring wraps around when a record ends exactly at its end")
     func exactWrap() throws {
         let ring = TestRing()
         // Four records of 256 bytes are the ring; the last finds room only when the first is free.
@@ -47,7 +47,7 @@ struct RingTests {
         #expect(try ring.rounds(below: 5) == [4])
     }
 
-    @Test("pads its end when the next record does not fit there")
+    @Test("A ring pads its end when the next record does not fit")
     func padding() throws {
         let ring = TestRing()
         for round in 0..<4 as Range<UInt64> { #expect(ring.append(200, round)) }
@@ -65,7 +65,7 @@ struct RingTests {
         #expect(try ring.rounds(below: 8) == [5, 6, 7])
     }
 
-    @Test("frees nothing that has not been released")
+    @Test("A ring frees only released records")
     func unreleasedStays() {
         let ring = TestRing()
         for round in 0..<3 as Range<UInt64> { #expect(ring.append(240, round)) }
@@ -76,7 +76,7 @@ struct RingTests {
         #expect(!ring.append(240, 4))
     }
 
-    @Test("counts the rounds of other senders in what is released")
+    @Test("A ring converts a released position to its own sender's rounds")
     func releasedAmongSenders() {
         let ring = TestRing()
         for round in 0..<3 as Range<UInt64> { #expect(ring.append(240, round)) }
@@ -87,14 +87,14 @@ struct RingTests {
         #expect(ring.writer.takeProgress() == RingProgress(settledMessages: 0, freedBelow: 256))
     }
 
-    @Test("publishes that it is empty, once, over whatever lay there")
+    @Test("A new ring publishes once that it is empty")
     func emptyStart() {
         let ring = TestRing()
         #expect(ring.publish() == [64..<80])
         #expect(ring.publish().isEmpty)
     }
 
-    @Test("shows no record of another view")
+    @Test("A reader sees no record of another view")
     func otherView() throws {
         let ring = TestRing()
         var reader = ring.reader(view: 4)
@@ -103,7 +103,7 @@ struct RingTests {
     }
 
     @Test(
-        "does not believe a header that no writer writes",
+        "A reader rejects a corrupt record header",
         arguments: [
             0, 4 << 60, 0x1000_0000_0000_03F1, 0x2000_0000_0000_03F1, 0x2000_0000_3FFF_FFFF, 0x2000_0000_0000_0001,
             0x3000_00FA_0000_0009, .max,
@@ -120,7 +120,7 @@ struct RingTests {
         #expect(error?.description.contains("offset 64") == true)
     }
 
-    @Test("does not look at the length of a record that is still arriving")
+    @Test("A reader ignores the length of a record that is still arriving")
     func halfArrived() throws {
         let ring = TestRing()
         #expect(ring.append(8, 0))

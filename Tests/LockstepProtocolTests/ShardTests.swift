@@ -7,7 +7,7 @@ import Testing
 
 @Suite("A shard of several members")
 struct ShardTests {
-    @Test("delivers at all members in one order, round by round", arguments: [0, 1, 32] as [UInt64])
+    @Test("All members deliver in one order, round by round", arguments: [0, 1, 32] as [UInt64])
     func oneOrder(nullWindow: UInt64) throws {
         let shard = TestShard(rings: [1024, 1024, 1024], nullWindow: nullWindow)
         for round in 0..<60 as Range<UInt8> {
@@ -23,7 +23,7 @@ struct ShardTests {
         #expect(zip(order, order.dropFirst()).allSatisfy { $0.position < $1.position })
     }
 
-    @Test("delivers nothing before every member holds it")
+    @Test("A message is delivered only after every member has received it")
     func stability() throws {
         let shard = TestShard(rings: [1024, 0, 0])
         #expect(shard[0].post(1))
@@ -37,7 +37,7 @@ struct ShardTests {
         #expect(shard[1].firstBytes == [1] && shard[1].core.stable == 1)
     }
 
-    @Test("does not wait for the places of members that do not send")
+    @Test("Members that do not send take no positions")
     func receivers() throws {
         let shard = TestShard(rings: [0, 1024, 0, 2048])
         #expect(shard.members.map { $0.core.isSender } == [false, true, false, true])
@@ -53,7 +53,7 @@ struct ShardTests {
         #expect(shard[0].takeProgress() == RingProgress())
     }
 
-    @Test("is quiet when all is delivered")
+    @Test("A shard publishes nothing once all messages are delivered")
     func quiet() throws {
         let shard = TestShard(rings: [1024, 1024, 0])
         #expect(shard[0].post(1))
@@ -64,7 +64,7 @@ struct ShardTests {
         }
     }
 
-    @Test("says whether a turn would find something")
+    @Test("`hasNews` says whether a turn would find work")
     func findsSomething() throws {
         let shard = TestShard(rings: [1024, 0])
         func news() -> [Bool] { shard.members.map { $0.core.hasNews } }
@@ -79,7 +79,7 @@ struct ShardTests {
         #expect(news() == [false, false])
     }
 
-    @Test("knows how far each member has received")
+    @Test("Each member knows how far every member has received")
     func receivedByMember() throws {
         let shard = TestShard(rings: [1024, 0, 0])
         for byte in 0..<3 as Range<UInt8> { #expect(shard[0].post(byte)) }
@@ -91,7 +91,7 @@ struct ShardTests {
 
     // MARK: - In batches
 
-    @Test("delivers the same in batches as one by one", arguments: 1...100 as ClosedRange<UInt64>)
+    @Test("Batch delivery gives the same order as single delivery", arguments: 1...100 as ClosedRange<UInt64>)
     func batches(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let rings = [1024, 1024, random.oneIn(2) ? 0 : 2048, 0]
@@ -123,7 +123,7 @@ struct ShardTests {
         #expect(areEqual == [true, true, true, true])
     }
 
-    @Test("keeps each sender's order in batches that are delivered at once", arguments: [1, 2, 256])
+    @Test("Immediate delivery in batches keeps each sender's order", arguments: [1, 2, 256])
     func batchesInSendersOrder(batchMax: Int) throws {
         let shard = TestShard(rings: [1024, 1024, 0], delivery: .senders, batches: [batchMax])
         for round in 0..<40 as Range<UInt8> {
@@ -138,7 +138,7 @@ struct ShardTests {
         }
     }
 
-    @Test("hands over what came before damage, and then reports it", arguments: [1, 2, 10])
+    @Test("Messages before a corrupt record are delivered before the error", arguments: [1, 2, 10])
     func damage(batchMax: Int) throws {
         let shard = TestShard(rings: [1024], batches: [batchMax])
         #expect(shard[0].post(1))
@@ -153,7 +153,7 @@ struct ShardTests {
         #expect(throws: ProtocolError.self) { try shard[0].deliver() }
     }
 
-    @Test("takes nothing into no room, and goes on afterwards")
+    @Test("Taking messages into an empty buffer loses none")
     func emptyBatch() throws {
         let shard = TestShard(rings: [1024])
         #expect(shard[0].post(1))
@@ -168,7 +168,7 @@ struct ShardTests {
 
     // MARK: - In the order of each sender
 
-    @Test("delivers at once in the order of each sender, if it is asked to")
+    @Test("Delivery in sender order does not wait for stability")
     func sendersOrder() throws {
         let shard = TestShard(rings: [1024, 1024, 0], delivery: .senders)
         #expect(shard[0].post(1))
@@ -188,7 +188,7 @@ struct ShardTests {
     }
 
     @Test(
-        "keeps space that a member has not read, also if others have",
+        "Ring space is kept until every member has read it",
         arguments: [OrderedMulticast.DeliveryOrder.total, .senders]
     )
     func releasesByAll(delivery: OrderedMulticast.DeliveryOrder) throws {
@@ -209,7 +209,7 @@ struct ShardTests {
 
     // MARK: - Who has to be woken
 
-    @Test("makes the member that receives last wake the others, once")
+    @Test("The last member to receive a message wakes the others once")
     func completesStability() throws {
         let shard = TestShard(rings: [1024, 0, 0])
         #expect(shard[0].post(1))
@@ -226,7 +226,7 @@ struct ShardTests {
         #expect(!shard[2].completesStability())
     }
 
-    @Test("lets each of two that receive last at the same time wake the others")
+    @Test("Two members that receive last at the same time both wake the others")
     func bothComplete() throws {
         let shard = TestShard(rings: [1024, 0, 0])
         #expect(shard[0].post(1))
@@ -237,7 +237,7 @@ struct ShardTests {
         #expect(shard[1].completesStability() && shard[2].completesStability())
     }
 
-    @Test("wakes the others for messages, for nulls that they wait for, and for much free space")
+    @Test("A member wakes the others for an awaited null and for a large release")
     func news() throws {
         let shard = TestShard(rings: [1024, 1024], nullWindow: 0)
         #expect(shard[0].post(1, size: 240))
@@ -252,7 +252,7 @@ struct ShardTests {
         #expect(!shard[1].owesRelease)
     }
 
-    @Test("rests when nobody sends")
+    @Test("A shard without senders stays idle")
     func nobodySends() throws {
         let shard = TestShard(rings: [0, 0])
         try shard.settle()

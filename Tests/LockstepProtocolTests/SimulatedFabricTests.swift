@@ -7,7 +7,7 @@ import Testing
 struct SimulatedFabricTests {
     private let clock = VirtualClock()
 
-    @Test("makes a push visible later, with the bytes it had when it was posted")
+    @Test("A simulated push arrives later, with the bytes it had when posted")
     func pushIsASnapshot() {
         let fabrics = connected()
         fabrics[0].region.store(1, at: 0)
@@ -19,7 +19,7 @@ struct SimulatedFabricTests {
         #expect(fabrics[1].arrivedCount(from: 0) == 1)
     }
 
-    @Test("keeps the order of pushes, not of their words", arguments: 1...50 as ClosedRange<UInt64>)
+    @Test("Simulated pushes arrive in order even when their words do not", arguments: 1...50 as ClosedRange<UInt64>)
     func pushesStayInOrder(seed: UInt64) {
         let fabrics = connected(seed: seed)
         for count in 1...5 as ClosedRange<UInt64> {
@@ -36,7 +36,7 @@ struct SimulatedFabricTests {
         #expect(word(504, of: 0, at: fabrics[1]) == 5)
     }
 
-    @Test("wakes who is parked by a bell alone")
+    @Test("A doorbell wakes a parked node, and a push alone does not")
     func wakesTheParked() {
         let fabrics = connected()
         var wakeCount = 0
@@ -52,7 +52,7 @@ struct SimulatedFabricTests {
         #expect(takenBells(at: fabrics[1]).isEmpty)
     }
 
-    @Test("wakes all the same if nobody needs it, where pushes are late", arguments: [false, true])
+    @Test("A needless wake-up is skipped only on a coherent network", arguments: [false, true])
     func needlessWake(isCoherent: Bool) {
         let fabrics = connected(isCoherent: isCoherent)
         fabrics[1].park(until: nil) { false }
@@ -62,7 +62,7 @@ struct SimulatedFabricTests {
         #expect(takenBells(at: fabrics[1]) == [1])
     }
 
-    @Test("rings a bell behind what was pushed before", arguments: 1...50 as ClosedRange<UInt64>)
+    @Test("A simulated doorbell arrives after earlier pushes", arguments: 1...50 as ClosedRange<UInt64>)
     func bellsComeBehindPushes(seed: UInt64) {
         let fabrics = connected(seed: seed)
         for count in 1...5 {
@@ -78,7 +78,7 @@ struct SimulatedFabricTests {
         #expect(taken == [1, 2, 3, 4, 5])
     }
 
-    @Test("makes a push visible at once on a coherent network, whatever the links do")
+    @Test("A push is visible at once on a coherent network")
     func coherentPush() {
         let fabrics = connected(isCoherent: true)
         fabrics[0].region.store(1, at: 504)
@@ -87,14 +87,14 @@ struct SimulatedFabricTests {
         #expect(fabrics[1].arrivedCount(from: 0) == 1)
     }
 
-    @Test("does not park who finds work at the last look")
+    @Test("A node that finds work at its last check does not park")
     func lastLook() {
         let fabrics = connected()
         fabrics[1].park(until: nil) { true }
         #expect(!fabrics[1].isParked)
     }
 
-    @Test("wakes who is parked at its deadline, and not for an earlier one")
+    @Test("A parked node wakes at its current deadline, not at an earlier one")
     func deadline() {
         let fabrics = connected()
         fabrics[0].park(until: 100) { false }

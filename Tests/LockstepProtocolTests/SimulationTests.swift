@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The ordered multicast in simulation")
 struct SimulationTests {
-    @Test("keeps its promises whatever the fabric does", arguments: 0..<6)
+    @Test("The simulated multicast keeps its guarantees for 3,000 seeds", arguments: 0..<6)
     func allPromisesKept(part: UInt64) {
         for seed in 1 + part * 500..<1 + (part + 1) * 500 {
             let violation = Simulation(seed: seed).run().violation
@@ -13,7 +13,7 @@ struct SimulationTests {
         }
     }
 
-    @Test("fails without any of its rules", arguments: Rules.multicast.names)
+    @Test("The multicast simulation finds a violation when any rule is disabled", arguments: Rules.multicast.names)
     func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
         let seed = (1...50).first { Simulation(seed: $0, rules: rules).run().violation != nil }
@@ -21,7 +21,7 @@ struct SimulationTests {
     }
 
     @Test(
-        "notices a rule that is gone for what it is",
+        "A disabled rule violates the property that it protects",
         arguments: [
             ("order", .totalOrder), ("wake", .completeness),
         ] as [(String, Violation.Property)])
@@ -31,7 +31,7 @@ struct SimulationTests {
         #expect(properties.contains(property))
     }
 
-    @Test("does not go on when wake-ups are lost")
+    @Test("Lost wake-ups are detected as incomplete delivery")
     func lostWakesAreNoticed() {
         let properties = (1...50).compactMap {
             Simulation(seed: $0, losesWakes: true).run().violation?.property
@@ -40,7 +40,7 @@ struct SimulationTests {
         #expect(properties.allSatisfy { $0 == .completeness })
     }
 
-    @Test("does the same again for the same seed", arguments: [1, 7, 4_711] as [UInt64])
+    @Test("The same seed gives the same multicast trace", arguments: [1, 7, 4_711] as [UInt64])
     func tracesRepeat(seed: UInt64) {
         let first = Simulation(seed: seed, isTraced: true).run()
         let second = Simulation(seed: seed, isTraced: true).run()
@@ -49,13 +49,13 @@ struct SimulationTests {
         #expect(first.eventCount == second.eventCount)
     }
 
-    @Test("does something else for another seed")
+    @Test("Different seeds give different multicast traces")
     func seedsDiffer() {
         let traces = [1, 2].map { Simulation(seed: $0, isTraced: true).run().trace }
         #expect(traces[0] != traces[1])
     }
 
-    @Test("meets every kind of scenario")
+    @Test("Random scenarios cover every cluster size and delivery mode")
     func scenariosDiffer() {
         let scenarios = (1...500 as ClosedRange<UInt64>).map { seed in
             var random = SeededRandom(seed: seed)
@@ -75,7 +75,7 @@ struct SimulationTests {
         #expect(writings.contains { $0.holdMax == 0 && $0.abandonOneIn == 0 && $0.batchMax == 1 })
     }
 
-    @Test("is found by a campaign as the least seed that fails")
+    @Test("A campaign reports the lowest failing seed")
     func campaignFindsLeastSeed() async throws {
         let rules = try #require(Rules.without("push-order"))
         let expected = (1...100).first { Simulation(seed: $0, rules: rules).run().violation != nil }
@@ -83,7 +83,7 @@ struct SimulationTests {
         #expect(summary.failure?.seed == expected)
     }
 
-    @Test("passes a campaign as a whole")
+    @Test("A passing campaign counts its runs and deliveries")
     func campaignCounts() async {
         let summary = await SimulationCampaign(seeds: 1..<41).run()
         #expect(summary.runCount == 40)

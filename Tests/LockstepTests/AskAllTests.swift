@@ -52,7 +52,7 @@ distributed actor Oracle {
     distributed func bytes(_ size: Int) -> [UInt8] { Array(repeating: 7, count: size) }
 }
 
-@Suite("Asking all members", .timeLimit(.minutes(1)))
+@Suite("Calls to all members", .timeLimit(.minutes(1)))
 struct AskAllTests {
     private func withOracles(
         callTimeout: Duration = .seconds(30),
@@ -71,7 +71,8 @@ struct AskAllTests {
         }
     }
 
-    @Test func givesTheResultOfEach() async throws {
+    @Test("A call to all members returns each member's result")
+    func givesTheResultOfEach() async throws {
         try await withOracles { _, oracles in
             #expect(try await oracles[0].add(4) == 4)
             let added = try await oracles[1].all.add(3)
@@ -88,14 +89,16 @@ struct AskAllTests {
         }
     }
 
-    @Test func showsWhereReplicasDiffer() async throws {
+    @Test("A call to all members shows where replicas differ")
+    func showsWhereReplicasDiffer() async throws {
         try await withOracles { _, oracles in
             let answers = try await oracles[0].all.drift()
             #expect(Set(try answers.map { try $0.value }).count == 3)
         }
     }
 
-    @Test func tellsWhatEachThrows() async throws {
+    @Test("A call to all members returns each member's error")
+    func tellsWhatEachThrows() async throws {
         try await withOracles { _, oracles in
             for answer in try await oracles[1].all.refuse("closed on Sundays") {
                 let error = #expect(throws: LockstepError.self) { try answer.value }
@@ -104,7 +107,8 @@ struct AskAllTests {
         }
     }
 
-    @Test func refusesResultsThatFitInNoRing() async throws {
+    @Test("A result too large for its member's ring fails only that answer")
+    func refusesResultsThatFitInNoRing() async throws {
         let small: @Sendable (Int) -> GroupOptions = { place in
             var options = GroupOptions()
             if place == 1 { options.ringBytes = 4096 }
@@ -118,7 +122,8 @@ struct AskAllTests {
         }
     }
 
-    @Test func doesNotWaitForThoseWhoDoNotSend() async throws {
+    @Test("A call to all members does not wait for a member that does not send")
+    func doesNotWaitForThoseWhoDoNotSend() async throws {
         let silent: @Sendable (Int) -> GroupOptions = { place in
             var options = GroupOptions()
             options.sends = place != 1
@@ -133,7 +138,8 @@ struct AskAllTests {
         }
     }
 
-    @Test func hasRoomForManyAnswersInSmallRings() async throws {
+    @Test("Many concurrent calls to all members complete with small rings")
+    func hasRoomForManyAnswersInSmallRings() async throws {
         let small: @Sendable (Int) -> GroupOptions = { _ in
             var options = GroupOptions()
             options.ringBytes = 4096
@@ -151,7 +157,8 @@ struct AskAllTests {
         }
     }
 
-    @Test func doesWithoutThoseWhoAreLate() async throws {
+    @Test("A member that misses the deadline is reported as `noAnswer`")
+    func doesWithoutThoseWhoAreLate() async throws {
         let options: @Sendable (Int) -> GroupOptions = { _ in onDedicatedThread() }
         try await withOracles(callTimeout: .seconds(1), options: options) { _, oracles in
             var answers: [Answer<Int>]
@@ -165,7 +172,8 @@ struct AskAllTests {
         }
     }
 
-    @Test func doesWithoutThoseWhoAreGone() async throws {
+    @Test("A member that leaves during the call is reported as `noAnswer`")
+    func doesWithoutThoseWhoAreGone() async throws {
         let options: @Sendable (Int) -> GroupOptions = { _ in onDedicatedThread() }
         try await withOracles(options: options) { nodes, oracles in
             let asked = Task { try await oracles[0].all.wait(at: #function) }
@@ -180,7 +188,8 @@ struct AskAllTests {
     }
 
     /// Else an answer would be taken for that of who had its rank in the view before.
-    @Test func goesToTheMembersOfTheViewThatItIsSentIn() throws {
+    @Test("Answers are matched to the members of the view in which the call was sent")
+    func goesToTheMembersOfTheViewThatItIsSentIn() throws {
         let members = ["a", "b", "c"].enumerated().map { rank, name in
             View.Member(
                 name: name, rank: rank, incarnation: UInt64(rank), processID: 1, regionSize: 1, peer: Peer(rank))
@@ -200,7 +209,8 @@ struct AskAllTests {
         #expect(try early.reply.outcome(as: [MemberAnswer].self).count == 3)
     }
 
-    @Test func isTakenApartAgain() {
+    @Test("An answer survives encoding, and a truncated one is rejected")
+    func isTakenApartAgain() {
         let answers: [EncodedAnswer] = [
             .success([1, 2, 3]), .success([]), .failure(LockstepError(.methodThrew, "no")),
             .failure(LockstepError(.noAnswer, "")),

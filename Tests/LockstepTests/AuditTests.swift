@@ -38,7 +38,7 @@ private func waste(_ milliseconds: Int) {
     while ContinuousClock.now < end {}
 }
 
-@Suite("An audit of the replicas", .timeLimit(.minutes(1)))
+@Suite("Replica audits", .timeLimit(.minutes(1)))
 struct AuditTests {
     private func options(_ interval: Int) -> GroupOptions {
         var options = GroupOptions()
@@ -57,7 +57,8 @@ struct AuditTests {
         }
     }
 
-    @Test func findsNothingAsLongAsTheyAreEqual() async throws {
+    @Test("An audit finds no divergence among equal replicas")
+    func findsNothingAsLongAsTheyAreEqual() async throws {
         try await withDrifters(auditInterval: 1) { drifters in
             for call in 0..<50 { _ = try await drifters[call % 3].step() }
             for drifter in drifters {
@@ -68,7 +69,8 @@ struct AuditTests {
         }
     }
 
-    @Test func namesTheMemberTheUpdatesAndTheProperty() async throws {
+    @Test("A divergence names the member, the updates and the property")
+    func namesTheMemberTheUpdatesAndTheProperty() async throws {
         let log = LogLines()
         try await withDrifters(auditInterval: 1, logger: log.logger) { drifters in
             for _ in 0..<5 { _ = try await drifters[0].step() }
@@ -89,7 +91,8 @@ struct AuditTests {
     }
 
     /// It is hashed on another thread, so the reports come later than the updates.
-    @Test func findsADifferenceInALargeState() async throws {
+    @Test("An audit finds a difference in a large state")
+    func findsADifferenceInALargeState() async throws {
         try await withDrifters(auditInterval: 1) { drifters in
             try await drifters[0].fill(10_000)
             for _ in 0..<5 { _ = try await drifters[0].step() }
@@ -104,7 +107,8 @@ struct AuditTests {
         }
     }
 
-    @Test func comparesWithReportsThatCameBeforeItsOwn() {
+    @Test("An audit keeps early reports until it has its own hash")
+    func comparesWithReportsThatCameBeforeItsOwn() {
         var other = StateAudit(interval: 1)
         let early = report(&other, a: 1, b: 2)
         var audit = StateAudit(interval: 1)
@@ -117,7 +121,8 @@ struct AuditTests {
         #expect(found && audit.takeEarly(of: 1).isEmpty)
     }
 
-    @Test func mayBeTurnedOff() async throws {
+    @Test("An interval of zero turns the audit off")
+    func mayBeTurnedOff() async throws {
         try await withDrifters(auditInterval: 0) { drifters in
             try await drifters[0].slip()
             for _ in 0..<20 { _ = try await drifters[0].step() }
@@ -125,7 +130,7 @@ struct AuditTests {
         }
     }
 
-    @Test(arguments: [-1, 1 << 30 + 1, .max])
+    @Test("An audit interval out of range is rejected", arguments: [-1, 1 << 30 + 1, .max])
     func isOnlyOfAnIntervalThatMakesSense(interval: Int) async throws {
         try await withCluster(of: 1) { nodes in
             let error = await #expect(throws: LockstepError.self) {
@@ -135,7 +140,8 @@ struct AuditTests {
         }
     }
 
-    @Test func anUpdateThatTakesLongIsInTheLog() async throws {
+    @Test("A slow update is logged")
+    func anUpdateThatTakesLongIsInTheLog() async throws {
         let log = LogLines()
         try await withDrifters(auditInterval: 0, logger: log.logger) { drifters in
             try await drifters[0].sleep(milliseconds: 40)
@@ -144,7 +150,8 @@ struct AuditTests {
     }
 
     /// One wrong replica among three: the other two agree, also at the version where it shows.
-    @Test func tellsTheMemberThatDiffersFromOneThatDoesNot() {
+    @Test("An audit reports only the first member that differs")
+    func tellsTheMemberThatDiffersFromOneThatDoesNot() {
         var audit = StateAudit(interval: 1)
         let mine = report(&audit, a: 1, b: 1)
         var other = StateAudit(interval: 1)
@@ -156,7 +163,8 @@ struct AuditTests {
         #expect(!again, "one is enough")
     }
 
-    @Test func passesOverPropertiesThatOnlyOneReleaseHas() {
+    @Test("An audit ignores properties that only one release has")
+    func passesOverPropertiesThatOnlyOneReleaseHas() {
         var audit = StateAudit(interval: 1)
         _ = report(&audit, a: 1, b: 1)
         var hasher = StateHasher(keepingFields: true)
@@ -174,7 +182,8 @@ struct AuditTests {
         return audit.note(StateAudit.Hash(hasher: hasher, version: 1, began: 0, ended: 1))
     }
 
-    @Test func aReportThatIsCutIsNone() {
+    @Test("A truncated audit report is rejected")
+    func aReportThatIsCutIsNone() {
         var hasher = StateHasher(keepingFields: true)
         hasher.combine(1, named: "a")
         var audit = StateAudit(interval: 1)

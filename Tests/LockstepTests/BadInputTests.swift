@@ -3,30 +3,34 @@ import LockstepTesting
 import Synchronization
 import Testing
 
-@Suite("Bad input is a thrown error, and the cluster goes on")
+@Suite("Invalid input")
 struct BadInputTests {
-    @Test(arguments: [
-        NodeConfiguration(cluster: "", name: "a", expecting: 1),
-        NodeConfiguration(cluster: "with space", name: "a", expecting: 1),
-        NodeConfiguration(cluster: "ok", name: String(repeating: "a", count: 65), expecting: 1),
-        NodeConfiguration(cluster: "ok", name: "a/b", expecting: 1),
-        NodeConfiguration(cluster: "ok", name: "a", expecting: 0),
-        NodeConfiguration(cluster: "ok", name: "a", expecting: 65),
-        changed { $0.ringBytes = 5000 },
-        changed { $0.ringBytes = 1 << 31 },
-        changed { $0.ringBytes = -4096 },
-        changed { $0.regionBytes = 4096 },
-        changed { $0.regionBytes = .max },
-        changed { $0.joinTimeout = .zero },
-        changed { $0.callTimeout = .seconds(-1) },
-    ])
+    @Test(
+        "Joining with an invalid configuration throws `invalidConfiguration`",
+        arguments: [
+            NodeConfiguration(cluster: "", name: "a", expecting: 1),
+            NodeConfiguration(cluster: "with space", name: "a", expecting: 1),
+            NodeConfiguration(cluster: "ok", name: String(repeating: "a", count: 65), expecting: 1),
+            NodeConfiguration(cluster: "ok", name: "a/b", expecting: 1),
+            NodeConfiguration(cluster: "ok", name: "a", expecting: 0),
+            NodeConfiguration(cluster: "ok", name: "a", expecting: 65),
+            changed { $0.ringBytes = 5000 },
+            changed { $0.ringBytes = 1 << 31 },
+            changed { $0.ringBytes = -4096 },
+            changed { $0.regionBytes = 4096 },
+            changed { $0.regionBytes = .max },
+            changed { $0.joinTimeout = .zero },
+            changed { $0.callTimeout = .seconds(-1) },
+        ])
     func aWrongConfigurationSaysWhich(_ configuration: NodeConfiguration) async {
         #expect(await code { _ = try await Node.join(configuration) } == .invalidConfiguration)
     }
 
-    @Test(arguments: [
-        Duration.seconds(Int64.max), .seconds(9_223_372_036) + .milliseconds(900), .seconds(9_223_372_035),
-    ])
+    @Test(
+        "Extremely long call timeouts do not overflow",
+        arguments: [
+            Duration.seconds(Int64.max), .seconds(9_223_372_036) + .milliseconds(900), .seconds(9_223_372_035),
+        ])
     func extremeTimeoutsDoNotOverflow(_ timeout: Duration) async throws {
         try await withCluster(of: 1, configure: { $0.callTimeout = timeout }) { nodes in
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
@@ -34,7 +38,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func theSecondNodeOfOneNameIsRefused() async throws {
+    @Test("A second node with the same name is rejected")
+    func theSecondNodeOfOneNameIsRefused() async throws {
         let cluster = "test-\(UInt64.random(in: .min ... .max))"
         let join = { @Sendable (name: String) in
             try await Node.join(NodeConfiguration(cluster: cluster, name: name, expecting: 2))
@@ -55,7 +60,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func ofTwoClustersOfOneNameOneFormsAndTheOtherIsToldWhy() async throws {
+    @Test("One of two clusters with the same name forms, and the other reports different keys")
+    func ofTwoClustersOfOneNameOneFormsAndTheOtherIsToldWhy() async throws {
         let cluster = "test-\(UInt64.random(in: .min ... .max))"
         let outcomes = await withTaskGroup(of: (UInt8, Result<Node, any Error>).self) { group in
             for key: UInt8 in 1...2 {
@@ -85,7 +91,8 @@ struct BadInputTests {
         #expect(members == [1, 1] || members == [2, 2])
     }
 
-    @Test func aLateNodeWithAnotherSchemaIsRefusedAndTheGroupGoesOn() async throws {
+    @Test("A late node with another schema is rejected, and the group continues")
+    func aLateNodeWithAnotherSchemaIsRefusedAndTheGroupGoesOn() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
@@ -99,7 +106,8 @@ struct BadInputTests {
         await leave(nodes + [late])
     }
 
-    @Test func waitingInVainNamesWhoCame() async throws {
+    @Test("A join timeout names the nodes that arrived")
+    func waitingInVainNamesWhoCame() async throws {
         var configuration = NodeConfiguration(
             cluster: "test-\(UInt64.random(in: .min ... .max))", name: "lonely", expecting: 2
         )
@@ -113,7 +121,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func anotherSchemaIsRefusedAndTheGroupGoesOn() async throws {
+    @Test("A founder with another schema is rejected, and the group continues")
+    func anotherSchemaIsRefusedAndTheGroupGoesOn() async throws {
         try await withCluster(of: 2) { nodes in
             let first = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             let refused = await code { _ = try await nodes[1].host("ledger") { OtherLedger(actorSystem: $0) } }
@@ -124,7 +133,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func aGroupThatNobodyHostsIsAnError() async throws {
+    @Test("Resolving a missing group or a group of another type throws an error")
+    func aGroupThatNobodyHostsIsAnError() async throws {
         try await withCluster(of: 1) { nodes in
             let missing = await code { _ = try Ledger.resolve(id: "ledger", using: nodes[0].actorSystem) }
             #expect(missing == .groupNotHosted)
@@ -134,7 +144,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func aCallWaitsForMembersThatDoNotHostTheGroupAndNamesThem() async throws {
+    @Test("A call to an inactive group names the members that do not host it")
+    func aCallWaitsForMembersThatDoNotHostTheGroupAndNamesThem() async throws {
         try await withCluster(of: 3, configure: { $0.callTimeout = .milliseconds(200) }) { nodes in
             let ledger = try await nodes[1].host("ledger") { Ledger(actorSystem: $0) }
             do {
@@ -149,7 +160,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func hostingTwiceIsRefused() async throws {
+    @Test("A node cannot host a group twice")
+    func hostingTwiceIsRefused() async throws {
         try await withCluster(of: 1) { nodes in
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             let twice = await code { _ = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) } }
@@ -158,7 +170,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func aReplicaMadeWithAnotherSystemIsRefused() async throws {
+    @Test("Hosting rejects a wrong actor system and an empty or reserved name")
+    func aReplicaMadeWithAnotherSystemIsRefused() async throws {
         try await withCluster(of: 1) { nodes in
             let system = nodes[0].actorSystem
             let refused = await code { _ = try await nodes[0].host("ledger") { _ in Ledger(actorSystem: system) } }
@@ -174,7 +187,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func aReplicaOfAnotherNodeOrAReferenceIsRefused() async throws {
+    @Test("Hosting rejects another node's replica and an actor reference")
+    func aReplicaOfAnotherNodeOrAReferenceIsRefused() async throws {
         try await withCluster(of: 2) { nodes in
             let cached = Mutex<Ledger?>(nil)
             _ = try await nodes[0].host("ledger") { system in
@@ -191,7 +205,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func aGenericActorOfAnotherTypeIsRefused() async throws {
+    @Test("A generic actor with another type argument is rejected")
+    func aGenericActorOfAnotherTypeIsRefused() async throws {
         try await withCluster(of: 2) { nodes in
             _ = try await nodes[0].host("box") { Box<Int>(actorSystem: $0) }
             let refused = await code { _ = try await nodes[1].host("box") { Box<String>(actorSystem: $0) } }
@@ -199,7 +214,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func anUpdateIsNotRunAsAQuery() async throws {
+    @Test("An update cannot be called as a query")
+    func anUpdateIsNotRunAsAQuery() async throws {
         try await withLedgers { ledgers in
             let refused = await code {
                 let _: Int = try await ledgers[0].group.query(ActorSchema.number(of: "deposit(_:to:)")) { call in
@@ -212,7 +228,8 @@ struct BadInputTests {
     }
 
     /// The other members may know of the registration before this node does.
-    @Test func aGroupIsHostedHoweverLongItsRegistrationTakes() async throws {
+    @Test("Hosting succeeds even if registration outlasts the call timeout")
+    func aGroupIsHostedHoweverLongItsRegistrationTakes() async throws {
         try await withCluster(of: 2, configure: { $0.callTimeout = .seconds(2) }) { nodes in
             let slow = try await hostEverywhere("slow", on: nodes) { Sleeper(actorSystem: $0) }
             let sleep = Task { try await slow[1].sleep(milliseconds: 4000) }
@@ -227,7 +244,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func aMessageThatIsTooLargeIsRefusedAndTheNextOnePasses() async throws {
+    @Test("An oversized message is rejected, and the next one is delivered")
+    func aMessageThatIsTooLargeIsRefusedAndTheNextOnePasses() async throws {
         try await withLedgers(configure: { $0.ringBytes = 1 << 16 }) { ledgers in
             let refused = await code { _ = try await ledgers[0].store([UInt8](repeating: 1, count: 1 << 15)) }
             #expect(refused == .messageTooLarge)
@@ -236,7 +254,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func anArgumentThatThrowsWhileEncodingSendsNothing() async throws {
+    @Test("A call whose argument fails to encode is not sent")
+    func anArgumentThatThrowsWhileEncodingSendsNothing() async throws {
         try await withLedgers { ledgers in
             #expect(await code { try await ledgers[0].take(Unencodable()) } == .encodingFailed)
             let updates = try await ledgers[0].group.status().updates
@@ -244,7 +263,8 @@ struct BadInputTests {
         }
     }
 
-    @Test func anArgumentThatCannotBeDecodedRunsNowhere() async throws {
+    @Test("A call whose argument fails to decode runs on no replica")
+    func anArgumentThatCannotBeDecodedRunsNowhere() async throws {
         try await withLedgers { ledgers in
             #expect(await code { try await ledgers[0].take(other: Undecodable()) } == .decodingFailed)
             #expect(try await ledgers[1].deposit(1, to: "x") == 1)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A call", .timeLimit(.minutes(1)))
+@Suite("Calls", .timeLimit(.minutes(1)))
 struct CallTests {
     private func withLedgers(_ body: ([Node], [Ledger.Handle]) async throws -> Void) async throws {
         try await withCluster(of: 2, configure: { $0.ringBytes = 4096 }) { nodes in
@@ -14,7 +14,8 @@ struct CallTests {
         }
     }
 
-    @Test func thatIsCancelledAfterItWasSentHasAnUnknownOutcomeAndRuns() async throws {
+    @Test("A call cancelled after it was sent throws `outcomeUnknown` and still runs")
+    func thatIsCancelledAfterItWasSentHasAnUnknownOutcomeAndRuns() async throws {
         try await withLedgers { nodes, ledgers in
             let id = try await whileBlocked(nodes[1]) {
                 let task = Task(executorPreference: nodes[0].executor) { try await ledgers[0].deposit(5, to: "x") }
@@ -38,7 +39,8 @@ struct CallTests {
         }
     }
 
-    @Test func isUnknownToAReplicaThatHadNoStateWhenItRan() async throws {
+    @Test("A call's outcome is unknown to a replica that had no state when it ran")
+    func isUnknownToAReplicaThatHadNoStateWhenItRan() async throws {
         let latch = Latch.named(#function)
         defer { latch.open() }
         let cluster = TestCluster(size: 2)
@@ -60,7 +62,8 @@ struct CallTests {
         await leave(nodes)
     }
 
-    @Test func thatIsCancelledWhileItWaitsForRoomDoesNotRun() async throws {
+    @Test("A call cancelled while it waits for ring space does not run")
+    func thatIsCancelledWhileItWaitsForRoomDoesNotRun() async throws {
         try await withLedgers { nodes, ledgers in
             try await whileBlocked(nodes[1]) {
                 // On one executor, tasks begin in the order in which they are made.
@@ -79,7 +82,8 @@ struct CallTests {
         }
     }
 
-    @Test func thatWaitsForRoomIsEncodedOnce() async throws {
+    @Test("A call that waits for ring space is encoded once")
+    func thatWaitsForRoomIsEncodedOnce() async throws {
         try await withLedgers { nodes, ledgers in
             let encoded = Count()
             let tasks = try await whileBlocked(nodes[1]) {
@@ -101,7 +105,8 @@ struct CallTests {
         }
     }
 
-    @Test func mayBeOneOfManyInFlightFromOneTask() async throws {
+    @Test("One task can have many calls in flight")
+    func mayBeOneOfManyInFlightFromOneTask() async throws {
         try await withLedgers { _, ledgers in
             let group = ledgers[0].group
             let number = ActorSchema.number(of: "deposit(_:to:)")
@@ -122,7 +127,8 @@ struct CallTests {
         }
     }
 
-    @Test func hasItsOutcomeForAllWhoWait() async throws {
+    @Test("Every task that awaits a call gets its outcome")
+    func hasItsOutcomeForAllWhoWait() async throws {
         try await withLedgers { nodes, ledgers in
             let number = ActorSchema.number(of: "withdraw(_:from:)")
             let (call, waiting) = try await whileBlocked(nodes[1]) {
@@ -142,7 +148,8 @@ struct CallTests {
         }
     }
 
-    @Test func ofAnotherReleaseIsRefused() {
+    @Test("A truncated header or one of another format is not read as a call")
+    func ofAnotherReleaseIsRefused() {
         var writer = WireWriter()
         CallHeader(.call, method: 9).write(to: &writer)
         writer.bytes.withUnsafeBytes { #expect(CallHeader($0)?.method == 9) }
@@ -158,10 +165,11 @@ struct CallTests {
     }
 }
 
-@Suite("What a task waits for", .timeLimit(.minutes(1)))
+@Suite("Pending replies", .timeLimit(.minutes(1)))
 struct PendingReplyTests {
     /// Space in a ring that was given to a task would be lost for ever.
-    @Test func reachesACancelledTaskIfItMustNotBeLost() async throws {
+    @Test("A reply that must not be lost reaches a cancelled task")
+    func reachesACancelledTaskIfItMustNotBeLost() async throws {
         let reply = PendingReply(onCancel: .waitsOn)
         let task = Task { try await reply.value(as: Int.self) }
         task.cancel()
@@ -171,7 +179,8 @@ struct PendingReplyTests {
         #expect(try await task.value == 7)
     }
 
-    @Test func endsForACancelledTaskOtherwise() async throws {
+    @Test("Cancellation ends the wait for an ordinary reply")
+    func endsForACancelledTaskOtherwise() async throws {
         let query = PendingReply(onCancel: .ends)
         let call = PendingReply()
         let tasks = [query, call].map { reply in Task { try await reply.value(as: Int.self) } }
@@ -184,7 +193,8 @@ struct PendingReplyTests {
         await #expect(throws: CancellationError.self) { try await query.value(as: Int.self) }
     }
 
-    @Test func isRefusedAsAnotherType() async {
+    @Test("Reading a reply as another type throws `schemaMismatch`")
+    func isRefusedAsAnotherType() async {
         let reply = PendingReply()
         reply.succeed("text")
         let error = await #expect(throws: LockstepError.self) { try await reply.value(as: Int.self) }
@@ -192,14 +202,15 @@ struct PendingReplyTests {
     }
 }
 
-@Suite("Room for a result")
+@Suite("Reply slots")
 struct ReplySlotTests {
     private enum Shape: Equatable {
         case circle(radius: Double)
         case path([Int])
     }
 
-    @Test func givesBackWhatWasPutIn() {
+    @Test("A reply slot returns the value that was stored")
+    func givesBackWhatWasPutIn() {
         expectBack(7)
         expectBack("a string that is longer than what fits in place")
         expectBack([1, 2, 3])
@@ -209,7 +220,8 @@ struct ReplySlotTests {
         expectBack(SIMD4<Float>(1, 2, 3, 4))
     }
 
-    @Test func holdsNothingOfAnotherType() {
+    @Test("A reply slot matches only the exact type of its value")
+    func holdsNothingOfAnotherType() {
         var slot = ReplySlot()
         #expect(!slot.holds(Int.self))
         slot.put(5)
@@ -218,7 +230,8 @@ struct ReplySlotTests {
         #expect(!slot.holds(Int.self) && slot.holds(String.self))
     }
 
-    @Test func endsWhatNobodyTook() {
+    @Test("A reply slot releases a value that was never taken")
+    func endsWhatNobodyTook() {
         final class Witness {}
         weak var witness: Witness?
         do {

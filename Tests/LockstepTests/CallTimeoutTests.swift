@@ -5,7 +5,8 @@ import Testing
 
 @Suite("A handle with a timeout of its own", .timeLimit(.minutes(1)))
 struct CallTimeoutTests {
-    @Test func endsItsCallsOnAMember() async throws {
+    @Test("A handle's own timeout ends its calls on a member")
+    func endsItsCallsOnAMember() async throws {
         try await withCluster(of: 1) { nodes in
             let latch = Latch.named(#function)
             defer { latch.open() }
@@ -16,7 +17,8 @@ struct CallTimeoutTests {
         }
     }
 
-    @Test func endsItsCallsInAClient() async throws {
+    @Test("A handle's own timeout ends its calls on a client")
+    func endsItsCallsInAClient() async throws {
         try await withCluster(of: 1) { nodes in
             let latch = Latch.named(#function)
             defer { latch.open() }

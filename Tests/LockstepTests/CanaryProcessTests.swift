@@ -24,9 +24,10 @@ private distributed actor Fragile {
 
 extension ProcessTests {
     /// The first member of a cluster is another process, which runs each update before the others.
-    @Suite("An update that ends its process")
+    @Suite("Updates that crash their process")
     struct CanaryProcessTests {
-        @Test(arguments: CanarySetting.allCases) func endsOneProcess(setting: CanarySetting) async throws {
+        @Test("A crashing update ends only the canary's process", arguments: CanarySetting.allCases)
+        func endsOneProcess(setting: CanarySetting) async throws {
             try await runWithCanary(setting) { _, nodes, groups in
                 let error = await #expect(throws: LockstepError.self) { try await groups[0].value(at: 100) }
                 #expect(error?.code == .replicaCrashed)
@@ -36,7 +37,8 @@ extension ProcessTests {
             }
         }
 
-        @Test(arguments: CanarySetting.allCases) func isNotRunAgainByATimer(setting: CanarySetting) async throws {
+        @Test("A timer that crashed the canary does not run again", arguments: CanarySetting.allCases)
+        func isNotRunAgainByATimer(setting: CanarySetting) async throws {
             try await runWithCanary(setting) { _, nodes, groups in
                 try await groups[0].readLater(at: 100)
                 for try await view in nodes[0].membership.views where view.members.count == 2 { break }
@@ -45,7 +47,8 @@ extension ProcessTests {
             }
         }
 
-        @Test(arguments: CanarySetting.allCases) func isNotRunAgainForAClient(setting: CanarySetting) async throws {
+        @Test("A client's update that crashed the canary is not retried", arguments: CanarySetting.allCases)
+        func isNotRunAgainForAClient(setting: CanarySetting) async throws {
             try await runWithCanary(setting) { cluster, _, _ in
                 let client = try await cluster.connect()
                 let fragile = try await client.group(Fragile.self, "fragile", through: .roundRobin)

@@ -21,7 +21,8 @@ enum CanarySetting: CaseIterable, Codable {
 
 @Suite("A group with a canary", .timeLimit(.minutes(2)))
 struct CanaryTests {
-    @Test("runs every update once while members join and leave", arguments: CanarySetting.allCases)
+    @Test(
+        "A group with a canary runs every update once while members join and leave", arguments: CanarySetting.allCases)
     func runsEveryUpdate(setting: CanarySetting) async throws {
         let cluster = setting.cluster
         var nodes = try await cluster.found()
@@ -57,7 +58,7 @@ struct CanaryTests {
         await leave(nodes)
     }
 
-    @Test("answers a query that came to a dedicated thread in the middle of an update")
+    @Test("A canary's dedicated thread answers a query that arrives during an update")
     func queryInAnUpdate() async throws {
         let latch = Latch.named(#function)
         defer { latch.open() }
@@ -73,7 +74,7 @@ struct CanaryTests {
         }
     }
 
-    @Test("keeps the outcome of another group's call if the canary is lost at its repetition")
+    @Test("A forwarded call keeps its outcome if the canary is lost during its retry")
     func repeatedCall() {
         let ids = [1, 2, 3].map { EffectID(group: "source", place: EffectID.Place(version: $0, index: 0)) }
         var calls = ForwardedCalls()
@@ -81,7 +82,7 @@ struct CanaryTests {
         #expect(ids.map { calls.skip($0, because: "lost") } == [nil, nil, "lost"])
     }
 
-    @Test("runs an update that a change of views meets on the canary first", arguments: CanarySetting.allCases)
+    @Test("An update runs on the canary first, even during a view change", arguments: CanarySetting.allCases)
     func viewChangeInAnUpdate(setting: CanarySetting) async throws {
         let name = "\(#function) \(setting)"
         let latch = Latch.named(name)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("The members agree on who has which group")
+@Suite("The catalogue of groups")
 struct CatalogueStateTests {
     private let place = ShardPlace(lines: 1 << 16, rings: 1 << 17, ringSize: 4096)
 
@@ -33,7 +33,8 @@ struct CatalogueStateTests {
         if case .accepted = outcome { true } else { false }
     }
 
-    @Test func aGroupBeginsWhenEveryMemberHostsIt() {
+    @Test("A group starts when every member hosts it")
+    func aGroupBeginsWhenEveryMemberHostsIt() {
         let view = view(1, "abc", as: "b")
         var state = CatalogueState()
         for member in view.members {
@@ -47,7 +48,8 @@ struct CatalogueStateTests {
         #expect(state.missing(in: "g", of: view) == [])
     }
 
-    @Test func itGoesOnWithoutThoseWhoAreGone() {
+    @Test("A group continues without members that are gone")
+    func itGoesOnWithoutThoseWhoAreGone() {
         let first = view(1, "abc", as: "c")
         var state = hosted(in: first)
         let second = view(2, "ac", as: "c")
@@ -58,7 +60,8 @@ struct CatalogueStateTests {
         #expect(part?.isWhole == true)
     }
 
-    @Test func itBeginsWithoutAMemberThatDiedBeforeItHostedIt() {
+    @Test("A group starts without a member that died before hosting it")
+    func itBeginsWithoutAMemberThatDiedBeforeItHostedIt() {
         let first = view(1, "abc", as: "a")
         var state = CatalogueState()
         for member in first.members.prefix(2) { _ = state.host(registration(), on: member, in: first) }
@@ -68,7 +71,8 @@ struct CatalogueStateTests {
         #expect(state.part(in: "g", of: second)?.members.count == 2)
     }
 
-    @Test func whoComesLaterIsAReplicaFromTheNextViewOnAndHasToBeGivenTheState() {
+    @Test("A late member becomes a replica in the next view and needs the state")
+    func whoComesLaterIsAReplicaFromTheNextViewOnAndHasToBeGivenTheState() {
         let first = view(1, "ab", as: "a")
         var state = hosted(in: first)
         let second = view(2, "abc", as: "c")
@@ -91,7 +95,8 @@ struct CatalogueStateTests {
         #expect(state.part(in: "g", of: third)?.isWhole == true)
     }
 
-    @Test func aStateThatNobodyHasAnyMoreIsLostAndDoesNotBeginAnew() {
+    @Test("A group whose state no member has is lost and does not restart")
+    func aStateThatNobodyHasAnyMoreIsLostAndDoesNotBeginAnew() {
         let first = view(1, "ab", as: "b")
         var state = hosted(in: first)
         let second = view(2, "abc", as: "c")
@@ -123,7 +128,8 @@ struct CatalogueStateTests {
     }
 
     /// b has died as the group began to rest: its actor hears of that when the group goes on, a view later.
-    @Test func theDeadOfAViewInWhichAGroupRestsAreToldLater() throws {
+    @Test("A suspended group learns of dead members when it resumes")
+    func theDeadOfAViewInWhichAGroupRestsAreToldLater() throws {
         let schema = ActorSchema(type: "Locks", methods: [], isViewAware: true)
         let registration = Registration(group: "g", schema: schema, place: place)
         func view(_ number: UInt64, _ names: String, failed: [View.Member] = []) -> View {
@@ -147,7 +153,8 @@ struct CatalogueStateTests {
         #expect(state.part(in: "g", of: fourth, after: changes)?.change?.gone.map(\.name) == ["b"])
     }
 
-    @Test func whoWasBeingGivenTheStateIsAskedBeforeItIsLost() {
+    @Test("Members that were receiving the state are asked before it is declared lost")
+    func whoWasBeingGivenTheStateIsAskedBeforeItIsLost() {
         var (state, view) = searched()
         #expect(!state.isLost("g"))
         #expect(state.asksForState(of: "g", in: view))
@@ -165,7 +172,8 @@ struct CatalogueStateTests {
         #expect(state.suspension(of: "g") == nil)
     }
 
-    @Test func thereAreNoMoreGroupsThanReportsHaveRoomFor() {
+    @Test("The catalogue rejects groups beyond its limit")
+    func thereAreNoMoreGroupsThanReportsHaveRoomFor() {
         let view = view(1, "a", as: "a")
         var state = CatalogueState()
         func host(_ name: String) -> Registration.Outcome {
@@ -178,13 +186,15 @@ struct CatalogueStateTests {
         #expect(isAccepted(host("g0")))
     }
 
-    @Test func theStateIsLostOnceNobodyHasIt() {
+    @Test("A state is lost once every member reports that it has no copy")
+    func theStateIsLostOnceNobodyHasIt() {
         var (state, view) = searched()
         for member in view.members { state.noteUnrestored("g", on: member) }
         #expect(state.isLost("g"))
     }
 
-    @Test func aMemberWithAnotherMethodIsToldWhyItCannotHost() {
+    @Test("A member with a conflicting method is told which method differs")
+    func aMemberWithAnotherMethodIsToldWhyItCannotHost() {
         let view = view(1, "ab", as: "a")
         var state = CatalogueState()
         let method = { (kind: ActorSchema.Method.Kind) in
@@ -198,7 +208,8 @@ struct CatalogueStateTests {
         #expect(why.contains("run()"))
     }
 
-    @Test func itsLevelIsTheLeastOfItsReplicasAndNeverFalls() {
+    @Test("A group's level is the lowest among its replicas and never falls")
+    func itsLevelIsTheLeastOfItsReplicasAndNeverFalls() {
         let first = view(1, "ab", as: "a")
         var state = CatalogueState()
         for (member, level) in zip(first.members, [2, 3]) {
@@ -216,7 +227,8 @@ struct CatalogueStateTests {
         #expect(why == "they are at level 3, and Ledger is of level 2 on c")
     }
 
-    @Test func whoCannotReadTheStateOfANewerReleaseIsGivenThatOfAnOlderOne() {
+    @Test("A member of an older release gets the state from a replica that it can read")
+    func whoCannotReadTheStateOfANewerReleaseIsGivenThatOfAnOlderOne() {
         let first = view(1, "ab", as: "a")
         var state = CatalogueState()
         for (member, level) in zip(first.members, [2, 1]) {
@@ -231,7 +243,8 @@ struct CatalogueStateTests {
         #expect(state.part(in: "g", of: third)?.sources.map(\.name) == ["b"])
     }
 
-    @Test func itSurvivesTheWayToANewcomer() throws {
+    @Test("The catalogue survives encoding for a new member")
+    func itSurvivesTheWayToANewcomer() throws {
         let view = view(1, "ab", as: "b")
         let state = hosted(in: view)
         var bytes = CallArguments()

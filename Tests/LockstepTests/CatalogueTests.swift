@@ -2,36 +2,41 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("What a member registers is checked before it is used")
+@Suite("Validation of group registrations")
 struct CatalogueTests {
-    @Test func aPlaceInsideTheRegionIsValid() {
+    @Test("Shard memory inside the region is valid")
+    func aPlaceInsideTheRegionIsValid() {
         #expect(ShardPlace(lines: 8192, rings: 8256, ringSize: 4096).isValid(in: 1 << 20))
         #expect(ShardPlace(lines: (1 << 20) - 384, rings: 0, ringSize: 1 << 19).isValid(in: 1 << 20))
     }
 
-    @Test func aMemberThatDoesNotSendNeedsNoRing() {
+    @Test("A member that does not send needs no ring")
+    func aMemberThatDoesNotSendNeedsNoRing() {
         #expect(ShardPlace(lines: 8192, rings: 8256, ringSize: 0).isValid(in: 1 << 20))
         #expect(ShardPlace(lines: 8192, rings: 1 << 20, ringSize: 0).isValid(in: 1 << 20))
     }
 
-    @Test(arguments: [
-        ShardPlace(lines: -64, rings: 0, ringSize: 4096),
-        ShardPlace(lines: 1 << 20, rings: 0, ringSize: 4096),
-        ShardPlace(lines: 8, rings: 0, ringSize: 4096),
-        ShardPlace(lines: 0, rings: (1 << 20) - 4096, ringSize: 4096),
-        ShardPlace(lines: 0, rings: .max & ~63, ringSize: 4096),
-        ShardPlace(lines: 0, rings: 0, ringSize: 5000),
-        ShardPlace(lines: 0, rings: 0, ringSize: 512),
-        ShardPlace(lines: 0, rings: (1 << 20) + 64, ringSize: 0),
-        ShardPlace(lines: -64, rings: 0, ringSize: 0),
-        ShardPlace(lines: 0, rings: 0, ringSize: .min),
-        ShardPlace(lines: 0, rings: 0, ringSize: 1 << 30),
-    ])
+    @Test(
+        "Shard memory that is outside the region, unaligned or of a bad size is invalid",
+        arguments: [
+            ShardPlace(lines: -64, rings: 0, ringSize: 4096),
+            ShardPlace(lines: 1 << 20, rings: 0, ringSize: 4096),
+            ShardPlace(lines: 8, rings: 0, ringSize: 4096),
+            ShardPlace(lines: 0, rings: (1 << 20) - 4096, ringSize: 4096),
+            ShardPlace(lines: 0, rings: .max & ~63, ringSize: 4096),
+            ShardPlace(lines: 0, rings: 0, ringSize: 5000),
+            ShardPlace(lines: 0, rings: 0, ringSize: 512),
+            ShardPlace(lines: 0, rings: (1 << 20) + 64, ringSize: 0),
+            ShardPlace(lines: -64, rings: 0, ringSize: 0),
+            ShardPlace(lines: 0, rings: 0, ringSize: .min),
+            ShardPlace(lines: 0, rings: 0, ringSize: 1 << 30),
+        ])
     func aPlaceOutsideIsNot(_ place: ShardPlace) {
         #expect(!place.isValid(in: 1 << 20))
     }
 
-    @Test func aRegistrationSurvivesTheWireAndGarbageDoesNot() throws {
+    @Test("A registration survives encoding, and a truncated one is rejected")
+    func aRegistrationSurvivesTheWireAndGarbageDoesNot() throws {
         let schema = ActorSchema(type: "Ledger", methods: [])
         let place = ShardPlace(lines: 8192, rings: 8256, ringSize: 4096)
         let update = CatalogueUpdate.host(Registration(group: "g", schema: schema, place: place))

@@ -24,15 +24,17 @@ distributed actor Memory {
     distributed func leak() { draws = hits }
 }
 
-@Suite("The check of determinism", .timeLimit(.minutes(1)))
+@Suite("The determinism check", .timeLimit(.minutes(1)))
 struct DeterminismTests {
-    @Test func isContentWithWhatDependsOnTheStateAlone() async throws {
+    @Test("The determinism check accepts an actor that depends only on its state")
+    func isContentWithWhatDependsOnTheStateAlone() async throws {
         try await checkDeterminism(of: { Memory(actorSystem: $0) }) { memory in
             for value in 0..<100 { _ = try await memory.add(value, to: "name \(value % 5)") }
         }
     }
 
-    @Test func findsWhatASnapshotDoesNotHold() async throws {
+    @Test("The determinism check detects a dependency on data outside the snapshot")
+    func findsWhatASnapshotDoesNotHold() async throws {
         let error = await #expect(throws: DeterminismError.self) {
             try await checkDeterminism(of: { Memory(actorSystem: $0) }) { memory in
                 for value in 0..<50 {
@@ -44,7 +46,8 @@ struct DeterminismTests {
         #expect(error?.description.contains("\"draws\"") == true, "\(String(describing: error))")
     }
 
-    @Test func passesOnWhatTheHistoryThrows() async throws {
+    @Test("The determinism check rethrows its closure's error")
+    func passesOnWhatTheHistoryThrows() async throws {
         await #expect(throws: CancellationError.self) {
             try await checkDeterminism(of: { Memory(actorSystem: $0) }) { _ in throw CancellationError() }
         }

@@ -3,9 +3,10 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A distributed property", .timeLimit(.minutes(1)))
+@Suite("Distributed properties", .timeLimit(.minutes(1)))
 struct DistributedPropertyTests {
-    @Test func isAskedThroughTheHandle() async throws {
+    @Test("A distributed property is read through a handle, as a query")
+    func isAskedThroughTheHandle() async throws {
         try await withCluster(of: 2) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
             _ = try await ledgers[0].deposit(5, to: "x")
@@ -16,7 +17,8 @@ struct DistributedPropertyTests {
         }
     }
 
-    @Test func isAskedThroughAReference() async throws {
+    @Test("A distributed property is read through an actor reference")
+    func isAskedThroughAReference() async throws {
         try await withCluster(of: 2) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
             _ = try await ledgers[0].deposit(5, to: "x")
@@ -25,7 +27,8 @@ struct DistributedPropertyTests {
         }
     }
 
-    @Test func mayThrow() async throws {
+    @Test("A distributed property can throw")
+    func mayThrow() async throws {
         try await withCluster(of: 1) { nodes in
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             await #expect(throws: Overdrawn(account: "entries", missing: 1)) { try await ledger.closing }

@@ -62,7 +62,8 @@ private enum Wrong {
 
 @Suite("Members with different releases of an actor", .timeLimit(.minutes(1)))
 struct EvolutionTests {
-    @Test func callWhatAllHave() async throws {
+    @Test("An update that one member lacks throws `methodUnavailable`")
+    func callWhatAllHave() async throws {
         try await withCluster(of: 2) { nodes in
             let first = try await nodes[0].host("shop") { First.Shop(actorSystem: $0) }
             let second = try await nodes[1].host("shop") { Second.Shop(actorSystem: $0) }
@@ -77,7 +78,8 @@ struct EvolutionTests {
         }
     }
 
-    @Test func callEverythingWhenAllHaveIt() async throws {
+    @Test("A new method can be called when every member has it")
+    func callEverythingWhenAllHaveIt() async throws {
         try await withCluster(of: 2) { nodes in
             let shops = try await hostEverywhere("shop", on: nodes) { Second.Shop(actorSystem: $0) }
             _ = try await shops[0].receive(5)
@@ -87,7 +89,8 @@ struct EvolutionTests {
     }
 
     /// A call that was made before it was known what all have.
-    @Test func hearItAlsoIfTheyHadToWait() async throws {
+    @Test("A call that waited for its group throws `methodUnavailable` if a member lacks the method")
+    func hearItAlsoIfTheyHadToWait() async throws {
         try await withCluster(of: 2) { nodes in
             let second = try await nodes[0].host("shop") { Second.Shop(actorSystem: $0) }
             let early = Task { try await second.ship(1) }
@@ -97,7 +100,8 @@ struct EvolutionTests {
         }
     }
 
-    @Test func callARenamedMethodByEitherName() async throws {
+    @Test("A renamed method can be called by either name")
+    func callARenamedMethodByEitherName() async throws {
         try await withCluster(of: 2) { nodes in
             let old = try await nodes[0].host("shop") { Second.Shop(actorSystem: $0) }
             let new = try await nodes[1].host("shop") { Renamed.Shop(actorSystem: $0) }
@@ -113,14 +117,16 @@ struct EvolutionTests {
         }
     }
 
-    @Test func keepTheNumbersOfRenamedMethods() {
+    @Test("A renamed method keeps its number")
+    func keepTheNumbersOfRenamedMethods() {
         let numbers = Renamed.Shop.schema.methods.map(\.number)
         #expect(numbers == [ActorSchema.number(of: "receive(_:)"), ActorSchema.number(of: "count()")])
         #expect(Renamed.Shop.schema.methods.map(\.name) == ["take(_:)", "total()"])
         #expect(Renamed.Shop.schema.properties == ["stock": "Int"])
     }
 
-    @Test func areToldInWordsWhatDoesNotGoTogether() async throws {
+    @Test("A schema mismatch names the argument, the types and the members")
+    func areToldInWordsWhatDoesNotGoTogether() async throws {
         try await withCluster(of: 2) { nodes in
             _ = try await nodes[0].host("shop") { First.Shop(actorSystem: $0) }
             let error = await #expect(throws: LockstepError.self) {
@@ -131,7 +137,8 @@ struct EvolutionTests {
         }
     }
 
-    @Test func differInWordsInEveryWay() {
+    @Test("Each kind of schema difference has its own explanation")
+    func differInWordsInEveryWay() {
         func schema(_ type: String, _ methods: ActorSchema.Method...) -> ActorSchema {
             ActorSchema(type: type, methods: methods)
         }

@@ -3,11 +3,12 @@ import LockstepTesting
 import Testing
 
 /// A ring of 4,096 bytes holds nine messages of 400 bytes until one is released.
-@Suite("A ring that is full", .timeLimit(.minutes(2)))
+@Suite("Full rings", .timeLimit(.minutes(2)))
 struct FullRingTests {
     private static let room = 9
 
-    @Test func losesNobodyWhoWaits() async throws {
+    @Test("A full ring loses no message of a waiting task")
+    func losesNobodyWhoWaits() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             let finished = Count()
             let tasks = try await whileBlocked(nodes[1]) {
@@ -29,7 +30,8 @@ struct FullRingTests {
         }
     }
 
-    @Test func servesThoseWhoWaitInTheOrderInWhichTheyCame() async throws {
+    @Test("A full ring serves waiting tasks in arrival order")
+    func servesThoseWhoWaitInTheOrderInWhichTheyCame() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             let tasks = try await whileBlocked(nodes[1]) {
                 // On one executor, tasks begin in the order in which they are made.
@@ -46,7 +48,8 @@ struct FullRingTests {
         }
     }
 
-    @Test func doesNotHoldBackWhatOthersSend() async throws {
+    @Test("One member's full ring does not block other senders")
+    func doesNotHoldBackWhatOthersSend() async throws {
         try await withTapes(of: 3, ringBytes: 4096) { nodes, tapes in
             try await fill(tapes[0], whileBlocking: nodes[2]) {
                 try await tapes[1].post(number: 100, byteCount: 400)
@@ -55,7 +58,8 @@ struct FullRingTests {
         }
     }
 
-    @Test func letsATaskBeCancelledWhileItWaits() async throws {
+    @Test("A task can be cancelled while it waits for ring space")
+    func letsATaskBeCancelledWhileItWaits() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             try await fill(tapes[0], whileBlocking: nodes[1]) {
                 let posting = Task(executorPreference: nodes[0].executor) {
@@ -75,7 +79,8 @@ struct FullRingTests {
         }
     }
 
-    @Test func letsATaskBeCancelledAsItBeginsToWait() async throws {
+    @Test("A task can be cancelled just as it starts to wait for ring space")
+    func letsATaskBeCancelledAsItBeginsToWait() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             try await fill(tapes[0], whileBlocking: nodes[1]) {
                 for number in 0..<500 {
@@ -89,7 +94,8 @@ struct FullRingTests {
         }
     }
 
-    @Test func servesTheNextWhenTheFirstIsCancelled() async throws {
+    @Test("The next waiting task is served when the first is cancelled")
+    func servesTheNextWhenTheFirstIsCancelled() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             try await whileBlocked(nodes[1]) {
                 for number in 0..<8 { try await tapes[0].post(number: number, byteCount: 400) }
@@ -106,7 +112,8 @@ struct FullRingTests {
         }
     }
 
-    @Test func failsThoseWhoWaitWhenTheNodeLeaves() async throws {
+    @Test("Tasks that wait for ring space fail when the node leaves")
+    func failsThoseWhoWaitWhenTheNodeLeaves() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             try await fill(tapes[0], whileBlocking: nodes[1]) {
                 let waiting = (0..<10).map { number in
@@ -121,7 +128,8 @@ struct FullRingTests {
         }
     }
 
-    @Test func failsThoseWhoWaitAtTheirDeadline() async throws {
+    @Test("A task that waits for ring space fails at its deadline")
+    func failsThoseWhoWaitAtTheirDeadline() async throws {
         let configure = { @Sendable (configuration: inout NodeConfiguration) in
             configuration.ringBytes = 4096
             configuration.callTimeout = .milliseconds(300)
@@ -137,7 +145,8 @@ struct FullRingTests {
         }
     }
 
-    @Test func aMessageWhoseSenderGaveUpIsDeliveredAllTheSame() async throws {
+    @Test("A sent message is delivered even after its call has timed out")
+    func aMessageWhoseSenderGaveUpIsDeliveredAllTheSame() async throws {
         try await withCluster(of: 2, configure: { $0.callTimeout = .milliseconds(300) }) { nodes in
             let tapes = try await hostTapes(on: nodes)
             try await whileBlocked(nodes[1]) {
@@ -152,7 +161,8 @@ struct FullRingTests {
 
     // MARK: - Slow members
 
-    @Test func itsStatusNamesWhoIsSlow() async throws {
+    @Test("A group's status names the slow member")
+    func itsStatusNamesWhoIsSlow() async throws {
         try await withTapes(of: 3, ringBytes: 4096) { nodes, tapes in
             try await fill(tapes[0], whileBlocking: nodes[2]) {
                 var slow = try await tapes[0].status().slow

@@ -3,9 +3,10 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A replicated actor in a group of three")
+@Suite("Replicated actors")
 struct GroupTests {
-    @Test func everyMemberHasTheSameRanks() async throws {
+    @Test("All members see the same ranks")
+    func everyMemberHasTheSameRanks() async throws {
         try await withCluster(of: 3) { nodes in
             #expect(nodes.map(\.membership.view.rank) == [0, 1, 2])
             #expect(Set(nodes.map(\.membership.view.members)).count == 1)
@@ -14,7 +15,8 @@ struct GroupTests {
         }
     }
 
-    @Test func aGroupOfOneWorks() async throws {
+    @Test("A group of one member runs updates and queries")
+    func aGroupOfOneWorks() async throws {
         try await withCluster(of: 1) { nodes in
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             #expect(try await ledger.deposit(5, to: "x") == 5)
@@ -22,7 +24,8 @@ struct GroupTests {
         }
     }
 
-    @Test func aResultIsSeenByEveryLaterQuery() async throws {
+    @Test("A completed update is seen by a later query on another member")
+    func aResultIsSeenByEveryLaterQuery() async throws {
         try await withLedgers { ledgers in
             for round in 1...50 {
                 _ = try await ledgers[round % 3].deposit(1, to: "x")
@@ -31,7 +34,8 @@ struct GroupTests {
         }
     }
 
-    @Test func thrownErrorsReachTheCallerAndChangeNothingElse() async throws {
+    @Test("A method's error reaches the caller, and the group continues")
+    func thrownErrorsReachTheCallerAndChangeNothingElse() async throws {
         try await withLedgers { ledgers in
             _ = try await ledgers[0].deposit(3, to: "x")
             await #expect(throws: Overdrawn(account: "x", missing: 2)) {
@@ -42,7 +46,8 @@ struct GroupTests {
         }
     }
 
-    @Test func anyCodableArgumentAndResultTravels() async throws {
+    @Test("Arguments and results can be custom `Codable` values")
+    func anyCodableArgumentAndResultTravels() async throws {
         try await withLedgers { ledgers in
             let entry = Entry.deposit(amount: .min, note: "ü\u{0}")
             #expect(try await ledgers[0].add(entry, at: ["a": [1, 2], "b": []]) == entry)
@@ -51,7 +56,8 @@ struct GroupTests {
         }
     }
 
-    @Test func concurrentUpdatesFromAllMembersHaveOneOrder() async throws {
+    @Test("Concurrent updates from all members run in one order")
+    func concurrentUpdatesFromAllMembersHaveOneOrder() async throws {
         try await withLedgers { ledgers in
             try await load(ledgers, callers: 8, calls: 100)
             let lines = try await ledgers[0].lines()
@@ -62,7 +68,8 @@ struct GroupTests {
         }
     }
 
-    @Test func aCallersUpdatesKeepTheirOrder() async throws {
+    @Test("Each caller's updates keep their order")
+    func aCallersUpdatesKeepTheirOrder() async throws {
         try await withLedgers { ledgers in
             try await load(ledgers, callers: 4, calls: 50)
             var last: [Substring: Int] = [:]
@@ -75,7 +82,8 @@ struct GroupTests {
         }
     }
 
-    @Test func callersSuspendWhileTheRingIsFull() async throws {
+    @Test("Calls complete even when together they exceed the ring")
+    func callersSuspendWhileTheRingIsFull() async throws {
         try await withLedgers(configure: { $0.ringBytes = 4096 }) { ledgers in
             try await withThrowingTaskGroup(of: Int.self) { group in
                 for place in 0..<300 {
@@ -88,7 +96,8 @@ struct GroupTests {
         }
     }
 
-    @Test func severalGroupsOfOneTypeAreApart() async throws {
+    @Test("Groups of one actor type have separate states")
+    func severalGroupsOfOneTypeAreApart() async throws {
         try await withCluster(of: 2) { nodes in
             let first = try await hostEverywhere("first", on: nodes) { Ledger(actorSystem: $0) }
             let second = try await hostEverywhere("second", on: nodes) { Ledger(actorSystem: $0) }
@@ -99,7 +108,8 @@ struct GroupTests {
         }
     }
 
-    @Test func groupsMayBeHostedInAnyOrder() async throws {
+    @Test("Members can host groups in different orders")
+    func groupsMayBeHostedInAnyOrder() async throws {
         try await withCluster(of: 2) { nodes in
             let one = try await nodes[0].host("one") { Ledger(actorSystem: $0) }
             let two = try await nodes[1].host("two") { Ledger(actorSystem: $0) }
@@ -114,7 +124,8 @@ struct GroupTests {
 
 @Suite("A call through a resolved actor reference")
 struct ReferenceTests {
-    @Test func isAnOrderedMulticastOnMembersToo() async throws {
+    @Test("A call through an actor reference runs on every replica")
+    func isAnOrderedMulticastOnMembersToo() async throws {
         try await withCluster(of: 3) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
             let reference = try Ledger.resolve(id: "ledger", using: nodes[1].actorSystem)
@@ -130,7 +141,8 @@ struct ReferenceTests {
         }
     }
 
-    @Test func isNeverTheLocalInstance() async throws {
+    @Test("A resolved reference is never the local instance")
+    func isNeverTheLocalInstance() async throws {
         try await withCluster(of: 1) { nodes in
             _ = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             let reference = try Ledger.resolve(id: "ledger", using: nodes[0].actorSystem)
@@ -139,7 +151,8 @@ struct ReferenceTests {
         }
     }
 
-    @Test func findsTheMethodInTheLanguagesDescription() {
+    @Test("A method's name is extracted from a remote call target")
+    func findsTheMethodInTheLanguagesDescription() {
         #expect(methodName(inTarget: "Shop.Inventory.receive(_:of:)") == "receive(_:of:)")
         #expect(methodName(inTarget: "Inner.one()") == "one()")
         #expect(methodName(inTarget: "Try.Awkward.`raw name.(x)`()") == "raw name.(x)()")

@@ -5,9 +5,9 @@ import Testing
 @testable import Lockstep
 
 /// A task turns the shard that it waits for itself: on the poller's thread, and elsewhere while that sleeps.
-@Suite("A task that waits", .timeLimit(.minutes(2)))
+@Suite("Tasks that poll while they wait", .timeLimit(.minutes(2)))
 struct HelpTests {
-    @Test(arguments: [true, false])
+    @Test("Awaited sends keep one order, on the poller or off it", arguments: [true, false])
     func sendsAndWaitsLikeAnyOther(isOnPoller: Bool) async throws {
         try await withTapes { nodes, tapes in
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -33,7 +33,7 @@ struct HelpTests {
     }
 
     /// An awaited call bypasses the queue, but overtakes neither its task's queued calls nor other tasks' queries.
-    @Test(arguments: [true, false])
+    @Test("An awaited call does not overtake its task's pipelined calls", arguments: [true, false])
     func keepsItsOrderWithWhatItOnlyBegan(isOnPoller: Bool) async throws {
         let rounds = 200
         try await withCluster(of: 2) { nodes in
@@ -56,7 +56,8 @@ struct HelpTests {
         }
     }
 
-    @Test func needsNoOtherThread() async throws {
+    @Test("A sender delivers its message on its own thread while the poller sleeps")
+    func needsNoOtherThread() async throws {
         try await withCluster(of: 1) { nodes in
             let threads = Threads()
             let group = try await nodes[0].hostRaw("threads") { threads }
@@ -71,7 +72,8 @@ struct HelpTests {
         }
     }
 
-    @Test func runsHoweverManyThereAre() async throws {
+    @Test("The poller runs all tasks, even more than fit in one turn")
+    func runsHoweverManyThereAre() async throws {
         try await withCluster(of: 1) { nodes in
             let executor = nodes[0].executor
             await Task(executorPreference: executor) {
@@ -85,7 +87,8 @@ struct HelpTests {
     }
 
     /// It would be its own deliverer otherwise, and find the group in the middle of a message.
-    @Test func doesNotTurnAShardThatDelivers() async throws {
+    @Test("A send from inside a receiver does not reenter delivery")
+    func doesNotTurnAShardThatDelivers() async throws {
         try await withCluster(of: 1) { nodes in
             let node = nodes[0]
             let answers = Answers()
@@ -100,7 +103,8 @@ struct HelpTests {
     }
 
     /// All members have registered a group before the poller is told of its own shard.
-    @Test func hostsOneGroupAfterAnother() async throws {
+    @Test("A task on the poller can host and call one group after another")
+    func hostsOneGroupAfterAnother() async throws {
         try await withCluster(of: 1) { nodes in
             try await Task(executorPreference: nodes[0].executor) {
                 for round in 0..<20 {
@@ -115,7 +119,8 @@ struct HelpTests {
     }
 
     /// A task that never has to wait must not keep the loop from what is late.
-    @Test func leavesTimeForTheDeadlinesOfOthers() async throws {
+    @Test("A busy task on the poller does not block other calls' deadlines")
+    func leavesTimeForTheDeadlinesOfOthers() async throws {
         try await withCluster(of: 2, configure: { $0.callTimeout = .milliseconds(200) }) { nodes in
             let tape = try await hostTapes(on: nodes)[0]
             let node = nodes[0]

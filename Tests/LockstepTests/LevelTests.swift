@@ -65,7 +65,8 @@ struct LevelTests {
         #expect(error?.message.contains("cannot be called yet, and was not: ") == true)
     }
 
-    @Test func isAtTheLevelOfTheOldestUntilItIsGone() async throws {
+    @Test("A group stays at the oldest release's level until its members are gone")
+    func isAtTheLevelOfTheOldestUntilItIsGone() async throws {
         let old = try await cluster.found()
         let first = try await hostFirst(on: old)
         try await first[0].receive(dozens: 2)
@@ -93,7 +94,8 @@ struct LevelTests {
         await leave([node])
     }
 
-    @Test func takesNobodyOfALowerLevelAnyMore() async throws {
+    @Test("A group rejects a member of a lower level")
+    func takesNobodyOfALowerLevelAnyMore() async throws {
         let nodes = try await cluster.found()
         let shops = try await hostEverywhere("shop", on: nodes) { Second.Shop(actorSystem: $0) }
         try await shops[0].receive(dozens: 1)
@@ -109,7 +111,8 @@ struct LevelTests {
     }
 
     /// Calls on their way when the level rises are each of one level, on every replica.
-    @Test func risesBetweenTheSameTwoUpdatesOnEveryReplica() async throws {
+    @Test("The level rises between the same two updates on every replica")
+    func risesBetweenTheSameTwoUpdatesOnEveryReplica() async throws {
         let old = try await cluster.found()
         _ = try await hostFirst(on: old)
         let new = [try await cluster.join("c"), try await cluster.join("d")]

@@ -4,10 +4,11 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A log handler that does not return", .timeLimit(.minutes(1)))
+@Suite("Blocked log handlers", .timeLimit(.minutes(1)))
 struct LogRelayTests {
     /// A node that waited for the handler would look dead to the others.
-    @Test func stopsNoNode() async throws {
+    @Test("A blocked log handler does not stop a node")
+    func stopsNoNode() async throws {
         let latch = Latch.named(#function)
         defer { latch.open() }
         let log = LogLines(behind: latch)
@@ -22,7 +23,8 @@ struct LogRelayTests {
         }
     }
 
-    @Test func losesLinesAndSaysSo() async throws {
+    @Test("The log reports how many lines it dropped while its handler was blocked")
+    func losesLinesAndSaysSo() async throws {
         let latch = Latch.named(#function)
         defer { latch.open() }
         let log = LogLines(behind: latch)

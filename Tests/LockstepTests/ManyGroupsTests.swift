@@ -4,7 +4,8 @@ import Testing
 
 @Suite("Many groups of one node", .timeLimit(.minutes(2)))
 struct ManyGroupsTests {
-    @Test func aBusyOneDisturbsNoneOfTheIdle() async throws {
+    @Test("A busy group does not disturb 200 mostly idle groups")
+    func aBusyOneDisturbsNoneOfTheIdle() async throws {
         try await withCluster(of: 2, configure: { $0.ringBytes = 4096 }) { nodes in
             var idle: [[RawGroup<Tape>]] = []
             for number in 0..<200 { idle.append(try await hostTapes(GroupID("idle-\(number)"), on: nodes)) }
@@ -26,7 +27,8 @@ struct ManyGroupsTests {
         for number in 0..<count { try await tape.post(number: number, byteCount: 40) }
     }
 
-    @Test func allAreServed() async throws {
+    @Test("Fifty concurrent groups all deliver their messages")
+    func allAreServed() async throws {
         try await withCluster(of: 2, configure: { $0.ringBytes = 4096 }) { nodes in
             var groups: [[RawGroup<Tape>]] = []
             for number in 0..<50 { groups.append(try await hostTapes(GroupID("group-\(number)"), on: nodes)) }

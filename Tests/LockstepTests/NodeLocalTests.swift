@@ -2,7 +2,7 @@ import Lockstep
 import LockstepTesting
 import Testing
 
-@Suite("What libraries keep with a node", .timeLimit(.minutes(2)))
+@Suite("Node-local values", .timeLimit(.minutes(2)))
 struct NodeLocalTests {
     private struct Failure: Error {}
 
@@ -15,7 +15,8 @@ struct NodeLocalTests {
         }
     }
 
-    @Test func isMadeOnce() async throws {
+    @Test("A node-local value is created once for concurrent callers")
+    func isMadeOnce() async throws {
         try await withCluster(of: 1) { nodes in
             let (node, made) = (nodes[0], Made())
             let values = try await withThrowingTaskGroup(of: Int.self) { group in
@@ -28,7 +29,8 @@ struct NodeLocalTests {
         }
     }
 
-    @Test func isTriedAgain() async throws {
+    @Test("A node-local value whose creation failed is created on the next request")
+    func isTriedAgain() async throws {
         try await withCluster(of: 1) { nodes in
             await #expect(throws: Failure.self) { () -> Int in try await nodes[0].nodeLocal { _ in throw Failure() } }
             let value = try await nodes[0].nodeLocal { _ in 5 }

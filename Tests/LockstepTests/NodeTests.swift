@@ -5,9 +5,10 @@ import Logging
 import ServiceLifecycle
 import Testing
 
-@Suite("A node")
+@Suite("Nodes")
 struct NodeTests {
-    @Test func showsItsViewsUntilItLeaves() async throws {
+    @Test("A node's stream of views ends when it leaves")
+    func showsItsViewsUntilItLeaves() async throws {
         try await withCluster(of: 2) { nodes in
             let views = nodes[0].views
             let watcher = Task { await views.reduce(into: []) { $0.append($1) } }
@@ -17,7 +18,8 @@ struct NodeTests {
         }
     }
 
-    @Test func refusesCallsAfterItHasLeft() async throws {
+    @Test("A node that has left refuses calls")
+    func refusesCallsAfterItHasLeft() async throws {
         try await withCluster(of: 1) { nodes in
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             await nodes[0].leave()
@@ -28,7 +30,8 @@ struct NodeTests {
         }
     }
 
-    @Test func failsWhatIsOnItsWayWhenItLeaves() async throws {
+    @Test("A waiting call fails when its node leaves")
+    func failsWhatIsOnItsWayWhenItLeaves() async throws {
         try await withCluster(of: 2) { nodes in
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             let waiting = Task { await code { _ = try await ledger.deposit(1, to: "x") } }
@@ -37,7 +40,8 @@ struct NodeTests {
         }
     }
 
-    @Test func isAServiceThatLeavesWhenTheGroupShutsDown() async throws {
+    @Test("A node leaves when its service group shuts down")
+    func isAServiceThatLeavesWhenTheGroupShutsDown() async throws {
         try await withCluster(of: 1) { nodes in
             let group = ServiceGroup(
                 configuration: ServiceGroupConfiguration(
@@ -51,14 +55,16 @@ struct NodeTests {
         }
     }
 
-    @Test func canBeCancelledWhileItJoins() async throws {
+    @Test("A join can be cancelled")
+    func canBeCancelledWhileItJoins() async throws {
         let cluster = "test-\(UInt64.random(in: .min ... .max))"
         let joining = Task { try await Node.join(NodeConfiguration(cluster: cluster, name: "a", expecting: 2)) }
         joining.cancel()
         await #expect(throws: CancellationError.self) { try await joining.value }
     }
 
-    @Test func leavesNoCallWaiting() async throws {
+    @Test("No call hangs when its node leaves concurrently")
+    func leavesNoCallWaiting() async throws {
         for _ in 0..<100 {
             try await withCluster(of: 1) { nodes in
                 let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
@@ -74,7 +80,8 @@ struct NodeTests {
         }
     }
 
-    @Test func staysAMemberWhenNobodyHoldsIt() async throws {
+    @Test("A node stays a member when only its group handles are kept")
+    func staysAMemberWhenNobodyHoldsIt() async throws {
         let cluster = "test-\(UInt64.random(in: .min ... .max))"
         let join = { @Sendable (name: String) in
             let node = try await Node.join(NodeConfiguration(cluster: cluster, name: name, expecting: 2))

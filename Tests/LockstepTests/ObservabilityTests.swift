@@ -56,9 +56,10 @@ distributed actor Traced {
     distributed func request() -> String { ServiceContext.current?[RequestKey.self] ?? "none" }
 }
 
-@Suite("What is seen from outside", .serialized, .timeLimit(.minutes(1)))
+@Suite("Tracing and metrics", .serialized, .timeLimit(.minutes(1)))
 struct ObservabilityTests {
-    @Test func theContextOfTheCallerTravelsWithTheCall() async throws {
+    @Test("The caller's service context reaches every replica")
+    func theContextOfTheCallerTravelsWithTheCall() async throws {
         _ = metrics
         try await withCluster(of: 3) { nodes in
             let traced = try await hostEverywhere("traced", on: nodes) { Traced(actorSystem: $0) }
@@ -75,7 +76,8 @@ struct ObservabilityTests {
     }
 
     /// The caller's task runs the update itself if the node's thread sleeps, or is its own.
-    @Test func aContextThatDoesNotTravelIsSeenNowhere() async throws {
+    @Test("An oversized service context is hidden even from the caller's own replica")
+    func aContextThatDoesNotTravelIsSeenNowhere() async throws {
         _ = metrics
         try await withCluster(of: 1) { nodes in
             let traced = try await nodes[0].host("traced") { Traced(actorSystem: $0) }
@@ -97,7 +99,8 @@ struct ObservabilityTests {
         }
     }
 
-    @Test func theContextOfAClientDoesToo() async throws {
+    @Test("A client's service context reaches every replica")
+    func theContextOfAClientDoesToo() async throws {
         _ = metrics
         try await withCluster(of: 2) { nodes in
             let handles = try await hostEverywhere("traced", on: nodes) { Traced(actorSystem: $0) }
@@ -127,7 +130,8 @@ struct ObservabilityTests {
         }
     }
 
-    @Test func updatesAndQueriesAreCounted() async throws {
+    @Test("Metrics count updates and queries")
+    func updatesAndQueriesAreCounted() async throws {
         _ = metrics
         try await withCluster(of: 1) { nodes in
             let traced = try await nodes[0].host("counted") { Traced(actorSystem: $0) }
@@ -141,7 +145,8 @@ struct ObservabilityTests {
         }
     }
 
-    @Test func damagedBaggageChangesNothing() {
+    @Test("A call with damaged baggage still runs")
+    func damagedBaggageChangesNothing() {
         var ran = 0
         for bytes in [[], [0xCE], [0xFF, 0x00], [0xCE, 0x01, 0x81]] as [[UInt8]] {
             bytes.withUnsafeBytes { bytes in CallBaggage.with(bytes) { ran += 1 } }

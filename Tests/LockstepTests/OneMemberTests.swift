@@ -85,7 +85,8 @@ struct OneMemberTests {
         try #require(clerk.group.members.dropFirst(place).first)
     }
 
-    @Test func runAtThatMemberAlone() async throws {
+    @Test("A direct call runs only on its target member")
+    func runAtThatMemberAlone() async throws {
         try await withClerks { _, clerks in
             let members = clerks[0].group.members
             #expect(members.map(\.name) == ["a", "b", "c"])
@@ -102,7 +103,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func waitUntilTheGroupIsActive() async throws {
+    @Test("A direct call waits until the group is active")
+    func waitUntilTheGroupIsActive() async throws {
         try await withCluster(of: 2) { nodes in
             let first = try await nodes[0].host("clerk") { Clerk(actorSystem: $0) }
             let early = Task { try await first.on(nodes[0].membership.view.members[1]).note("early") }
@@ -111,7 +113,7 @@ struct OneMemberTests {
         }
     }
 
-    @Test(arguments: [Consistency.linearizable, .leased, .local])
+    @Test("A query to one member honours its consistency", arguments: [Consistency.linearizable, .leased, .local])
     func queriesSeeWhatTheyHaveTo(_ consistency: Consistency) async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(options: options) { _, clerks in
@@ -127,7 +129,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func goRoundTheRing() async throws {
+    @Test("`next` addresses the next member by rank and wraps around")
+    func goRoundTheRing() async throws {
         try await withClerks { _, clerks in
             _ = try await clerks[0].total()
             #expect(clerks.map { $0.group.next?.member.name } == ["b", "c", "a"])
@@ -140,7 +143,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func toAllGiveTheResultOfEach() async throws {
+    @Test("A direct call to all members returns each member's result")
+    func toAllGiveTheResultOfEach() async throws {
         try await withClerks { _, clerks in
             _ = try await clerks[0].on(member(1, of: clerks[0])).note("first")
             let answers = try await clerks[2].all.note("all")
@@ -152,7 +156,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func tellWhatTheMethodThrows() async throws {
+    @Test("A call to one member reports the method's error")
+    func tellWhatTheMethodThrows() async throws {
         try await withClerks { _, clerks in
             for member in clerks[0].group.members {
                 let error = await #expect(throws: LockstepError.self) {
@@ -163,7 +168,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func doNotRunAtThoseWhoAreGone() async throws {
+    @Test("A call to a departed member throws `notReplica`")
+    func doNotRunAtThoseWhoAreGone() async throws {
         try await withClerks { nodes, clerks in
             let gone = try member(2, of: clerks[0])
             _ = try await clerks[0].on(gone).note("here")
@@ -179,7 +185,8 @@ struct OneMemberTests {
     }
 
     /// Long before the deadline, which these calls would otherwise reach after the test's time.
-    @Test func endWithTheViewOfTheMember() async throws {
+    @Test("A call to one member ends when that member leaves")
+    func endWithTheViewOfTheMember() async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 2 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(callTimeout: .seconds(600), options: options) { nodes, clerks in
             let late = try member(2, of: clerks[0])
@@ -195,7 +202,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func tellWhatIsUnknownAtTheDeadline() async throws {
+    @Test("A late direct call throws `outcomeUnknown`, and a late query `noAnswer`")
+    func tellWhatIsUnknownAtTheDeadline() async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(callTimeout: .seconds(1), options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
@@ -207,7 +215,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func areHeldBackWhereNobodyAnswers() async throws {
+    @Test("At most 32 unanswered calls are sent to one member")
+    func areHeldBackWhereNobodyAnswers() async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(callTimeout: .seconds(1), options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
@@ -223,7 +232,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func manyAtOnceAreAllAnswered() async throws {
+    @Test("Six hundred concurrent calls to single members are all answered")
+    func manyAtOnceAreAllAnswered() async throws {
         try await withClerks { _, clerks in
             let members = clerks[0].group.members
             try await withThrowingTaskGroup(of: Int.self) { group in
@@ -239,7 +249,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func withdrawWhatIsCancelledInTime() async throws {
+    @Test("A direct call that is cancelled before it is sent does not run")
+    func withdrawWhatIsCancelledInTime() async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
@@ -261,7 +272,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func refuseWhatIsTooLarge() async throws {
+    @Test("A call to one member fails if its arguments or result are too large")
+    func refuseWhatIsTooLarge() async throws {
         try await withClerks { _, clerks in
             for member in clerks[0].group.members.prefix(2) {
                 let direct = clerks[0].on(member)
@@ -274,7 +286,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func areCalledThroughTheHandleOnly() async throws {
+    @Test("A direct method cannot be called through an actor reference")
+    func areCalledThroughTheHandleOnly() async throws {
         try await withClerks(of: 1) { nodes, clerks in
             let clerk = try Clerk.resolve(id: "clerk", using: nodes[0].actorSystem)
             #expect(await code { _ = try await clerk.note("everywhere") } == .unsupported)
@@ -282,7 +295,8 @@ struct OneMemberTests {
         }
     }
 
-    @Test func mayReachMembersThatDoNotSend() async throws {
+    @Test("A member without a ring can make and answer calls to one member")
+    func mayReachMembersThatDoNotSend() async throws {
         let silent: @Sendable (Int) -> GroupOptions = { place in
             var options = GroupOptions()
             options.sends = place != 1
@@ -297,7 +311,8 @@ struct OneMemberTests {
     }
 
     #if DEBUG
-        @Test func mayNotChangeWhatIsReplicated() async throws {
+        @Test("A direct method that changes replicated state throws in a debug build")
+        func mayNotChangeWhatIsReplicated() async throws {
             try await withClerks { _, clerks in
                 for member in clerks[0].group.members {
                     let error = await #expect(throws: LockstepError.self) { try await clerks[0].on(member).spoil() }
@@ -310,7 +325,8 @@ struct OneMemberTests {
     // MARK: - What waits here
 
     /// Nothing leaves a node that has no mesh, so these calls wait for their turn.
-    @Test func tellThatTheyWereNotSent() async throws {
+    @Test("A call that never left its node reports that it was not sent")
+    func tellThatTheyWereNotSent() async throws {
         let region = try SharedMemoryRegion(name: "one-member", size: 1 << 20)
         let calls = MemberCalls(pollers: Pollers(region, homes: [PollerHome()]))
         func call(deadline: Int64 = .max) async -> LockstepError.Code? {
@@ -358,7 +374,8 @@ struct OneMemberTests {
         return MemberCallBytes(group: "clerk", view: 3, way: way, patience: 1000, payload: call.bytes)
     }
 
-    @Test func areTakenApartAgain() {
+    @Test("Calls to one member and their replies survive encoding")
+    func areTakenApartAgain() {
         for way in [QueryWay.marked, .leased, .local] {
             let call = callBytes(way)
             let read = MemberCallBytes(call.bytes)
@@ -380,7 +397,8 @@ struct OneMemberTests {
         if case .refused("why") = refused?.reply {} else { Issue.record("a refusal must keep its reason") }
     }
 
-    @Test func areRefusedWhenDamaged() {
+    @Test("A damaged call to one member or a damaged reply is rejected")
+    func areRefusedWhenDamaged() {
         let call = callBytes().bytes
         for count in 0..<call.count { #expect(MemberCallBytes(Array(call.prefix(count))) == nil) }
         var other = call
@@ -399,7 +417,8 @@ struct OneMemberTests {
     }
 
     /// A member that sends an update so would have it run on one replica alone.
-    @Test func cannotBeUpdates() async throws {
+    @Test("A member refuses an update that is sent to it alone")
+    func cannotBeUpdates() async throws {
         try await withClerks { nodes, clerks in
             let members = clerks[0].group.members
             var call = CallArguments()

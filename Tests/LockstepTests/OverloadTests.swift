@@ -22,9 +22,10 @@ distributed actor Register {
     distributed func clear() { (numbers, texts) = ([], []) }
 }
 
-@Suite("Methods of one name that take different types")
+@Suite("Overloaded methods")
 struct OverloadTests {
-    @Test func areToldApartByTheHandle() async throws {
+    @Test("A handle distinguishes overloads by their parameter types")
+    func areToldApartByTheHandle() async throws {
         try await withCluster(of: 2) { nodes in
             let registers = try await hostEverywhere("register", on: nodes) { Register(actorSystem: $0) }
             #expect(try await registers[0].add(7) == 1)
@@ -33,7 +34,8 @@ struct OverloadTests {
         }
     }
 
-    @Test func areRefusedThroughAReference() async throws {
+    @Test("An overloaded method cannot be called through an actor reference")
+    func areRefusedThroughAReference() async throws {
         try await withCluster(of: 1) { nodes in
             _ = try await nodes[0].host("register") { Register(actorSystem: $0) }
             let reference = try Register.resolve(id: "register", using: nodes[0].actorSystem)

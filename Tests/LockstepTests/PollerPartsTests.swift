@@ -2,12 +2,13 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A watch for slow members")
+@Suite("The lag watch")
 struct LagWatchTests {
     /// Each member's received count at a time, and the members that lag then: the place, by how much, for how long.
     private typealias Step = (received: [UInt64], now: Int64, lags: [[Int64]])
 
-    @Test func knowsWhoIsBehindAndSinceWhen() {
+    @Test("The lag watch reports which members lag, how far and for how long")
+    func knowsWhoIsBehindAndSinceWhen() {
         let steps: [Step] = [
             ([0, 0, 0], 10, []),
             // One is ahead.
@@ -31,13 +32,15 @@ struct LagWatchTests {
         }
     }
 
-    @Test func countsTheTimeUntilItIsAsked() {
+    @Test("A lag's duration runs until the time of the request")
+    func countsTheTimeUntilItIsAsked() {
         var watch = LagWatch()
         watch.note([3, 1], at: 100)
         #expect(watch.lags(at: 250).map(\.nanoseconds) == [150])
     }
 
-    @Test func findsNobodyWhereNothingIsKnown() {
+    @Test("The lag watch reports nothing without data or with one member")
+    func findsNobodyWhereNothingIsKnown() {
         #expect(LagWatch().lags(at: 5).isEmpty)
         var watch = LagWatch()
         watch.note([7], at: 1)
@@ -45,16 +48,18 @@ struct LagWatchTests {
     }
 }
 
-@Suite("A set of shards")
+@Suite("Shard sets")
 struct ShardSetTests {
-    @Test func holdsEachShardOnceInTheOrderInWhichTheyCame() {
+    @Test("A shard set holds each shard once, in insertion order")
+    func holdsEachShardOnceInTheOrderInWhichTheyCame() {
         var set = ShardSet()
         set.grow(to: 5)
         for shard in [3, 1, 3, 4, 1, 0] { set.insert(shard) }
         #expect(Array(set) == [3, 1, 4, 0])
     }
 
-    @Test func takesNoShardThatItHasNoRoomFor() {
+    @Test("A shard set ignores shards beyond its capacity")
+    func takesNoShardThatItHasNoRoomFor() {
         var set = ShardSet()
         set.insert(0)
         set.grow(to: 2)
@@ -64,7 +69,8 @@ struct ShardSetTests {
         #expect(Array(set) == [1])
     }
 
-    @Test func forgetsWhatIsTakenOut() {
+    @Test("A removed shard can be inserted again")
+    func forgetsWhatIsTakenOut() {
         var set = ShardSet()
         set.grow(to: 4)
         for shard in 0..<4 { set.insert(shard) }

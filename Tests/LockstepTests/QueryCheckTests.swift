@@ -32,7 +32,8 @@ import Testing
 
     @Suite("A query that changes state, in a debug build", .timeLimit(.minutes(1)))
     struct QueryCheckTests {
-        @Test func isRefusedAndNamed() async throws {
+        @Test("A query that changes state throws an error that names it")
+        func isRefusedAndNamed() async throws {
             let log = LogLines()
             try await withCluster(of: 2, logger: log.logger) { nodes in
                 let meddlers = try await hostEverywhere("meddler", on: nodes) { Meddler(actorSystem: $0) }
@@ -50,7 +51,8 @@ import Testing
         }
 
         /// To hash it would keep the replica.
-        @Test func isToldInTheLogIfTheStateIsLarge() async throws {
+        @Test("A query that changes a large state is logged")
+        func isToldInTheLogIfTheStateIsLarge() async throws {
             let log = LogLines()
             try await withCluster(of: 1, logger: log.logger) { nodes in
                 let meddler = try await nodes[0].host("meddler") { Meddler(actorSystem: $0) }
@@ -65,7 +67,8 @@ import Testing
             }
         }
 
-        @Test func isNoneThatChangesWhatIsLocal() async throws {
+        @Test("A query may change local properties")
+        func isNoneThatChangesWhatIsLocal() async throws {
             try await withCluster(of: 1) { nodes in
                 let meddler = try await nodes[0].host("meddler") { Meddler(actorSystem: $0) }
                 try await meddler.set(7)
@@ -73,7 +76,8 @@ import Testing
             }
         }
 
-        @Test func isLookedForLessOftenWhereItIsAskedOften() {
+        @Test("A query is checked on its first 64 calls, then on every 16th")
+        func isLookedForLessOftenWhereItIsAskedOften() {
             var check = QueryCheck()
             let due = (0..<128).filter { _ in check.isDue(1) }
             #expect(due == Array(0..<64) + [64, 80, 96, 112])

@@ -2,9 +2,9 @@ import Lockstep
 import LockstepTesting
 import Testing
 
-@Suite("A raw group that is used wrongly is a thrown error", .timeLimit(.minutes(2)))
+@Suite("Raw group errors", .timeLimit(.minutes(2)))
 struct RawGroupErrorTests {
-    @Test(arguments: [0, 1, 2048, 5000, -4096, 1 << 31])
+    @Test("An invalid ring size is rejected", arguments: [0, 1, 2048, 5000, -4096, 1 << 31])
     func aRingOfAWrongSizeIsRefused(ringBytes: Int) async throws {
         var options = GroupOptions()
         options.ringBytes = ringBytes
@@ -18,7 +18,8 @@ struct RawGroupErrorTests {
         }
     }
 
-    @Test func aWrongNameIsRefused() async throws {
+    @Test("An empty, reserved or overlong group name is rejected")
+    func aWrongNameIsRefused() async throws {
         try await withCluster(of: 1) { nodes in
             for name in ["", "lockstep.x", String(repeating: "x", count: 129)] {
                 let refused = await code { _ = try await nodes[0].hostRaw(GroupID(name)) { Tape() } }
@@ -27,7 +28,8 @@ struct RawGroupErrorTests {
         }
     }
 
-    @Test func membersMayHaveRingsOfDifferentSizes() async throws {
+    @Test("Members can have rings of different sizes")
+    func membersMayHaveRingsOfDifferentSizes() async throws {
         try await withCluster(of: 3) { nodes in
             let tapes = try await hostTapes(on: nodes) { place in
                 var options = GroupOptions()
@@ -41,7 +43,8 @@ struct RawGroupErrorTests {
         }
     }
 
-    @Test func aMessageThatIsTooLongIsRefusedAndTheNextOnePasses() async throws {
+    @Test("An oversized raw message is rejected, and the next one is delivered")
+    func aMessageThatIsTooLongIsRefusedAndTheNextOnePasses() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { _, tapes in
             #expect(await code { try await tapes[0].post(number: 1, byteCount: 1009) } == .messageTooLarge)
             #expect(await code { try await tapes[0].send(byteCount: .max) { _ in } } == .messageTooLarge)
@@ -52,7 +55,8 @@ struct RawGroupErrorTests {
         }
     }
 
-    @Test func hostingTwiceIsRefusedWhateverTheKind() async throws {
+    @Test("A group name can be hosted once, as a raw group or as an actor")
+    func hostingTwiceIsRefusedWhateverTheKind() async throws {
         try await withCluster(of: 1) { nodes in
             let tape = try await nodes[0].hostRaw("tape") { Tape() }
             _ = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
@@ -65,7 +69,8 @@ struct RawGroupErrorTests {
         }
     }
 
-    @Test func membersMustHostTheSameKind() async throws {
+    @Test("Members must host a group with the same kind and order")
+    func membersMustHostTheSameKind() async throws {
         try await withCluster(of: 2) { nodes in
             let first = try await nodes[0].hostRaw("tape") { Tape() }
             let typed = await code { _ = try await nodes[1].host("tape") { Ledger(actorSystem: $0) } }
@@ -77,14 +82,16 @@ struct RawGroupErrorTests {
         }
     }
 
-    @Test func aRawGroupHasNoActor() async throws {
+    @Test("A raw group cannot be resolved as an actor")
+    func aRawGroupHasNoActor() async throws {
         try await withTapes(of: 1) { nodes, _ in
             let refused = await code { _ = try Ledger.resolve(id: "tape", using: nodes[0].actorSystem) }
             #expect(refused == .schemaMismatch)
         }
     }
 
-    @Test func waitingForMembersInVainNamesThem() async throws {
+    @Test("A post to an inactive group names the missing members")
+    func waitingForMembersInVainNamesThem() async throws {
         try await withCluster(of: 3, configure: { $0.callTimeout = .milliseconds(200) }) { nodes in
             let tape = try await nodes[1].hostRaw("tape") { Tape() }
             do {
@@ -97,7 +104,8 @@ struct RawGroupErrorTests {
         }
     }
 
-    @Test func whatComesAfterTheEndIsRefused() async throws {
+    @Test("A raw group throws `notMember` after its node has left")
+    func whatComesAfterTheEndIsRefused() async throws {
         try await withTapes(of: 2) { nodes, tapes in
             await nodes[0].leave()
             #expect(await code { try await tapes[0].post(number: 1) } == .notMember)

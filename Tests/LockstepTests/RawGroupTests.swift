@@ -3,9 +3,10 @@ import Lockstep
 import LockstepTesting
 import Testing
 
-@Suite("A raw group", .timeLimit(.minutes(2)))
+@Suite("Raw groups", .timeLimit(.minutes(2)))
 struct RawGroupTests {
-    @Test func everyMemberReceivesTheSameInOneOrder() async throws {
+    @Test("All members receive the same raw messages in one order")
+    func everyMemberReceivesTheSameInOneOrder() async throws {
         try await withTapes { _, tapes in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for (member, tape) in tapes.enumerated() {
@@ -36,7 +37,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func messagesMayHaveAnyLengthUpToTheLongest() async throws {
+    @Test("A raw message can have any length up to `byteCountMax`")
+    func messagesMayHaveAnyLengthUpToTheLongest() async throws {
         try await withTapes(ringBytes: 4096) { _, tapes in
             #expect(tapes.map(\.byteCountMax) == [1008, 1008, 1008])
             let sizes = [0, 1, 7, 15, 16, 17, 1008, 0, 100, 1007, 0, 1008, 1008, 3]
@@ -51,7 +53,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func aBatchIsSentAsFarAsThereIsRoom() async throws {
+    @Test("A batch posts as many messages as fit in the ring")
+    func aBatchIsSentAsFarAsThereIsRoom() async throws {
         try await withTapes(ringBytes: 4096) { _, tapes in
             var sent = 0
             while sent < 2000 {
@@ -68,7 +71,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func aSentMessageIsReceivedHereWhenItsPositionIsKnown() async throws {
+    @Test("`send` returns a message's position after its local delivery")
+    func aSentMessageIsReceivedHereWhenItsPositionIsKnown() async throws {
         try await withTapes { _, tapes in
             var last: UInt64?
             for number in 0..<50 {
@@ -84,7 +88,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func manyTasksThatSendGetPositionsOfTheirOwn() async throws {
+    @Test("Concurrent senders each get their own message's position")
+    func manyTasksThatSendGetPositionsOfTheirOwn() async throws {
         try await withTapes { _, tapes in
             let positions = try await withThrowingTaskGroup(of: (Int, UInt64).self) { group in
                 for number in 0..<300 {
@@ -106,7 +111,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func aClosureThatThrowsWithdrawsItsMessageAlone() async throws {
+    @Test("A closure that throws withdraws only its own message")
+    func aClosureThatThrowsWithdrawsItsMessageAlone() async throws {
         struct Regret: Error {}
         try await withTapes(ringBytes: 4096) { _, tapes in
             // Often enough to go round the ring, so that what was withdrawn is free again.
@@ -121,7 +127,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func aBatchThatThrowsIsSentUpToThere() async throws {
+    @Test("A batch that throws sends the messages written before the error")
+    func aBatchThatThrowsIsSentUpToThere() async throws {
         struct Regret: Error {}
         try await withTapes { _, tapes in
             await #expect(throws: Regret.self) {
@@ -135,7 +142,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func messagesWaitUntilEveryMemberHostsTheGroup() async throws {
+    @Test("A raw message waits until every member hosts the group")
+    func messagesWaitUntilEveryMemberHostsTheGroup() async throws {
         try await withCluster(of: 2) { nodes in
             let first = try await nodes[0].hostRaw("tape") { Tape() }
             let posting = Task(executorPreference: nodes[0].executor) { try await first.post(number: 7) }
@@ -147,7 +155,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func theReceiverCanBeReadAndChanged() async throws {
+    @Test("`read` can inspect and change the receiver")
+    func theReceiverCanBeReadAndChanged() async throws {
         try await withTapes(of: 1) { _, tapes in
             _ = try await tapes[0].send(byteCount: 1) { $0.write([9]) }
             let taken = try await tapes[0].read { tape in
@@ -161,7 +170,8 @@ struct RawGroupTests {
 
     // MARK: - Members that do not send
 
-    @Test func aMemberThatDoesNotSendReceivesAndIsRefused() async throws {
+    @Test("A member without a ring receives messages and cannot send")
+    func aMemberThatDoesNotSendReceivesAndIsRefused() async throws {
         try await withCluster(of: 3) { nodes in
             let tapes = try await hostTapes(on: nodes) { place in
                 var options = GroupOptions()
@@ -179,7 +189,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func aLedgerThatDoesNotSendKeepsUpAndRefusesCalls() async throws {
+    @Test("A replica without a ring runs updates and cannot call them")
+    func aLedgerThatDoesNotSendKeepsUpAndRefusesCalls() async throws {
         try await withCluster(of: 2) { nodes in
             var options = GroupOptions()
             options.sends = false
@@ -196,7 +207,8 @@ struct RawGroupTests {
 
     // MARK: - In the order of each sender
 
-    @Test func withoutATotalOrderNobodyWaitsForASlowMember() async throws {
+    @Test("Delivery in sender order does not wait for a slow member")
+    func withoutATotalOrderNobodyWaitsForASlowMember() async throws {
         try await withTapes(order: .senders) { nodes, tapes in
             let stable = Count()
             let sending = try await whileBlocked(nodes[2]) {
@@ -216,7 +228,8 @@ struct RawGroupTests {
         }
     }
 
-    @Test func withoutATotalOrderEachSendersMessagesKeepTheirs() async throws {
+    @Test("Delivery in sender order keeps each sender's messages in order")
+    func withoutATotalOrderEachSendersMessagesKeepTheirs() async throws {
         try await withTapes(ringBytes: 4096, order: .senders) { _, tapes in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for tape in tapes {
@@ -236,7 +249,8 @@ struct RawGroupTests {
 
     // MARK: - On the poller
 
-    @Test func tasksOnThePollerSendFromThere() async throws {
+    @Test("A task on the poller sends from the poller's thread")
+    func tasksOnThePollerSendFromThere() async throws {
         try await withTapes(ringBytes: 4096) { nodes, tapes in
             let thread = try await nodes[0].runOnPoller { _, _ in currentThread() }
             try await Task(executorPreference: nodes[0].executor) {
@@ -253,7 +267,7 @@ struct RawGroupTests {
         }
     }
 
-    @Test
+    @Test("A sending task on the poller ends when the node leaves")
     func tasksOnThePollerEndWhenTheNodeLeaves() async throws {
         try await withTapes(of: 1, ringBytes: 4096) { nodes, tapes in
             let posting = Task(executorPreference: nodes[0].executor) {

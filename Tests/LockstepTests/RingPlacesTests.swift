@@ -2,7 +2,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("The memory of raw messages from view to view")
+@Suite("Ring memory across views")
 struct RingPlacesTests {
     /// Lets views begin, each without some members, and returns the place of each.
     private func enter(_ places: inout RingPlaces, leftOut: [Set<UInt64>]) -> [Int] {
@@ -12,13 +12,15 @@ struct RingPlacesTests {
         }
     }
 
-    @Test func takesTurnsWhileMembersOnlyComeAndDie() {
+    @Test("Views alternate between two rings while no living member is removed")
+    func takesTurnsWhileMembersOnlyComeAndDie() {
         var places = RingPlaces()
         #expect(enter(&places, leftOut: [[], [], [], []]) == [1, 0, 1, 0])
         #expect(!places.isCopied)
     }
 
-    @Test func isNotUsedAgainWhileAFormerMemberMayReadIt() {
+    @Test("A ring is not reused while a removed member may still read it")
+    func isNotUsedAgainWhileAFormerMemberMayReadIt() {
         var places = RingPlaces()
         #expect(enter(&places, leftOut: [[], [7], [], [8], []]) == [1, 2, 3, 2, 3])
         #expect(places.isCopied && places.waitsFor == [7])
@@ -27,7 +29,8 @@ struct RingPlacesTests {
         #expect(enter(&places, leftOut: [[], [], []]) == [0, 1, 0])
     }
 
-    @Test func isUsedAgainOnceAllFormerMembersHaveEnded() {
+    @Test("A view that reuses the rings is requested once all removed members have ended")
+    func isUsedAgainOnceAllFormerMembersHaveEnded() {
         var places = RingPlaces()
         #expect(enter(&places, leftOut: [[7, 8]]) == [2])
         places.noteEnd(of: 7)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("The status of a node", .timeLimit(.minutes(1)))
+@Suite("Node status", .timeLimit(.minutes(1)))
 struct StatusTests {
     private func address(of node: Node) async throws -> StatusAddress {
         StatusAddress(cluster: try await node.status.cluster, node: node.membership.view.me.name)
@@ -35,7 +35,8 @@ struct StatusTests {
         return LocalSocket(descriptor: try Descriptor(result, of: "connect"))
     }
 
-    @Test func isWhatTheNodeSaysToProgramsAndToOthers() async throws {
+    @Test("A node reports the same status in its process and over its socket")
+    func isWhatTheNodeSaysToProgramsAndToOthers() async throws {
         try await withCluster(of: 2) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
             _ = try await nodes[0].host("alone") { Slow(actorSystem: $0) }
@@ -59,7 +60,8 @@ struct StatusTests {
         }
     }
 
-    @Test func isToldInSpiteOfWhoTalksAndWhoIsSilent() async throws {
+    @Test("The status socket answers despite noisy and silent connections")
+    func isToldInSpiteOfWhoTalksAndWhoIsSilent() async throws {
         try await withCluster(of: 1) { nodes in
             let address = try await address(of: nodes[0])
             var clients: [LocalSocket] = []
@@ -76,7 +78,8 @@ struct StatusTests {
         }
     }
 
-    @Test func saysWhichReplicaIsBusy() async throws {
+    @Test("A node's status omits only the details of a busy replica")
+    func saysWhichReplicaIsBusy() async throws {
         try await withCluster(of: 1) { nodes in
             let latch = Latch.named(#function)
             let busy = try await nodes[0].host("busy", options: onDedicatedThread()) { Slow(actorSystem: $0) }
@@ -91,7 +94,8 @@ struct StatusTests {
         }
     }
 
-    @Test func saysThatTheThreadIsBusy() async throws {
+    @Test("A node's status shows a busy poller")
+    func saysThatTheThreadIsBusy() async throws {
         try await withCluster(of: 1) { nodes in
             let latch = Latch.named(#function)
             let slow = try await nodes[0].host("slow") { Slow(actorSystem: $0) }
@@ -105,7 +109,8 @@ struct StatusTests {
         }
     }
 
-    @Test func isNotToldAfterTheNodeHasLeft() async throws {
+    @Test("A node that has left reports no status")
+    func isNotToldAfterTheNodeHasLeft() async throws {
         try await withCluster(of: 1) { nodes in
             let address = try await address(of: nodes[0])
             await nodes[0].leave()
@@ -115,7 +120,8 @@ struct StatusTests {
         }
     }
 
-    @Test func isAtAnAddressOfTheUser() {
+    @Test("A status address contains the user, the cluster and the node")
+    func isAtAnAddressOfTheUser() {
         let address = StatusAddress(cluster: "shop", node: "a.b")
         #expect(address.text == "lockstep-status/\(getuid())/shop/a.b")
         #expect(StatusAddress("shop/a.b") == address)
@@ -125,7 +131,7 @@ struct StatusTests {
         #expect(abstractSocketNames(after: "lockstep-status/0x/").isEmpty)
     }
 
-    @Test("has the hash of the stored properties alone")
+    @Test("The state hash in a status depends only on stored properties")
     func hashesWhatIsStored() async throws {
         try await withCluster(of: 2) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }

@@ -5,9 +5,10 @@ import Testing
 @testable import Lockstep
 
 extension ProcessTests {
-    @Suite("A node that runs until its process is to end")
+    @Suite("Process termination")
     struct TerminationTests {
-        @Test func leavesAndLetsItEnd() async {
+        @Test("`Node.run` returns on SIGTERM, and the process exits cleanly")
+        func leavesAndLetsItEnd() async {
             await #expect(processExitsWith: .success) {
                 let node = try await Node.join(NodeConfiguration(cluster: "first-\(getpid())", name: "a", expecting: 1))
                 async let stay: Void = node.run()

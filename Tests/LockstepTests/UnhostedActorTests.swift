@@ -6,7 +6,8 @@ import Testing
 extension ProcessTests {
     @Suite("An actor that no group hosts")
     struct UnhostedActorTests {
-        @Test func cannotBeCalled() async {
+        @Test("Calling an unhosted actor traps with advice to use `node.host`")
+        func cannotBeCalled() async {
             let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
                 let node = try await Node.join(NodeConfiguration(cluster: "alone-\(getpid())", name: "a", expecting: 1))
                 _ = try await Ledger(actorSystem: node.actorSystem).deposit(1, to: "x")

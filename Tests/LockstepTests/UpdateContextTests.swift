@@ -33,7 +33,8 @@ distributed actor Dice {
 
 @Suite("The context of an update", .timeLimit(.minutes(1)))
 struct UpdateContextTests {
-    @Test func isTheSameOnEveryReplica() async throws {
+    @Test("An update sees the same time, random numbers and IDs on every replica")
+    func isTheSameOnEveryReplica() async throws {
         try await withDice { dice in
             var rolled: [Dice.Note] = []
             for call in 0..<60 { rolled.append(try await dice[call % 3].roll()) }
@@ -48,7 +49,8 @@ struct UpdateContextTests {
         }
     }
 
-    @Test func givesIdentifiersInTheFormOfUUIDs() async throws {
+    @Test("An update's unique IDs have the form of version 4 UUIDs")
+    func givesIdentifiersInTheFormOfUUIDs() async throws {
         try await withDice { dice in
             for _ in 0..<20 {
                 let id = try await dice[0].roll().id.description

@@ -11,13 +11,14 @@
     @testable import LockstepDemo
     @testable import LockstepFleet
 
-    @Suite("The command that makes certificates")
+    @Suite("The certificate command")
     struct CertificateCommandTests {
         private let folder = TemporaryFolder()
         private var authority: String { "\(folder.path)/authority" }
         private var nodes: String { "\(folder.path)/nodes" }
 
-        @Test func makesAnAuthorityAndNodes() async throws {
+        @Test("The certificate command creates an authority and node credentials with private file modes")
+        func makesAnAuthorityAndNodes() async throws {
             let first = try await makeAuthority()
             #expect(first.status == .code(0), "\(first.text)")
             #expect(first.text.contains("lockstep certificate node --cluster shop"))
@@ -34,7 +35,8 @@
             #expect(folder.text(of: "nodes/a/authority.pem") == folder.text(of: "authority/authority.pem"))
         }
 
-        @Test func overwritesNothing() async throws {
+        @Test("The certificate command never overwrites a key or a certificate")
+        func overwritesNothing() async throws {
             _ = try await makeAuthority()
             _ = try await makeNodes()
             let before = ["authority/authority.key", "nodes/a/node.key", "nodes/a/node.pem"].map(folder.text)
@@ -44,7 +46,8 @@
             #expect(["authority/authority.key", "nodes/a/node.key", "nodes/a/node.pem"].map(folder.text) == before)
         }
 
-        @Test func renewsACertificateAndKeepsItsKey() async throws {
+        @Test("Renewal replaces a node's certificate and keeps its key")
+        func renewsACertificateAndKeepsItsKey() async throws {
             _ = try await makeAuthority()
             _ = try await makeNodes("--days", "1")
             let (key, certificate) = (folder.text(of: "nodes/a/node.key"), folder.text(of: "nodes/a/node.pem"))
@@ -60,7 +63,8 @@
             #expect(after.text.contains("ok    \(nodes)/a/node.pem"), "\(after.text)")
         }
 
-        @Test func refusesWhatDoesNotFit() async throws {
+        @Test("The certificate command rejects a missing or foreign authority, a bad name and a bad term")
+        func refusesWhatDoesNotFit() async throws {
             let without = try await makeNodes()
             #expect(without.status == .code(1) && without.text.contains("There is no authority in \(authority)"))
             _ = try await makeAuthority()
@@ -75,7 +79,8 @@
             #expect(try await makeNodes("--days", "0").status == .code(64))
         }
 
-        @Test func findsWhatCannotBeUsed() async throws {
+        @Test("A missing, expired or not yet valid certificate is reported")
+        func findsWhatCannotBeUsed() async throws {
             let nothing = try await CommandRun("certificate", "show", "\(folder.path)/nothing")
             #expect(
                 nothing.status == .code(1) && nothing.text.contains("bad   \(folder.path)/nothing cannot be opened"))

@@ -6,9 +6,9 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite("What the doctor finds")
+@Suite("The doctor's findings")
 struct FindingTests {
-    @Test("is printed with its mend below it, and as JSON")
+    @Test("A finding is printed with its remedy, as text and as JSON")
     func output() {
         let finding = Finding.warning("There is \"one\" core.", mend: "Give it two.")
         #expect(finding.text.hasSuffix("There is \"one\" core.\n      Give it two.\n"))
@@ -16,7 +16,7 @@ struct FindingTests {
         #expect(Finding.good("Well.").json.line == #"{"grade":"good","fact":"Well.","mend":null}"#)
     }
 
-    @Test("depends on the host")
+    @Test("The doctor checks the kernel, the cores, NUMA and the clock")
     func host() {
         #expect(Finding.kernel(canWait: true).grade == .good)
         #expect(Finding.kernel(canWait: false).grade == .bad)
@@ -29,7 +29,7 @@ struct FindingTests {
         #expect(Finding.clock(nil).grade == .good)
     }
 
-    @Test("depends on the memory that may be locked")
+    @Test("A low limit of locked memory is a bad finding, except for root")
     func lockedMemory() {
         #expect(Finding.lockedMemory(limit: 8 << 20, isRoot: false).grade == .bad)
         #expect(Finding.lockedMemory(limit: 8 << 20, isRoot: true).grade == .good)
@@ -37,7 +37,7 @@ struct FindingTests {
         #expect(Finding.lockedMemory(limit: .max, isRoot: false).grade == .good)
     }
 
-    @Test("names each port of a device with the address that is advised")
+    @Test("The doctor lists each RDMA port with its recommended address")
     func ports() throws {
         let files = KernelFiles()
         try files.addDevice("mlx5_0", interface: "eth0", mtu: 1500)
@@ -52,7 +52,7 @@ struct FindingTests {
         #expect(findings.contains { $0.grade == .warning && $0.fact.contains("huge pages") })
     }
 
-    @Test("says what is the matter with a port")
+    @Test("The doctor warns about an RDMA port that is down")
     func downPort() throws {
         let files = KernelFiles()
         try files.addDevice("mlx5_0", interface: "eth0", mtu: 9000, state: "1: DOWN")
@@ -60,7 +60,7 @@ struct FindingTests {
         #expect(finding.grade == .warning && finding.mend?.contains("is down") == true)
     }
 
-    @Test("depends on how two processes get on with each other")
+    @Test("A slow fabric is a warning, and a failed fabric is a bad finding")
     func fabrics() {
         #expect(Finding.fabric(.tcp, medianNanoseconds: 20_000).grade == .good)
         #expect(Finding.fabric(.tcp, medianNanoseconds: 20_000_000).grade == .warning)
@@ -68,7 +68,7 @@ struct FindingTests {
         #expect(failure.grade == .bad && failure.mend == "Install it.")
     }
 
-    @Test("is a note where there is no device")
+    @Test("A host without an RDMA device gets only a warning")
     func noDevice() {
         #expect(Finding.ofRDMA(root: "/nowhere/").map(\.grade) == [.warning])
     }

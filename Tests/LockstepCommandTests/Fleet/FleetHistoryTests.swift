@@ -7,7 +7,7 @@ import Testing
 @testable import LockstepFleet
 
 /// Each kind of thing that members share, with histories that it may have and such that it must not have.
-@Suite
+@Suite("The fleet's history check")
 struct FleetHistoryTests {
     /// A call of one client, and its answers.
     private struct Step {
@@ -75,34 +75,34 @@ struct FleetHistoryTests {
         ]
     }
 
-    @Test(arguments: [FleetCall.Part.lock, .office])
+    @Test("The history check detects two simultaneous holders", arguments: [FleetCall.Part.lock, .office])
     func twoHoldersAreFound(part: FleetCall.Part) throws {
         let sentence = try #require(flaw(hold(part, token: 5, 1...10), hold(part, token: 6, 3...6)))
         #expect(sentence.hasPrefix("The \(part) 1 was not what its callers saw: "), "\(sentence)")
         #expect(flaw(hold(part, token: 5, 1...5), hold(part, token: 6, 3...9)) == nil)
     }
 
-    @Test
+    @Test("A lock may pass on without a release only if its holder is gone")
     func aHolderThatIsOutLosesWhatItHeld() {
         let holder = [Step(0, .lock, .acquire, 1, gives: 5, at: 1...2)]
         #expect(flaw(hold(token: 6, 3...6), out: holder) == nil)
         #expect(flaw(hold(token: 6, 3...6), holder) != nil)
     }
 
-    @Test
+    @Test("The history check detects a fencing token that does not grow")
     func aTokenThatDoesNotGrowIsFound() {
         #expect(flaw(hold(token: 5, 1...3), hold(token: 5, 4...8)) != nil)
         #expect(flaw(hold(token: 5, 1...3), hold(token: 6, 4...8)) == nil)
     }
 
-    @Test
+    @Test("The history check detects an overdrawn semaphore and a falling token")
     func tooManyPermitsAreFound() {
         #expect(flaw(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 1, token: 5, 3...6)) == nil)
         #expect(flaw(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 2, token: 6, 3...6)) != nil)
         #expect(flaw(hold(.semaphore, 2, token: 5, 1...9), hold(.semaphore, 1, token: 4, 3...6)) != nil)
     }
 
-    @Test
+    @Test("The history check allows concurrent readers but no concurrent writer")
     func whoReadsWhileSomebodyWritesIsFound() {
         let all = UInt64(FleetCall.permitsOfWriter)
         #expect(flaw(hold(.readWriteLock, token: 5, 1...9), hold(.readWriteLock, token: 5, 3...6)) == nil)
@@ -118,7 +118,7 @@ struct FleetHistoryTests {
         }
     }
 
-    @Test
+    @Test("The history check detects a barrier generation with too few or too many parties")
     func aGenerationThatIsNotWholeIsFound() {
         let times: [ClosedRange<UInt64>] = [1...9, 2...8, 3...7]
         #expect(flaw(arrivals([5, 5, 5], times)) == nil)
@@ -128,7 +128,7 @@ struct FleetHistoryTests {
         #expect(flaw(arrivals([5, 5, 6], times)) != nil, "one alone")
     }
 
-    @Test
+    @Test("An unanswered arrival counts for at most one barrier generation")
     func whoDiedAtABarrierMayHaveBeenLetGo() {
         let others = arrivals([5, 5], [1...9, 2...8])
         #expect(flaw(others, out: [Step(0, .barrier, .arrive, from: 3)]) == nil)
@@ -137,7 +137,7 @@ struct FleetHistoryTests {
         #expect(flaw(others, next, out: [Step(0, .barrier, .arrive, from: 3)]) != nil, "it came once")
     }
 
-    @Test
+    @Test("The history check detects a barrier that opens early or whose generations fall")
     func whoGoesBeforeAllAreThereIsFound() {
         #expect(flaw(arrivals([5, 5, 5], [1...9, 2...4, 5...7])) != nil)
         let (first, second): ([ClosedRange<UInt64>], [ClosedRange<UInt64>]) = (
@@ -152,7 +152,7 @@ struct FleetHistoryTests {
         [Step(0, .doubleBarrier, .arrive, at: came...entered), Step(0, .doubleBarrier, .end, at: done...left)]
     }
 
-    @Test
+    @Test("The history check detects an early entry to or exit from a double barrier")
     func whoEntersOrLeavesADoubleBarrierAloneIsFound() {
         let (first, second, third) = (visit(1, 4, 6, 8), visit(2, 5, 6, 9), visit(3, 6, 7, 10))
         #expect(flaw(first, second, third) == nil)
@@ -163,7 +163,7 @@ struct FleetHistoryTests {
         #expect(flaw(first, second, out: [Step(0, .doubleBarrier, .arrive, from: 3)]) == nil)
     }
 
-    @Test
+    @Test("The history check detects a latch that opens early")
     func aLatchThatOpensTooEarlyIsFound() {
         let steps = UInt64(FleetCall.steps)
         let counts = (0..<steps).map { Step(0, .latch, .countDown, gives: steps - $0 - 1, at: 2 * $0 + 1...2 * $0 + 2) }
@@ -177,7 +177,7 @@ struct FleetHistoryTests {
 
     // MARK: - Values
 
-    @Test
+    @Test("The history check detects a lost or repeated counter increment")
     func anAdditionThatIsLostOrRunsTwiceIsFound() {
         for sum: UInt64 in 1...3 {
             let second = [Step(0, .counter, .add, gives: sum, at: 3...4)]
@@ -187,7 +187,7 @@ struct FleetHistoryTests {
         }
     }
 
-    @Test(arguments: [FleetCall.Part.register, .map])
+    @Test("The history check detects a stale value", arguments: [FleetCall.Part.register, .map])
     func aValueThatIsNotTheLastIsFound(part: FleetCall.Part) {
         let put = Step(0, part, .put, 7, put: 1, gives: 3, at: 1...2)
         let replacement = Step(0, part, .replace, 7, put: 2, replacing: 3, gives: 4, at: 3...4)
@@ -216,7 +216,7 @@ struct FleetHistoryTests {
         Step(client, .queue, .finish, 9, at: time)
     }
 
-    @Test
+    @Test("The history check detects a lost, invented or duplicated queue item")
     func anItemThatIsLostOrDoneTwiceIsFound() {
         #expect(flaw([offer, take(1, 3...4), finish(1, 5...6)]) == nil)
         #expect(flaw([offer]) != nil, "it is lost")
@@ -228,7 +228,7 @@ struct FleetHistoryTests {
             flaw([offer, take(1, 3...4), finish(1, 5...6)], [take(2, 7...8), finish(2, 9...10)]) != nil, "done twice")
     }
 
-    @Test
+    @Test("A queue item may be taken again only if its first consumer may have lost it")
     func anItemThatComesBackIsGivenToAnother() {
         let other = [take(2, 9...10), finish(2, 11...12)]
         #expect(flaw([offer] + other, out: [take(1, 3...4)]) == nil)
@@ -250,7 +250,7 @@ struct FleetHistoryTests {
         [Step(9, .topic, hears: news.map { ($0, version: 0) }, at: began...20)]
     }
 
-    @Test
+    @Test("The history check detects missed, reordered, repeated and invented topic messages")
     func newsThatAreMissedOrInAnotherOrderAreFound() {
         #expect(flaw(messages, hears(1, 2, 3), hears(3, from: 5), out: hears(1, 2)) == nil)
         #expect(flaw(messages, hears(1, 3)) != nil, "one is missed")
@@ -262,7 +262,7 @@ struct FleetHistoryTests {
             flaw([messages[0]], [Step(9, .topic, hears: [(1, version: 0)], at: 0...0)]) != nil, "before it was said")
     }
 
-    @Test
+    @Test("The history check detects subscribers that disagree on the order")
     func readersThatHearAnotherOrderAreFound() {
         let two = (1...2).map { Step(UInt64($0), .topic, .publish, put: UInt64($0), at: 1...9) }
         #expect(flaw(two, hears(1, 2), hears(1, 2)) == nil)
@@ -272,7 +272,7 @@ struct FleetHistoryTests {
         #expect(flaw(three, hears(2, 1), hears(2, 3)) != nil)
     }
 
-    @Test
+    @Test("The history check detects a watcher that misses or invents a change")
     func aWatchOfAMapMissesNothing() {
         let puts = [
             Step(0, .map, .put, 7, put: 1, gives: 3, at: 1...2), Step(0, .map, .put, 8, put: 2, gives: 4, at: 3...4),

@@ -7,7 +7,7 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("The fleet's account of updates")
 struct FleetAccountTests {
     private func account(_ notes: (sequence: UInt64, attempt: UInt64)...) -> FleetAccount { account(notes) }
 
@@ -17,14 +17,14 @@ struct FleetAccountTests {
         return account
     }
 
-    @Test
+    @Test("Updates in sequence count as neither repeated nor skipped")
     func oneAfterTheOtherIsGood() {
         let account = account((1, 1), (2, 1), (3, 1))
         #expect(account.callers[7]?.sequence == 3)
         #expect(account.repeated == 0 && account.skipped == 0)
     }
 
-    @Test
+    @Test("An update that runs twice counts as repeated")
     func aSecondExecutionIsSeen() {
         #expect(account((1, 1), (1, 1)).repeated == 1)
         #expect(account((1, 1), (2, 1), (1, 1)).repeated == 1)
@@ -32,20 +32,20 @@ struct FleetAccountTests {
         #expect(account(many + [(1, 2)]).repeated == 1)
     }
 
-    @Test
+    @Test("A new attempt of a recent update does not count as repeated")
     func anotherAttemptIsNoSecondExecution() {
         let account = account((1, 1), (2, 1), (3, 1), (2, 2), (3, 2), (4, 2))
         #expect(account.repeated == 0 && account.skipped == 0)
     }
 
-    @Test
+    @Test("A gap in a caller's sequence counts as skipped updates")
     func whatIsMissingIsCounted() {
         let account = account((1, 1), (5, 1))
         #expect(account.skipped == 3)
         #expect(account.callers[7]?.sequence == 5)
     }
 
-    @Test
+    @Test("Each caller has its own sequence")
     func callersDoNotDisturbEachOther() {
         var account = FleetAccount()
         _ = account.note(1, attempt: 1, of: 1)
@@ -53,7 +53,7 @@ struct FleetAccountTests {
         #expect(account.repeated == 0)
     }
 
-    @Test
+    @Test("The account keeps the latest results, which depend on earlier updates")
     func resultsTellTheirPlace() {
         var (one, other) = (FleetAccount(), FleetAccount())
         let results = (1...20).map { one.note($0, attempt: 1, of: 7) }
@@ -63,20 +63,20 @@ struct FleetAccountTests {
     }
 }
 
-@Suite
+@Suite("The fleet's verdict")
 struct FleetVerdictTests {
     private func replica(_ sequences: [UInt64: UInt64], _ end: FleetEnd = FleetEnd()) -> FleetVerdict.Replica {
         FleetVerdict.Replica(name: "m", sequences: sequences, end: end)
     }
 
-    @Test
+    @Test("The verdict is good when every replica has every acknowledged update")
     func whatEveryReplicaHasIsGood() {
         let verdict = FleetVerdict([replica([1: 5, 2: 8]), replica([1: 6, 2: 8])], acknowledged: [(1, 5), (2, 8)])
         #expect(verdict.isGood)
         #expect(verdict.sentence == "13 updates were acknowledged, and each is on every replica exactly once.")
     }
 
-    @Test
+    @Test("An acknowledged update that one replica lacks counts as lost")
     func whatOneReplicaLacksIsLost() {
         let verdict = FleetVerdict([replica([1: 5, 2: 8]), replica([1: 5])], acknowledged: [(1, 5), (2, 8)])
         #expect(verdict.lost == 8)
@@ -84,7 +84,7 @@ struct FleetVerdictTests {
         #expect(verdict.sentence == "13 updates were acknowledged: 8 of them are lost, and 0 ran twice.")
     }
 
-    @Test
+    @Test("Skipped updates count as lost, and repeated updates as duplicated")
     func whatTheLedgersSawCounts() {
         let verdict = FleetVerdict(
             [replica([1: 5], FleetEnd(skipped: 2)), replica([1: 5], FleetEnd(repeated: 3))], acknowledged: [(1, 5)]
@@ -92,7 +92,7 @@ struct FleetVerdictTests {
         #expect(verdict.lost == 2 && verdict.duplicated == 3)
     }
 
-    @Test
+    @Test("A result that differs from the replica's counts as wrong")
     func aWrongResultIsSeen() {
         let (last, later) = (FleetUpdate(caller: 1, sequence: 5), FleetUpdate(caller: 1, sequence: 6))
         let replica = FleetVerdict.Replica(name: "m", sequences: [1: 6], results: [last: 70, later: 80])
@@ -102,7 +102,7 @@ struct FleetVerdictTests {
         #expect(verdict.sentence == "5 updates were acknowledged, and callers were told 1 wrong result.")
     }
 
-    @Test
+    @Test("Replicas with different hashes fail the verdict")
     func differentReplicasAreNamed() {
         let verdict = FleetVerdict(
             [replica([:], FleetEnd(hash: 1)), replica([:], FleetEnd(hash: 2))], acknowledged: [])
@@ -111,11 +111,11 @@ struct FleetVerdictTests {
     }
 }
 
-@Suite
+@Suite("The fleet's effect check")
 struct FleetEffectsTests {
     private let update = FleetUpdate(caller: 2, sequence: FleetEffects.updatesPerEffect)
 
-    @Test
+    @Test("An effect that is due must run at least once")
     func oneThatWasNotDoneIsMissed() {
         var effects = FleetEffects()
         #expect(effects.missing(of: [(2, FleetEffects.updatesPerEffect)]).isEmpty)
@@ -126,7 +126,7 @@ struct FleetEffectsTests {
         #expect(effects.flaw == nil)
     }
 
-    @Test
+    @Test("Two different effects with the same version are a flaw")
     func twoOfOneVersionAreWrong() {
         var (one, other) = (FleetEffects(), FleetEffects())
         one.note(update, version: 7)
@@ -136,30 +136,35 @@ struct FleetEffectsTests {
     }
 }
 
-@Suite
+@Suite("Fleet messages")
 struct FleetMessageTests {
-    @Test(arguments: [
-        FleetMessage.begins(descriptor: 9), .view(FleetView(number: 3, rank: 1, members: 4)),
-        .caller(.max, sequence: 17), .result(FleetUpdate(caller: 1, sequence: 2), 3),
-        .effect(FleetUpdate(caller: 1, sequence: 2), version: 3), .end(FleetEnd(hash: .max, repeated: 1, skipped: 2)),
-        .call(
-            1 << 32 | 7, FleetCall(part: .office, action: .release, name: 9, argument: 1, value: 2, version: .max),
-            time: .max),
-        .answer(5, FleetAnswer(output: 6, version: 8), time: 7),
-    ])
+    @Test(
+        "A fleet message survives a round trip through its text line",
+        arguments: [
+            FleetMessage.begins(descriptor: 9), .view(FleetView(number: 3, rank: 1, members: 4)),
+            .caller(.max, sequence: 17), .result(FleetUpdate(caller: 1, sequence: 2), 3),
+            .effect(FleetUpdate(caller: 1, sequence: 2), version: 3),
+            .end(FleetEnd(hash: .max, repeated: 1, skipped: 2)),
+            .call(
+                1 << 32 | 7, FleetCall(part: .office, action: .release, name: 9, argument: 1, value: 2, version: .max),
+                time: .max),
+            .answer(5, FleetAnswer(output: 6, version: 8), time: 7),
+        ])
     func survivesBeingWrittenAndRead(message: FleetMessage) {
         #expect(FleetMessage(message.line) == message)
     }
 
-    @Test(arguments: ["", "warning: slow", "#lockstep-fleet", "#lockstep-fleet view number=1", "#lockstep-fleet x a=1"])
+    @Test(
+        "A log line or a malformed line is not parsed as a fleet message",
+        arguments: ["", "warning: slow", "#lockstep-fleet", "#lockstep-fleet view number=1", "#lockstep-fleet x a=1"])
     func leavesOtherLinesToTheLog(line: String) {
         #expect(FleetMessage(line) == nil)
     }
 }
 
-@Suite
+@Suite("The fleet's shared progress record")
 struct FleetSheetTests {
-    @Test
+    @Test("A reader sees each caller's acknowledged updates and results")
     func theParentReadsWhatAMemberWrites() throws {
         let sheet = try FleetSheet()
         var reading = try FleetReading(of: getpid(), descriptor: sheet.descriptor)
@@ -173,7 +178,7 @@ struct FleetSheetTests {
         #expect(reading.longestPause(endingAfter: lockstep_monotonic_ns()) == 0)
     }
 
-    @Test
+    @Test("A pause between acknowledgments is reported once")
     func pausesAreToldOnce() throws {
         let sheet = try FleetSheet()
         var reading = try FleetReading(of: getpid(), descriptor: sheet.descriptor)

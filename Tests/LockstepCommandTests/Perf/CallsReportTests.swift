@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("The report of perf calls")
 struct CallsReportTests {
     private let setup = CallsSetup(members: 2, callers: 1, mode: .awaited, caller: .task, seconds: 5)
 
@@ -28,7 +28,7 @@ struct CallsReportTests {
         }
     }
 
-    @Test
+    @Test("The calls report prints its figures as JSON")
     func jsonHasEveryFigure() throws {
         let expected = """
             {"members":2,"callers":1,"mode":"awaited","caller":"task","pollers":1,"fabric":"shared-memory",\
@@ -43,7 +43,7 @@ struct CallsReportTests {
         #expect(line.hasPrefix(expected), "\(line)")
     }
 
-    @Test
+    @Test("The calls report prints its figures as a table")
     func theTableNamesEveryFigure() throws {
         let lines = try CallsReport(setup, reports()).text.split(separator: "\n")
         #expect(lines[0] == "Two members, one of them calls: calls of three integers from tasks, each awaited.")
@@ -62,13 +62,13 @@ struct CallsReportTests {
         return try #require(throws: ProgramFailure.self) { try CallsReport(setup, reports) }.description
     }
 
-    @Test
+    @Test("The calls report fails if a member's checksum differs")
     func whatIsNotExecutedIsAnError() throws {
         let sentence = try failure { $0.received.sum += 1 }
         #expect(sentence.hasPrefix("The member m1 executed 500 calls with the sum "), "\(sentence)")
     }
 
-    @Test
+    @Test("The calls report fails if replica states differ")
     func differentStatesAreAnError() throws {
         let sentence = try failure { $0.state = 4 }
         let expected = """
@@ -77,16 +77,16 @@ struct CallsReportTests {
         #expect(sentence == expected)
     }
 
-    @Test
+    @Test("The calls report fails if a member missed a raw message")
     func lostRawMessagesAreAnError() throws {
         let sentence = try failure { $0.ring.messages -= 1 }
         #expect(sentence.hasPrefix("Of raw messages the member m1 had 999 messages"), "\(sentence)")
     }
 }
 
-@Suite
+@Suite("Arguments of measured calls")
 struct CallNumbersTests {
-    @Test
+    @Test("Most measured calls have distinct checksums")
     func callsDiffer() {
         let sums = (0..<UInt64(1000)).map { number in
             let (a, b, c) = CallNumbers.arguments(of: number)

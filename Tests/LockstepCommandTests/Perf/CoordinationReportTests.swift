@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("The report of perf coordination")
 struct CoordinationReportTests {
     private func figures(rank: UInt64, turns: UInt64 = 0, killed: UInt64 = 0, elected: UInt64 = 0)
         -> CoordinationFigures
@@ -17,14 +17,14 @@ struct CoordinationReportTests {
         )
     }
 
-    @Test
+    @Test("Coordination figures survive a round trip through their text line")
     func figuresAreOneLine() {
         let message = PerfMessage.coordination(figures(rank: 2, turns: 5, killed: 7, elected: 9))
         #expect(PerfMessage(message.line) == message)
         #expect(PerfMessage(message.line.replacing("elected=9", with: "")) == nil)
     }
 
-    @Test
+    @Test("The handover rate counts the turns of all members")
     func turnsOfAllMembersCountTogether() {
         let trials = [0, 1].map { _ in [figures(rank: 0, turns: 100), figures(rank: 1, turns: 300)] }
         let report = CoordinationReport(.handover, trials)
@@ -34,7 +34,7 @@ struct CoordinationReportTests {
         #expect(CoordinationReport(.handover, [[]]).turnsPerSecond == 0)
     }
 
-    @Test
+    @Test("Failover time runs from the kill to the first new leader")
     func aFailoverEndsWithTheFirstWhoIsElected() {
         let trials = [
             [figures(rank: 0, killed: 1000), figures(rank: 1, elected: 9000), figures(rank: 2, elected: 5000)],
@@ -43,7 +43,7 @@ struct CoordinationReportTests {
         #expect(CoordinationReport(.election, trials).failovers == [4000])
     }
 
-    @Test(arguments: Primitive.allCases)
+    @Test("Every coordination primitive has a table and a JSON report", arguments: Primitive.allCases)
     func everyPrimitiveHasATable(primitive: Primitive) {
         let report = CoordinationReport(
             primitive, [[figures(rank: 0, turns: 10, killed: 1), figures(rank: 1, elected: 3)]])

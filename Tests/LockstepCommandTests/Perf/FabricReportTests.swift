@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("The report of perf fabric")
 struct FabricReportTests {
     private func setup(_ fabric: PerfFabric = .tcp) -> WriteSetup {
         WriteSetup(size: 64, bulkSize: 1000, seconds: 3, fabric: fabric)
@@ -28,7 +28,7 @@ struct FabricReportTests {
         return figures
     }
 
-    @Test
+    @Test("The fabric report takes bandwidth and latency from the writer's figures")
     func theWriterTells() throws {
         let report = try FabricReport(setup(), [[.writes(reader)], [.writes(writer)]])
         #expect(report.bytesPerSecond == 2e9)
@@ -36,7 +36,7 @@ struct FabricReportTests {
         #expect(report.looking.p50 == 1 && report.sleeping.p50 == 5)
     }
 
-    @Test
+    @Test("The fabric report prints its figures as JSON")
     func jsonHasEveryFigure() throws {
         let line = try FabricReport(setup(), [[.writes(writer)], [.writes(reader)]]).json.line
         #expect(line.hasPrefix(#"{"fabric":"tcp","size":64,"bulkSize":1000,"pollers":1,"seconds":3.000,"#), "\(line)")
@@ -50,7 +50,7 @@ struct FabricReportTests {
         }
     }
 
-    @Test
+    @Test("The fabric report prints its figures as a table")
     func theTableNamesEveryFigure() throws {
         let lines = try FabricReport(setup(.verbs), [[.writes(writer)], [.writes(reader)]]).text.split(separator: "\n")
         let heading =
@@ -62,7 +62,7 @@ struct FabricReportTests {
         #expect(lines[4] == "RDMA              1.250 requests, 0.250 doorbells a large write")
     }
 
-    @Test
+    @Test("The fabric report fails if the reader's checksum differs")
     func whatIsSeenMustBeWhatWasWritten() {
         var other = reader
         other.writes.sum += 1
@@ -73,7 +73,7 @@ struct FabricReportTests {
         #expect(error?.description.contains(words) == true, "\(error?.description ?? "")")
     }
 
-    @Test
+    @Test("The fabric report requires one writer and one reader")
     func bothMustReport() {
         for messages in [
             [[PerfMessage.writes(writer)]], [[.writes(writer)], []], [[.writes(writer)], [.writes(writer)]],
@@ -83,9 +83,9 @@ struct FabricReportTests {
     }
 }
 
-@Suite
+@Suite("The setup of perf fabric")
 struct WriteSetupTests {
-    @Test(arguments: [(8, 128), (1 << 16, 128), (1 << 20, 8), (4 << 20, 2)])
+    @Test("Writes in flight fit the region", arguments: [(8, 128), (1 << 16, 128), (1 << 20, 8), (4 << 20, 2)])
     func writesOnTheirWayFitTheMemory(bulkSize: Int, slots: Int) {
         let setup = WriteSetup(size: 64, bulkSize: bulkSize, seconds: 3, fabric: .verbs)
         #expect(setup.slots == slots)
@@ -94,7 +94,7 @@ struct WriteSetupTests {
         #expect(setup.regionBytes >= setup.ringBytes + setup.size)
     }
 
-    @Test
+    @Test("Rounds of at most one second add up to the requested time")
     func thePartsTakeTheWholeTimeAndNoneIsLong() {
         for seconds in [0.5, 3, 100] {
             let setup = WriteSetup(size: 64, bulkSize: 64, seconds: seconds)

@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("The report of perf failover")
 struct FailoverReportTests {
     /// Pauses of 1 to `count` milliseconds, the longest first.
     private func report(_ count: UInt64, state: Int = 0) -> FailoverReport {
@@ -16,13 +16,15 @@ struct FailoverReportTests {
         )
     }
 
-    @Test(arguments: [(1, "1.00", "1.00"), (2, "1.00", "2.00"), (50, "25.0", "50.0"), (100, "50.0", "99.0")])
+    @Test(
+        "A failover percentile is the pause that this share of trials does not exceed",
+        arguments: [(1, "1.00", "1.00"), (2, "1.00", "2.00"), (50, "25.0", "50.0"), (100, "50.0", "99.0")])
     func aPercentileIsWhatSoManyTrialsDoNotExceed(trials: UInt64, p50: String, p99: String) {
         let text = report(trials).text
         #expect(text.contains("pause     p50 \(p50) ms   p99 \(p99) ms "), "\(text)")
     }
 
-    @Test
+    @Test("The failover report prints its figures as JSON")
     func jsonHasEveryFigure() {
         let expected = """
             {"kind":"leader","members":3,"stateBytes":4096,"trials":3,\
@@ -34,7 +36,7 @@ struct FailoverReportTests {
         #expect(line.hasPrefix(expected), "\(line)")
     }
 
-    @Test
+    @Test("The failover report prints its figures as a table")
     func theTableNamesEveryFigure() {
         let lines = report(3, state: 4096).text.split(separator: "\n")
         #expect(lines[0] == "Three members, with 4,096 bytes of state: the leader was killed three times.")

@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("Benchmark payloads")
 struct PayloadTests {
     /// A message and the sum that its writer has.
     private func message(size: Int, number: UInt64) -> (bytes: [UInt8], sum: UInt64) {
@@ -16,7 +16,9 @@ struct PayloadTests {
         return (bytes, sum)
     }
 
-    @Test(arguments: [0, 1, 7, 8, 9, 15, 16, 63, 64, 65, 1000, 4096])
+    @Test(
+        "The reader and the writer of a payload compute the same checksum",
+        arguments: [0, 1, 7, 8, 9, 15, 16, 63, 64, 65, 1000, 4096])
     func readersAndWriterHaveTheSameSum(size: Int) {
         for number in [0, 1, 12_345, UInt64.max] {
             let (bytes, sum) = message(size: size, number: number)
@@ -24,7 +26,7 @@ struct PayloadTests {
         }
     }
 
-    @Test(arguments: [1, 8, 13, 64, 100])
+    @Test("Changing any byte of a payload changes its checksum", arguments: [1, 8, 13, 64, 100])
     func everyByteCounts(size: Int) {
         let (bytes, sum) = message(size: size, number: 7)
         for index in bytes.indices {
@@ -34,12 +36,13 @@ struct PayloadTests {
         }
     }
 
-    @Test
+    @Test("Payloads with different numbers differ")
     func messagesDiffer() {
         #expect(message(size: 64, number: 1).bytes != message(size: 64, number: 2).bytes)
     }
 
-    @Test(arguments: [(0, 8), (8, 8), (10, 16), (24, 24)])
+    @Test(
+        "A batch of payloads has the checksum of its single messages", arguments: [(0, 8), (8, 8), (10, 16), (24, 24)])
     func messagesBehindEachOtherAreAsSingleOnes(size: Int, stride: Int) {
         var bytes = [UInt8](repeating: 0xFF, count: 5 * stride)
         let written = bytes.withUnsafeMutableBytes {

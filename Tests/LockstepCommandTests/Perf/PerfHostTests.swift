@@ -10,12 +10,12 @@ import Testing
 @testable import LockstepFleet
 
 /// Members that are started by hand, as on several hosts. Here they are on one, with a port each.
-@Suite(.serialized)
+@Suite("Measurements across hosts", .serialized)
 struct PerfHostTests {
     private let cluster = "hosts-\(UInt64.random(in: .min ... .max))"
     private let names = ["a", "b", "c"]
 
-    @Test
+    @Test("Separately started members measure multicast, and one prints the report")
     func theFirstOneGathersWhatAllHaveFound() async throws {
         let members = try start(["multicast", "--members", "3", "--fabric", "tcp", "--seconds", "0.3", "--json"])
         let reports = try await finish(members)
@@ -27,7 +27,7 @@ struct PerfHostTests {
         }
     }
 
-    @Test
+    @Test("Separately started members measure calls and print one report")
     func callsAreMeasuredToo() async throws {
         let members = try start(
             ["calls", "--members", "2", "--fabric", "tcp", "--seconds", "0.3", "--caller", "task", "--json"], count: 2)
@@ -35,7 +35,7 @@ struct PerfHostTests {
         #expect(lines.count { $0.hasPrefix(#"{"members":2,"callers":2,"#) } == 1, "\(lines)")
     }
 
-    @Test
+    @Test("Members started with different options fail and name the difference")
     func whoMeasuresSomethingElseIsSaid() async throws {
         let members = try start(["fabric", "--fabric", "tcp", "--seconds", "0.3"], count: 2) { number in
             ["--size", number == 0 ? "8" : "16"]
@@ -49,7 +49,7 @@ struct PerfHostTests {
         }
     }
 
-    @Test(arguments: [2, 3])
+    @Test("A measurement fails on the remaining members when one is killed", arguments: [2, 3])
     func theOthersDoNotWaitForOneThatIsLost(count: Int) async throws {
         let members = try start(
             ["multicast", "--members", "\(count)", "--fabric", "tcp", "--seconds", "1000", "--json"], count: count)
@@ -70,7 +70,7 @@ struct PerfHostTests {
     }
 
     #if TLS
-        @Test
+        @Test("A measurement across hosts uses TLS by default")
         func certificatesProtectThemUnlessSomethingElseIsAskedFor() async throws {
             let credentials = try PerfCredentials(cluster, members: names)
             let members = try start(["fabric", "--seconds", "0.3", "--json"], count: 2) { number in
@@ -80,7 +80,7 @@ struct PerfHostTests {
             #expect(lines.count { $0.hasPrefix(#"{"fabric":"tls","size":64,"#) } == 1, "\(lines)")
         }
 
-        @Test
+        @Test("A member without credentials says where it looked for them")
         func whoHasNoCertificateIsTold() async throws {
             let member = try start(["fabric"], count: 1)[0]
             let (status, lines) = try await member.finish(within: patience)

@@ -5,9 +5,9 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("Perf messages")
 struct PerfMessageTests {
-    @Test
+    @Test("A perf message survives a round trip through its text line")
     func survivesBeingWrittenAndRead() {
         var round = RoundFigures()
         round.round = 3
@@ -26,18 +26,20 @@ struct PerfMessageTests {
         }
     }
 
-    @Test(arguments: [
-        "", "warning: slow", "#lockstep-perf", "#lockstep-perf round round=1", "#lockstep-perf dance a=1",
-        "#lockstep-demo limits rank=1",
-    ])
+    @Test(
+        "A log line or a malformed line is not parsed as a perf message",
+        arguments: [
+            "", "warning: slow", "#lockstep-perf", "#lockstep-perf round round=1", "#lockstep-perf dance a=1",
+            "#lockstep-demo limits rank=1",
+        ])
     func leavesOtherLinesToTheLog(line: String) {
         #expect(PerfMessage(line) == nil)
     }
 }
 
-@Suite
+@Suite("The schedule of perf multicast")
 struct MulticastPlanTests {
-    @Test
+    @Test("The multicast rounds add up to the requested time")
     func theRoundsTakeTheWholeTime() {
         let slices = MulticastPlan(seconds: 10).slices(round: 1)
         #expect(slices.multicast * Int64(MulticastPlan.rounds) == 10_000_000_000)
@@ -47,14 +49,14 @@ struct MulticastPlanTests {
         #expect(MulticastPlan(seconds: 10).slices(round: 0).multicast == slices.multicast / 5)
     }
 
-    @Test
+    @Test("Every phase of a very short measurement lasts over a millisecond")
     func noPartIsTooShortToMeasure() {
         let slices = MulticastPlan(seconds: 0.000_001).slices(round: 0)
         for part in [slices.ringLimit, slices.multicast, slices.wakeLimit, slices.latency] { #expect(part > 1_000_000) }
     }
 }
 
-@Suite
+@Suite("The setup of perf multicast")
 struct MulticastSetupTests {
     private func setup(size: Int, ringBytes: Int = 1 << 20) -> MulticastSetup {
         MulticastSetup(
@@ -62,7 +64,7 @@ struct MulticastSetupTests {
         )
     }
 
-    @Test(arguments: [0, 8, 100, 1 << 18 - 16])
+    @Test("A batch takes at most a quarter of the ring", arguments: [0, 8, 100, 1 << 18 - 16])
     func aBatchIsAQuarterOfTheRing(size: Int) {
         let setup = setup(size: size)
         #expect(setup.batch >= 1)
@@ -70,17 +72,19 @@ struct MulticastSetupTests {
         #expect(setup.markSize != size)
     }
 
-    @Test(arguments: [(1, 8), (2, 4), (3, 2), (4, 2), (5, 1), (64, 1)])
+    @Test(
+        "The default ring shrinks as the number of senders grows",
+        arguments: [(1, 8), (2, 4), (3, 2), (4, 2), (5, 1), (64, 1)])
     func sendersShareTheCaches(senders: Int, mebibytes: Int) {
         #expect(MulticastSetup.ringBytes(senders: senders) == mebibytes << 20)
     }
 
-    @Test
+    @Test("The region grows to hold large rings")
     func theRegionHoldsEverything() {
         #expect(setup(size: 8, ringBytes: 1 << 30).regionBytes > 2 << 30)
     }
 
-    @Test
+    @Test("The sender count is 'all', 'one' or a number")
     func sendersAreAllOneOrANumber() {
         #expect(SenderCount(argument: "all")?.count(of: 5) == 5)
         #expect(SenderCount(argument: "one")?.count(of: 5) == 1)
@@ -89,9 +93,9 @@ struct MulticastSetupTests {
     }
 }
 
-@Suite
+@Suite("Process memory")
 struct ProcessMemoryTests {
-    @Test
+    @Test("Memory use is parsed from the kernel's process status")
     func readsTheLinesOfTheKernel() {
         let status = "Name:\tlockstep\nVmRSS:\t    2048 kB\nRssAnon:\t 100 kB\nRssFile:\t 900 kB\nRssShmem:\t 28 kB\n"
         let memory = ProcessMemory(status: status)
@@ -101,9 +105,9 @@ struct ProcessMemoryTests {
     }
 }
 
-@Suite
+@Suite("JSON output")
 struct JSONTextTests {
-    @Test
+    @Test("A JSON value is printed on one line, with escapes and with null for NaN")
     func writesEveryKindOfValue() {
         let value = JSONText.object([
             "a": .integer(1), "b": .number(2.5, digits: 2), "c": .text("say \"no\"\n"),

@@ -3,16 +3,18 @@ import LockstepTesting
 import Testing
 
 /// The built program, with real processes. One at a time: each starts several.
-@Suite(.serialized)
+@Suite("The perf command", .serialized)
 struct PerfProcessTests {
-    @Test(arguments: [
-        ["--members", "3"],
-        ["--members", "3", "--senders", "one", "--size", "10"],
-        ["--members", "3", "--senders", "2", "--size", "0", "--groups", "4"],
-        ["--members", "3", "--pollers", "2", "--groups", "4"],
-        ["--members", "2", "--order", "none", "--size", "5000"],
-        ["--members", "2", "--ring-bytes", "4096", "--size", "1008"],
-    ])
+    @Test(
+        "`perf multicast` reports throughput, latency and their limits",
+        arguments: [
+            ["--members", "3"],
+            ["--members", "3", "--senders", "one", "--size", "10"],
+            ["--members", "3", "--senders", "2", "--size", "0", "--groups", "4"],
+            ["--members", "3", "--pollers", "2", "--groups", "4"],
+            ["--members", "2", "--order", "none", "--size", "5000"],
+            ["--members", "2", "--ring-bytes", "4096", "--size", "1008"],
+        ])
     func everyMemberReceivesWhatIsSent(arguments: [String]) async throws {
         let json = try await measure(["multicast", "--seconds", "0.3", "--json"] + arguments)
         for key in [
@@ -23,10 +25,12 @@ struct PerfProcessTests {
         }
     }
 
-    @Test(arguments: [
-        ["--fabric", "shared-memory"], ["--fabric", "tcp", "--size", "8"], ["--bulk-size", "4194304"],
-        ["--pollers", "4"],
-    ])
+    @Test(
+        "`perf fabric` reports latency and bandwidth",
+        arguments: [
+            ["--fabric", "shared-memory"], ["--fabric", "tcp", "--size", "8"], ["--bulk-size", "4194304"],
+            ["--pollers", "4"],
+        ])
     func writesAreMeasured(arguments: [String]) async throws {
         let json = try await measure(["fabric", "--seconds", "0.3", "--json"] + arguments)
         for key in [
@@ -37,13 +41,15 @@ struct PerfProcessTests {
         }
     }
 
-    @Test(arguments: [
-        ["--members", "3"],
-        ["--members", "2", "--caller", "task"],
-        ["--members", "3", "--caller", "poller", "--pollers", "2"],
-        ["--members", "3", "--mode", "awaited", "--callers", "2"],
-        ["--members", "2", "--mode", "awaited", "--caller", "task"],
-    ])
+    @Test(
+        "`perf calls` reports calls beside raw messages",
+        arguments: [
+            ["--members", "3"],
+            ["--members", "2", "--caller", "task"],
+            ["--members", "3", "--caller", "poller", "--pollers", "2"],
+            ["--members", "3", "--mode", "awaited", "--callers", "2"],
+            ["--members", "2", "--mode", "awaited", "--caller", "task"],
+        ])
     func everyMemberExecutesWhatIsCalled(arguments: [String]) async throws {
         let json = try await measure(["calls", "--seconds", "0.3", "--json"] + arguments)
         for key in [
@@ -54,12 +60,14 @@ struct PerfProcessTests {
         }
     }
 
-    @Test(arguments: [
-        ("lock", ["p50", "p99", "acquireNanoseconds", "crowdedAcquireNanoseconds"]),
-        ("handover", ["handoversPerSecond"]),
-        ("barrier", ["p50", "p99"]),
-        ("election", ["resignNanoseconds", "killNanoseconds"]),
-    ])
+    @Test(
+        "`perf coordination` reports figures for each primitive",
+        arguments: [
+            ("lock", ["p50", "p99", "acquireNanoseconds", "crowdedAcquireNanoseconds"]),
+            ("handover", ["handoversPerSecond"]),
+            ("barrier", ["p50", "p99"]),
+            ("election", ["resignNanoseconds", "killNanoseconds"]),
+        ])
     func membersShareByName(primitive: String, keys: [String]) async throws {
         let json = try await measure(
             ["coordination", "--primitive", primitive, "--clients", "30", "--seconds", "0.3", "--json"])
@@ -67,7 +75,7 @@ struct PerfProcessTests {
         #expect(!json.contains(":0,") && !json.contains(":[]"), "\(json)")
     }
 
-    @Test
+    @Test("`perf calls` prints a table by default")
     func callsPrintATableForPeople() async throws {
         let run = try await CommandRun("perf", "calls", "--members", "2", "--seconds", "0.3")
         #expect(run.status == .code(0), "\(run.text)")
@@ -77,7 +85,7 @@ struct PerfProcessTests {
         }
     }
 
-    @Test
+    @Test("`perf multicast` with one member reports no ring or wake limit")
     func oneMemberHasNoLimits() async throws {
         let json = try await measure(["multicast", "--members", "1", "--seconds", "0.3", "--json"])
         #expect(try #require(number("messages", in: json)) > 0)
@@ -85,7 +93,7 @@ struct PerfProcessTests {
         #expect(json.contains(#""wakeLimitNanoseconds":null"#))
     }
 
-    @Test
+    @Test("`perf multicast` prints a table by default")
     func printsATableForPeople() async throws {
         let run = try await CommandRun("perf", "multicast", "--members", "2", "--seconds", "0.3")
         #expect(run.status == .code(0), "\(run.text)")
@@ -95,7 +103,7 @@ struct PerfProcessTests {
         }
     }
 
-    @Test
+    @Test("`perf idle` reports processor and memory use")
     func idleNodesAreMeasured() async throws {
         let json = try await measure(["idle", "--members", "2", "--groups", "3", "--seconds", "0.3", "--json"])
         #expect(number("members", in: json) == 2)
@@ -103,7 +111,7 @@ struct PerfProcessTests {
         #expect(try #require(number("residentMegabytesPerNode", in: json)) > 1)
     }
 
-    @Test(arguments: ["bytes", "map"])
+    @Test("`perf transfer` reports how fast a new member gets the state", arguments: ["bytes", "map"])
     func aNewcomerGetsTheState(shape: String) async throws {
         let json = try await measure(
             ["transfer", "--shape", shape, "--state", "100000", "--trials", "2", "--json"])
@@ -113,7 +121,9 @@ struct PerfProcessTests {
         }
     }
 
-    @Test(arguments: ["kill", "leader", "stop", "leave", "join"])
+    @Test(
+        "`perf failover` reports pauses, and no update is lost or duplicated",
+        arguments: ["kill", "leader", "stop", "leave", "join"])
     func theOthersGoOnWithEveryUpdate(kind: String) async throws {
         let json = try await measure(["failover", "--kind", kind, "--trials", "2", "--state", "100000", "--json"])
         #expect(json.hasPrefix(#"{"kind":"\#(kind)","members":3,"stateBytes":100000,"trials":2,"#), "\(json)")
@@ -123,7 +133,7 @@ struct PerfProcessTests {
         }
     }
 
-    @Test
+    @Test("A measurement reports a killed member and ends the others")
     func aKilledMemberIsAnError() async throws {
         let perf = try CommandRun.start(["perf", "multicast", "--members", "3", "--seconds", "1000", "--json"])
         let members = try await members(of: perf, count: 3)
@@ -136,7 +146,7 @@ struct PerfProcessTests {
         expectGone(members)
     }
 
-    @Test
+    @Test("Interrupting a measurement ends its members without output")
     func anInterruptionEndsTheMembers() async throws {
         let perf = try CommandRun.start(["perf", "idle", "--members", "2", "--seconds", "1000"])
         let members = try await members(of: perf, count: 2)

@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("The report of perf multicast")
 struct MulticastReportTests {
     private func setup(members: Int = 2) -> MulticastSetup {
         MulticastSetup(
@@ -35,7 +35,7 @@ struct MulticastReportTests {
         }
     }
 
-    @Test
+    @Test("The multicast report computes rates from the members' figures")
     func ratesUseTheSlowestMember() throws {
         let report = try MulticastReport(setup(), reports())
         #expect(report.messages == 5_000)
@@ -47,7 +47,7 @@ struct MulticastReportTests {
         #expect(report.wakeLimit?.p50 == 1)
     }
 
-    @Test
+    @Test("The multicast report prints its figures as one line of JSON")
     func jsonHasEveryFigure() throws {
         let line = try MulticastReport(setup(), reports()).json.line
         let beginning = #"{"members":2,"senders":2,"size":100,"groups":1,"order":"total","ringBytes":1048576,"#
@@ -63,7 +63,7 @@ struct MulticastReportTests {
         #expect(!line.contains("\n"))
     }
 
-    @Test
+    @Test("The multicast report of one member omits the limits")
     func aSingleMemberHasNoLimits() throws {
         let report = try MulticastReport(setup(members: 1), reports(members: 1))
         for key in ["ringLimitMessagesPerSecond", "ringLimitRatio", "wakeLimitNanoseconds"] {
@@ -73,7 +73,7 @@ struct MulticastReportTests {
         #expect(!report.text.contains("bare"))
     }
 
-    @Test
+    @Test("The multicast report prints its figures as a table")
     func theTableNamesEveryFigure() throws {
         let lines = try MulticastReport(setup(), reports()).text.split(separator: "\n")
         let heading = "Two members, all send: messages of 100 bytes in one order, rings of 1,048,576 bytes."
@@ -84,7 +84,7 @@ struct MulticastReportTests {
         #expect(lines[4] == "bare wake   p50 1 ns   p99 2 ns")
     }
 
-    @Test
+    @Test("The multicast report fails if a member's checksum differs")
     func whatIsNotReceivedIsAnError() throws {
         var reports = reports()
         guard case .round(var figures) = reports[1][2] else { return }
@@ -95,7 +95,7 @@ struct MulticastReportTests {
         #expect(error.description.contains("in round 2, and not 1,000 with the sum "), "\(error)")
     }
 
-    @Test
+    @Test("The multicast report fails if the bare ring lost a message")
     func whatIsReadFromTheRingIsCompared() throws {
         var reports = reports()
         guard case .round(var figures) = reports[1][0] else { return }
@@ -105,7 +105,7 @@ struct MulticastReportTests {
         #expect(error.description.hasPrefix("In the bare ring the member m1 had 3,999 messages"), "\(error)")
     }
 
-    @Test
+    @Test("The multicast report fails if a member's round is missing")
     func aMissingRoundIsAnError() throws {
         var reports = reports()
         reports[1].remove(at: 3)
@@ -113,7 +113,7 @@ struct MulticastReportTests {
     }
 }
 
-@Suite
+@Suite("The report of perf idle")
 struct IdleReportTests {
     private let report = IdleReport(
         groups: 2, seconds: 10,
@@ -129,7 +129,7 @@ struct IdleReportTests {
         ]
     )
 
-    @Test
+    @Test("The idle report prints its figures as JSON")
     func jsonHasTheMostOfAllNodes() {
         let expected = """
             {"members":2,"groups":2,"seconds":10.000,"cpuPercentPerNode":0.0200,"residentMegabytesPerNode":9.00,\
@@ -138,7 +138,7 @@ struct IdleReportTests {
         #expect(report.json.line == expected)
     }
 
-    @Test
+    @Test("The idle report's table shows the highest use of any node")
     func theTextSaysTheSame() {
         let lines = report.text.split(separator: "\n")
         #expect(lines[0] == "Two nodes with two groups rested for 10.0 s. The one that used the most:")

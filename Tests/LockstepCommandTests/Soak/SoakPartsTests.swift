@@ -6,7 +6,7 @@ import Testing
 @testable import LockstepDemo
 @testable import LockstepFleet
 
-@Suite
+@Suite("Fault waves of the soak test")
 struct SoakWaveTests {
     private func waves(members: Int, isOverTCP: Bool = false, seeds: UInt64 = 500) -> [SoakWave] {
         (0..<seeds).map { seed in
@@ -15,7 +15,7 @@ struct SoakWaveTests {
         }
     }
 
-    @Test(arguments: 1...7)
+    @Test("A wave leaves a majority of the living members, even counting joiners", arguments: 1...7)
     func aMajorityOfTheLivingGoesOnWhateverTheNewcomersDo(members: Int) {
         for wave in waves(members: members) where wave.steps.contains(where: { $0.event != .join }) {
             let joining = wave.steps.count { $0.event == .join }
@@ -25,7 +25,7 @@ struct SoakWaveTests {
         }
     }
 
-    @Test(arguments: 2...7)
+    @Test("A wave affects each member at most once", arguments: 2...7)
     func nothingHappensTwiceToOneMember(members: Int) {
         for wave in waves(members: members) {
             let victims = wave.steps.compactMap(\.event.victim)
@@ -34,7 +34,7 @@ struct SoakWaveTests {
         }
     }
 
-    @Test
+    @Test("A wave resumes every member that it stops")
     func whoIsStoppedGoesOnLater() {
         for wave in waves(members: 5) {
             for (place, step) in wave.steps.enumerated() {
@@ -45,7 +45,7 @@ struct SoakWaveTests {
         }
     }
 
-    @Test
+    @Test("Waves include joins, and kill, stop or remove members of every rank")
     func everythingHappensSometimes() {
         let events = waves(members: 5).flatMap(\.steps).map(\.event)
         for rank in 0..<5 {
@@ -60,7 +60,7 @@ struct SoakWaveTests {
         }
     }
 
-    @Test(arguments: 3...7)
+    @Test("A wave over TCP leaves a majority of all members", arguments: 3...7)
     func ofHostsAMajorityStaysWhateverDies(members: Int) {
         let waves = waves(members: members, isOverTCP: true)
         for wave in waves where wave.steps.contains(where: { $0.event != .join }) {
@@ -71,7 +71,7 @@ struct SoakWaveTests {
         #expect(waves.flatMap(\.steps).contains { $0.event == .cut(0) })
     }
 
-    @Test
+    @Test("The same seed gives the same wave")
     func aSeedGivesTheSameWave() {
         #expect(waves(members: 5, seeds: 50) == waves(members: 5, seeds: 50))
     }
@@ -81,7 +81,7 @@ extension SoakWave.Step {
     fileprivate var isKill: Bool { if case .kill = event { true } else { false } }
 }
 
-@Suite
+@Suite("The soak report")
 struct SoakReportTests {
     private let counts = SoakCounts(kills: 4, stops: 3, leaves: 2, joins: 1)
 
@@ -89,7 +89,7 @@ struct SoakReportTests {
         FleetVerdict([FleetVerdict.Replica(name: "m0", sequences: [1: 70])], acknowledged: [(1, 70 + lost)])
     }
 
-    @Test
+    @Test("The soak report sums the counts of its clusters")
     func addsUpClusters() {
         var report = SoakReport(members: 5, seed: 9)
         report.add(counts, story: [], verdict())
@@ -109,14 +109,14 @@ struct SoakReportTests {
         )
     }
 
-    @Test
+    @Test("The soak report mentions false suspicions")
     func saysThatTheHostIsTooBusy() {
         var report = SoakReport(members: 5, seed: 9)
         report.add(SoakCounts(falseSuspicions: 2), story: [], verdict())
         #expect(report.text.contains("Two times a member was left out to which nothing was done"))
     }
 
-    @Test
+    @Test("A failed soak report gives the seed, the events and the command to repeat it")
     func tellsWhatWentWrongAndHowToSeeItAgain() {
         var report = SoakReport(members: 5, seed: 9, options: " --tcp")
         report.add(counts, story: [], verdict())

@@ -3,23 +3,23 @@ import Glibc
 import Testing
 
 /// The libraries that this program was built with. `scripts/setup` installs their headers.
-@Suite("The build")
+@Suite("System libraries")
 struct LibrariesTests {
-    @Test("has RDMA, the way between hosts, and NUMA")
+    @Test("The build supports verbs, the RDMA connection manager and NUMA")
     func headers() {
         #expect(lockstep_verbs_load() != -ENOTSUP, "install libibverbs-dev and build from nothing")
         #expect(lockstep_rdmacm_load() != -ENOTSUP, "install librdmacm-dev and build from nothing")
         #expect(lockstep_numa_load() != -ENOTSUP, "install libnuma-dev and build from nothing")
     }
 
-    @Test("finds everything that it needs in the libraries that are installed")
+    @Test("The installed libraries have every required symbol")
     func symbols() {
         for result in [lockstep_verbs_load(), lockstep_rdmacm_load(), lockstep_numa_load(), lockstep_crypto_load()] {
             #expect(result != -ENOSYS)
         }
     }
 
-    @Test("knows no way where there is no device")
+    @Test("An RDMA route lookup without a device fails")
     func route() {
         var route = lockstep_rdmacm_route()
         route.is_ethernet = 1

@@ -2,9 +2,9 @@ import Testing
 
 @testable import LockstepFabric
 
-@Suite("The promise to wake who parks")
+@Suite("The RDMA parking handshake")
 struct ParkPromiseTests {
-    @Test("is the echo of a number")
+    @Test("A poller may sleep once its peer has echoed its parking number")
     func echo() {
         let (sleeper, other) = (End(), End())
         #expect(sleeper.park())
@@ -16,7 +16,7 @@ struct ParkPromiseTests {
         #expect(!other.takeWake(), "one wake-up for each number")
     }
 
-    @Test("is used up by a wake-up, and given again for another number")
+    @Test("A woken poller needs a new echo before it sleeps again")
     func spent() {
         let (sleeper, other) = (End(), End())
         #expect(sleeper.park())
@@ -31,7 +31,7 @@ struct ParkPromiseTests {
         #expect(other.takeWake())
     }
 
-    @Test("is made by parking too, so that two who sleep ask nothing of each other")
+    @Test("Two parked pollers need no echo from each other")
     func bothSleep() {
         let (first, second) = (End(), End())
         #expect(first.park())
@@ -41,7 +41,7 @@ struct ParkPromiseTests {
         #expect(first.maySleep && second.maySleep)
     }
 
-    @Test("is kept by who wakes: it says so first, and then wakes for certain")
+    @Test("A poller that resumes announces it once and wakes its parked peer")
     func kept() {
         let (sleeper, waking) = (End(), End())
         #expect(waking.park())

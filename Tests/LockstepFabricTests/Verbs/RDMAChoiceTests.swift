@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The choice of an RDMA port and address")
 struct RDMAChoiceTests {
-    @Test("prefers RoCE v2 over IPv4, then IPv6, then the link's own")
+    @Test("The RDMA choice prefers RoCE v2 over IPv4, then IPv6, then a link-local address")
     func order() throws {
         let device = FakeDevice("rocep1")
         try device.add(gid: 0, "fe80:0000:0000:0000:0000:00ff:fe00:0001", "IB/RoCE v1")
@@ -21,7 +21,7 @@ struct RDMAChoiceTests {
         #expect(choice.reason == "rocep1:1, address 4: RoCE v2 over IPv4, 10.77.0.1, which routers know")
     }
 
-    @Test("prefers the address at which the node is reached")
+    @Test("The RDMA choice prefers the address at which the node is reached")
     func reached() throws {
         let (first, second) = (FakeDevice("mlx5_0"), FakeDevice("mlx5_1"))
         try first.add(gid: 0, "0000:0000:0000:0000:0000:ffff:0a4d:0001", "RoCE v2")
@@ -33,7 +33,7 @@ struct RDMAChoiceTests {
         #expect(try RDMAChoice(among: ports, reachedAt: "fd77::2").address.text == "fd77::2")
     }
 
-    @Test("says to what others it leads")
+    @Test("An RDMA address reaches only the same kind of network and InfiniBand subnet")
     func reach() throws {
         let kinds = [
             ("0000:0000:0000:0000:0000:ffff:0a4d:0001", "RoCE v2", "Ethernet"),
@@ -57,14 +57,14 @@ struct RDMAChoiceTests {
         #expect(reaches[3].obstacle(to: elsewhere)?.contains("different subnets") == true)
     }
 
-    @Test("is given up no sooner than the others give the node up")
+    @Test("The RDMA retry timeout grows with the failure timeout")
     func patience() {
         #expect(VerbsSettings(givingUpAfter: .milliseconds(100)).timeout == 12)
         #expect(VerbsSettings(givingUpAfter: .seconds(3)).timeout == 17)
         #expect(VerbsSettings(givingUpAfter: .seconds(3600)).timeout == 24)
     }
 
-    @Test("takes the one that is asked for, or none")
+    @Test("The RDMA choice takes the requested port or throws an error")
     func named() throws {
         let (first, second) = (FakeDevice("mlx5_0"), FakeDevice("mlx5_1"))
         for device in [first, second] {
@@ -78,7 +78,7 @@ struct RDMAChoiceTests {
         #expect(error?.description == "This host has no RDMA port mlx5_7:*. It has mlx5_0:1, mlx5_1:1.")
     }
 
-    @Test("says why a port is of no use")
+    @Test("The error for an unusable RDMA port gives the reason")
     func refusals() throws {
         #expect(throws: FabricError.self) { try RDMAChoice(among: []) }
         let down = FakeDevice("down")
@@ -96,7 +96,7 @@ struct RDMAChoiceTests {
         #expect(try RDMAChoice(among: down.ports + good.ports).port.device == "good")
     }
 
-    @Test("reads what the kernel shows, and passes over empty addresses")
+    @Test("RDMA ports are read from the kernel's files, without empty addresses")
     func reading() throws {
         let device = FakeDevice("rxe0")
         try device.add(gid: 0, "0000:0000:0000:0000:0000:0000:0000:0000", "RoCE v2")

@@ -2,7 +2,7 @@ import Testing
 
 @testable import LockstepFabric
 
-@Suite("The bytes of an RDMA address")
+@Suite("The encoding of RDMA endpoints")
 struct VerbsEndpointTests {
     /// Version, Ethernet, LID, packet size, mirror, its size and key, first packet, and two queue pairs a channel.
     private let words: [UInt64] = [1, 1, 3, 1024, 0x7F00_0000_0000, 1 << 20, 77, 5, 11, 12, 13, 14]
@@ -14,7 +14,7 @@ struct VerbsEndpointTests {
         return words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> ($0 * 8)) } } + gid
     }
 
-    @Test("say what they are read as")
+    @Test("An RDMA endpoint survives a round trip through its bytes")
     func roundTrip() throws {
         let endpoint = try VerbsEndpoint(bytes())
         #expect(endpoint.bytes == bytes())
@@ -23,7 +23,7 @@ struct VerbsEndpointTests {
         #expect(endpoint.gid == [UInt8](1...16))
     }
 
-    @Test("are refused if they cannot be an address")
+    @Test("A malformed RDMA endpoint is rejected")
     func refused() {
         #expect(throws: FabricError.self) { try VerbsEndpoint([]) }
         #expect(throws: FabricError.self) { try VerbsEndpoint(bytes().dropLast()) }

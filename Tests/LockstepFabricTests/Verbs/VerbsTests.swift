@@ -5,9 +5,9 @@ import Testing
 @testable import LockstepFabric
 
 /// Over the devices of the test rig; elsewhere there are none to test with.
-@Suite("Verbs", .enabled(if: VerbsHost.hasTwo), .serialized, .timeLimit(.minutes(2)))
+@Suite("The verbs fabric", .enabled(if: VerbsHost.hasTwo), .serialized, .timeLimit(.minutes(2)))
 struct VerbsTests {
-    @Test("Without room in its requests a device reads what was posted from a slot", arguments: [0, 64])
+    @Test("A push too large to go inline is staged with its posted values", arguments: [0, 64])
     func staging(inlineBytes: Int) throws {
         var settings = VerbsSettings()
         settings.inlineBytes = inlineBytes
@@ -25,7 +25,7 @@ struct VerbsTests {
         #expect(link.counts.staged == (inlineBytes == 0 ? 3 : 1))
     }
 
-    @Test("What is pushed before a flush rings one doorbell")
+    @Test("All pushes before a flush share one device doorbell")
     func doorbells() throws {
         let link = try LinkedPair()
         for place in 0..<5 { link.first.push(link.offset + place * 64..<link.offset + place * 64 + 8) }
@@ -34,7 +34,7 @@ struct VerbsTests {
         #expect(link.counts == VerbsCounts(requests: 5, doorbells: 1))
     }
 
-    @Test("A full queue waits for its completions, of which there are few")
+    @Test("A full send queue waits for completions, which only some requests generate")
     func fullQueue() throws {
         var settings = VerbsSettings()
         settings.queueDepth = 8
@@ -49,7 +49,9 @@ struct VerbsTests {
         #expect((492...500).contains(link.counts.completions))
     }
 
-    @Test("The bytes of a ring go as they are, and rows are copied whole", arguments: FabricChannel.all(pollers: 1))
+    @Test(
+        "Ring bytes are sent in one request, and membership rows are copied in parts",
+        arguments: FabricChannel.all(pollers: 1))
     func longPushes(channel: FabricChannel) throws {
         let link = try LinkedPair(channel: channel)
         let range = link.offset..<link.offset + 1000
@@ -63,7 +65,7 @@ struct VerbsTests {
         #expect(link.counts.requests == (channel == .polling ? 1 : 4))
     }
 
-    @Test("Who is awake is not woken")
+    @Test("A peer that is awake gets no wake-up")
     func awake() throws {
         let link = try LinkedPair()
         for value in 1...100 as ClosedRange<UInt64> {
@@ -75,7 +77,7 @@ struct VerbsTests {
         #expect(link.counts.wakes == 0)
     }
 
-    @Test("Who parks is woken, once")
+    @Test("A parked peer is woken once")
     func woken() throws {
         let link = try LinkedPair()
         while !link.second.prepareToPark() { link.first.poll() }
@@ -91,7 +93,7 @@ struct VerbsTests {
         #expect(link.counts.wakes == 2)
     }
 
-    @Test("A peer that has closed keeps nobody awake, and what is pushed to it has no effect")
+    @Test("A closed peer blocks neither parking nor pushing")
     func deadPeer() throws {
         let link = try LinkedPair()
         link.second.close()
@@ -123,7 +125,7 @@ struct VerbsTests {
         #expect(here[0].mirror.loadAcquiring(SharedMemoryRegion.firstAllocation) == 0)
     }
 
-    @Test("IPv6 leads to peers as IPv4 does")
+    @Test("RDMA writes reach a peer over IPv6")
     func overIPv6() throws {
         let link = try LinkedPair(choices: VerbsHost.choices { $0.addresses.removeAll(where: \.isIPv4) })
         link.own.store(1, at: link.offset)
@@ -132,7 +134,7 @@ struct VerbsTests {
         while link.arrived.loadAcquiring(link.offset) == 0 {}
     }
 
-    @Test("Whatever fails while it is set up, the device has everything back", arguments: SetupFailure.allCases)
+    @Test("A failed setup releases all device resources", arguments: SetupFailure.allCases)
     func nothingLeaks(failure: SetupFailure) throws {
         let before = try VerbsHost.resources()
         #expect(throws: FabricError.self) { try failure.provoke() }

@@ -3,7 +3,7 @@ import LockstepSimulation
 import Testing
 
 /// Node 0 is the canary of five hosts, and something happens to it at each step of an update.
-@Suite("A canary between hosts")
+@Suite("Canaries across hosts")
 struct AnnouncementTests {
     static let rules = ["clear", "echo"]
 
@@ -17,7 +17,7 @@ struct AnnouncementTests {
         }
     }
 
-    @Test("loses no result if it is cut off with one other member", arguments: [0, 1])
+    @Test("A canary cut off with one other member loses no result", arguments: [0, 1])
     func cutOff(caller: Int) throws {
         let scenarios = scenarios(
             caller: caller, .cut(from: [0, 1], to: [2, 3, 4], duration: 20_000),
@@ -27,7 +27,7 @@ struct AnnouncementTests {
         #expect(scenarios.contains { ClusterSimulation($0, rules: rules).run().violation != nil })
     }
 
-    @Test("costs no call if it stays in the next view")
+    @Test("A view change that keeps the canary refuses no call")
     func stays() {
         for scenario in scenarios(caller: 1, .leave(node: 4)) {
             let result = ClusterSimulation(scenario).run()

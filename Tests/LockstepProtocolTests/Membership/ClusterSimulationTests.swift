@@ -6,7 +6,7 @@ import Testing
 /// Whole nodes with the engine that ships, and callers whose every answer is compared with what all others were told.
 @Suite("Clusters in simulation")
 struct ClusterSimulationTests {
-    @Test("keep their promises through every fault", arguments: 0..<4)
+    @Test("Simulated clusters keep their guarantees under all faults", arguments: 0..<4)
     func allPromisesKept(part: UInt64) {
         for seed in 1 + part * 10..<1 + (part + 1) * 10 {
             let violation = ClusterSimulation(seed: seed).run().violation
@@ -14,7 +14,8 @@ struct ClusterSimulationTests {
         }
     }
 
-    @Test("keep their promises with one fault at a time", arguments: ClusterFaults.named.map(\.name))
+    @Test(
+        "Simulated clusters keep their guarantees under each single fault", arguments: ClusterFaults.named.map(\.name))
     func singleFaults(name: String) throws {
         let fault = try #require(ClusterFaults.named.first { $0.name == name }).fault
         for seed in 1...3 as ClosedRange<UInt64> {
@@ -31,7 +32,7 @@ struct ClusterSimulationTests {
         ("votes", 85), ("state", 130), ("place", 707), ("canary", 25), ("clear", 22), ("announce", 27), ("screen", 2),
     ]
 
-    @Test("fail without any of their rules", arguments: brokenRules)
+    @Test("The cluster simulation finds a violation when a rule is disabled", arguments: brokenRules)
     func everyRuleIsNeeded(name: String, seed: UInt64) throws {
         let rules = try #require(Rules.without(name))
         #expect(ClusterSimulation(seed: seed, rules: rules).run().violation != nil)
@@ -42,12 +43,14 @@ struct ClusterSimulationTests {
     /// before the others knew. 634: a query that was asked again in the next view ended later than its deadline. 1524 and 2407: a
     /// member left with the only state, which a newcomer was about to ask for. 5376: a group was given up whose state a newcomer had
     /// just received. 397: a view waited for a silent holder whose state a wedged member had got since.
-    @Test("pass what early versions failed", arguments: [199, 397, 399, 634, 1524, 2407, 5376] as [UInt64])
+    @Test(
+        "The cluster simulation passes the seeds that once failed",
+        arguments: [199, 397, 399, 634, 1524, 2407, 5376] as [UInt64])
     func formerFailures(seed: UInt64) {
         #expect(ClusterSimulation(seed: seed).run().violation == nil)
     }
 
-    @Test("deliver raw messages in one order, and nothing that was overwritten", arguments: 0..<2)
+    @Test("Simulated clusters deliver raw messages intact and in one order", arguments: 0..<2)
     func rawGroups(part: UInt64) {
         for seed in 1 + part * 20..<1 + (part + 1) * 20 {
             let violation = ClusterSimulation(rawSeed: seed).run().violation
@@ -55,21 +58,21 @@ struct ClusterSimulationTests {
         }
     }
 
-    @Test("read raw messages that are overwritten, without the rule")
+    @Test("Overwritten raw messages are delivered when the 'place' rule is disabled")
     func overwrittenMessages() throws {
         let rules = try #require(Rules.without("place"))
         #expect(ClusterSimulation(rawSeed: 4533, rules: rules).run().violation?.property == .integrity)
         #expect(ClusterSimulation(rawSeed: 4533).run().violation == nil)
     }
 
-    @Test("have a seed for every rule, or a test of its own")
+    @Test("Every membership rule has a seed or a test of its own")
     func everyRuleHasItsSeed() {
         #expect(
             Set(Self.brokenRules.map(\.name) + DeadMembersTests.rules + AnnouncementTests.rules)
                 == Set(Rules.membership.names))
     }
 
-    @Test("change nothing where nothing happens")
+    @Test("A cluster without faults stays in its first view")
     func noFaults() {
         for seed in 1...5 as ClosedRange<UInt64> {
             let result = ClusterSimulation(seed: seed, faults: []).run()
@@ -78,13 +81,13 @@ struct ClusterSimulationTests {
         }
     }
 
-    @Test("do the same again for the same seed", arguments: [1, 42] as [UInt64])
+    @Test("The same seed gives the same cluster trace", arguments: [1, 42] as [UInt64])
     func tracesRepeat(seed: UInt64) {
         let first = ClusterSimulation(seed: seed, isTraced: true).run()
         #expect(first.trace == ClusterSimulation(seed: seed, isTraced: true).run().trace)
     }
 
-    @Test("change views, end with a majority in most runs, and answer calls, though of some nobody knows")
+    @Test("The cluster simulation covers view changes, answered calls and unknown outcomes")
     func runsAreWorthIt() {
         let results = (1...20 as ClosedRange<UInt64>).map { ClusterSimulation(seed: $0).run() }
         #expect(results.count(where: \.hadMajority) > 12)

@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepProtocol
 
 /// Rules that only matter if members fail at certain moments of one decision: here the rows are written by hand.
-@Suite("What the dead have left of a decision")
+@Suite("View decisions with dead members")
 struct DeadMembersTests {
     /// The rules that are tested here, and not by a seed.
     static let rules = ["adopt", "dead-promise", "dead-value", "half-written", "ahead", "holder"]
@@ -100,14 +100,14 @@ struct DeadMembersTests {
         try name.map { try #require(Rules.without($0)) } ?? .all
     }
 
-    @Test("The last one goes on alone")
+    @Test("The last living member continues alone")
     func nothingWasDecided() {
         var cluster = Cluster(rules: .all)
         cluster.wedge(promising: 2)
         #expect(cluster.end()?.survivors == PeerSet([Peer(0)]))
     }
 
-    @Test("What one of them has accepted may be decided", arguments: [nil, "adopt", "dead-value"])
+    @Test("A proposal that a dead member accepted is adopted", arguments: [nil, "adopt", "dead-value"])
     func value(missing rule: String?) throws {
         var cluster = Cluster(rules: try rules(without: rule))
         cluster.wedge(promising: 2)
@@ -117,7 +117,7 @@ struct DeadMembersTests {
 
     /// 0 has proposed in ballot 1, and 4 has accepted that. 1, 2 and 3 have decided something else in ballot 4. 1 and 2 die, and 3 is
     /// on another host, from which nothing has come yet.
-    @Test("Their promise binds", arguments: [nil, "dead-promise"])
+    @Test("A dead member's promise blocks a lower ballot", arguments: [nil, "dead-promise"])
     func promise(missing rule: String?) throws {
         var cluster = Cluster(of: 5, rules: try rules(without: rule))
         cluster.wedge(promising: 1)
@@ -129,13 +129,13 @@ struct DeadMembersTests {
         #expect((cluster.end() == nil) == (rule == nil))
     }
 
-    @Test("Who alone has the state is waited for unless it is dead", arguments: [nil, "holder"])
+    @Test("A view change waits for a silent member that has the only state", arguments: [nil, "holder"])
     func holder(missing rule: String?) throws {
         var cluster = Cluster(rules: try rules(without: rule))
         #expect(cluster.proposesWithoutHolder(at: 1) == (rule != nil))
     }
 
-    @Test("Who dies while it writes leaves what it had accepted", arguments: [true, false])
+    @Test("A member that dies while writing a proposal leaves its accepted one intact", arguments: [true, false])
     func halfWritten(besideTheLast: Bool) {
         let layout = MembershipLayout(start: 0)
         let memory = SimulatedMemory(size: layout.size)
@@ -152,7 +152,7 @@ struct DeadMembersTests {
         }
     }
 
-    @Test("What was accepted goes ahead of a higher promise", arguments: [true, false])
+    @Test("An acceptance is published before a higher promise", arguments: [true, false])
     func acceptedFirst(publishesAhead: Bool) {
         let layout = MembershipLayout(start: 0)
         let memory = SimulatedMemory(size: layout.size)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import LockstepProtocol
 
-@Suite
+@Suite("The failure detector")
 struct FailureDetectorTests {
     /// A node and its only peer, whose row is written by hand.
     private final class Pair {
@@ -49,7 +49,7 @@ struct FailureDetectorTests {
         }
     }
 
-    @Test
+    @Test("A peer is suspected one timeout after its last echo")
     func whoEchoesNothingIsSilentAfterTheTimeout() {
         let pair = Pair(grace: 0)
         #expect(pair.isHeard(at: 100))
@@ -59,14 +59,14 @@ struct FailureDetectorTests {
         #expect(!pair.isHeard(at: 210))
     }
 
-    @Test
+    @Test("A new peer gets a grace period")
     func whoHasJustBeenConnectedIsGivenTime() {
         let pair = Pair(grace: 1_000)
         #expect(pair.isHeard(at: 1_100))
         #expect(!pair.isHeard(at: 1_110))
     }
 
-    @Test
+    @Test("A peer's first echo ends its grace period for good")
     func whoHasBegunIsGivenNoMoreTimeThanOthers() {
         let pair = Pair(grace: 1_000)
         pair.echo(50)
@@ -77,7 +77,7 @@ struct FailureDetectorTests {
     }
 
     /// The peer has installed the view, and has not echoed a heartbeat.
-    @Test
+    @Test("A peer's grace period ends when it installs the view")
     func whoBeginsHasAsMuchTimeAsOthersFromThenOn() {
         let pair = Pair(grace: 1_000)
         #expect(pair.isHeard(at: 500))
@@ -86,7 +86,7 @@ struct FailureDetectorTests {
         #expect(!pair.isHeard(at: 610))
     }
 
-    @Test
+    @Test("A dead peer stays suspected after it is connected again")
     func theDeadAreNeverHeardAgain() {
         let pair = Pair(grace: 0)
         pair.bury()
@@ -94,7 +94,7 @@ struct FailureDetectorTests {
         #expect(!pair.isHeard(at: 10))
     }
 
-    @Test
+    @Test("An overdue peer that is excused gets more time")
     func whoGetsNoProcessorIsExcusedAsLongAsThatIsSaid() {
         let pair = Pair(grace: 0)
         #expect(pair.isHeard(at: 100) && pair.overdue(at: 100).isEmpty)
@@ -104,7 +104,7 @@ struct FailureDetectorTests {
         #expect(!pair.isHeard(at: 130))
     }
 
-    @Test
+    @Test("A peer is excused for at most twenty timeouts")
     func whoNeverGetsAProcessorIsSilentInTheEnd() {
         let pair = Pair(grace: 0)
         #expect(pair.isHeard(at: 100))
@@ -118,7 +118,7 @@ struct FailureDetectorTests {
         #expect(!pair.isHeard(at: 2_010))
     }
 
-    @Test
+    @Test("A dead peer cannot be excused")
     func noExcuseBringsTheDeadBack() {
         let pair = Pair(grace: 0)
         pair.bury()

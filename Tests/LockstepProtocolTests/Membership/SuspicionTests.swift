@@ -5,7 +5,7 @@ import Testing
 @testable import LockstepProtocol
 
 /// A member, the leader of its view, and the rows of two others, which are written by hand.
-@Suite("Who is suspected")
+@Suite("Suspicion of silent members")
 struct SuspicionTests {
     private struct Cluster: ~Copyable {
         private let layout = MembershipLayout(start: 0, capacity: 256)
@@ -72,7 +72,7 @@ struct SuspicionTests {
         }
     }
 
-    @Test("After a time without a majority each member that was silent has a timeout of its own")
+    @Test("Each silent member gets a new timeout when the majority returns")
     func theLastToComeBackIsNotLeftOut() {
         var cluster = Cluster()
         #expect(cluster.suspects(after: 200, hearing: []) == [1, 2])
@@ -84,7 +84,7 @@ struct SuspicionTests {
     }
 
     /// This member and one of the others were paused.
-    @Test("A member that has not heard the others again yet is waited for")
+    @Test("A view change waits for a member that does not hear the others yet")
     func theOnlyOneThatWasAwakeIsNotLeftOut() {
         var cluster = Cluster()
         cluster.accuse([0, 2], by: 1)

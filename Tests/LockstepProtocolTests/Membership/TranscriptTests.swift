@@ -6,7 +6,7 @@ import Testing
 /// How views change, scenario by scenario, in words: the files in `Transcripts/`.
 ///
 /// `LOCKSTEP_RECORD=1` writes them again; look at what has changed before you commit it.
-@Suite("Transcripts of changes of views")
+@Suite("View change transcripts")
 struct TranscriptTests {
     private typealias Timed = ClusterScenario.Timed
 
@@ -73,7 +73,7 @@ struct TranscriptTests {
             "partition-without-majority", "false-suspicion", "rejoin", "resend",
         ]
 
-    @Test("are as they were recorded", arguments: names)
+    @Test("View changes match their recorded transcripts", arguments: names)
     func transcripts(name: String) throws {
         let result = ClusterSimulation(Self.scenario(name), isTraced: true).run()
         #expect(result.violation == nil)
@@ -85,7 +85,7 @@ struct TranscriptTests {
         #expect(try String(contentsOf: file, encoding: .utf8) == text, "\(name) has changed")
     }
 
-    @Test("end well when the leader dies at any step of a change", arguments: 0..<30)
+    @Test("A view change completes when the leader dies at any step", arguments: 0..<30)
     func leaderCrashes(pushes: Int) {
         let leave = Timed(1_200, .leave(node: 3))
         let scenario = ClusterScenario(founders: 4, events: Self.load + [Self.leaderCrash(at: pushes), leave])
@@ -95,7 +95,7 @@ struct TranscriptTests {
     }
 
     /// The founders leave as a node joins, and cannot reach each other for a while.
-    @Test("end well when all leave as a node joins", arguments: 0..<30 as Range<Int64>)
+    @Test("The guarantees hold when all members leave as a node joins", arguments: 0..<30 as Range<Int64>)
     func everybodyLeaves(delay: Int64) {
         let time = 1_700 + 10 * delay
         let scenario = ClusterScenario(

@@ -3,7 +3,7 @@ import Testing
 
 @testable import LockstepProtocol
 
-@Suite("The report of a member that wedges")
+@Suite("Wedge reports")
 struct WedgeReportTests {
     private func report(groups: Int, members: PeerSet = PeerSet(bits: 7)) -> WedgeReport {
         WedgeReport(
@@ -11,16 +11,19 @@ struct WedgeReportTests {
             holders: (0..<groups).map { StateHolders(group: $0, known: PeerSet(bits: 1), possible: PeerSet(bits: 6)) })
     }
 
-    @Test(arguments: [0, 1, 3, 4, 5, 1000]) func isReadAsItWasWritten(groups: Int) throws {
+    @Test("A wedge report is read as it was written", arguments: [0, 1, 3, 4, 5, 1000])
+    func isReadAsItWasWritten(groups: Int) throws {
         let written = report(groups: groups)
         #expect(try #require(WedgeReport(words: written.words)) == written)
     }
 
-    @Test func ofAllGroupsFitsIntoARow() {
+    @Test("A wedge report of 10,000 groups fits a membership row")
+    func ofAllGroupsFitsIntoARow() {
         #expect(report(groups: 10_000).words.count < MembershipLayout(start: 0).capacity)
     }
 
-    @Test func isNothingIfItIsDamaged() {
+    @Test("Decoding a damaged wedge report does not crash")
+    func isNothingIfItIsDamaged() {
         let words = report(groups: 9).words
         for count in 1..<words.count { _ = WedgeReport(words: Array(words.prefix(count))) }
         #expect(WedgeReport(words: []) == nil)

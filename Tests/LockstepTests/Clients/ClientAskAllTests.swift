@@ -57,7 +57,7 @@ distributed actor Panel {
     distributed func refuse() throws { throw CancellationError() }
 }
 
-@Suite("Clients that ask all members", .timeLimit(.minutes(2)))
+@Suite("Client calls to all members", .timeLimit(.minutes(2)))
 struct ClientAskAllTests {
     private let cluster = TestCluster(size: 3)
 
@@ -85,7 +85,9 @@ struct ClientAskAllTests {
         await leave(nodes)
     }
 
-    @Test(arguments: [.first, .roundRobin, .named("b")] as [MemberPolicy])
+    @Test(
+        "A client's call to all members returns each member's result",
+        arguments: [.first, .roundRobin, .named("b")] as [MemberPolicy])
     func hearTheResultOfEach(_ policy: MemberPolicy) async throws {
         try await withPanels { _, panels, client in
             let panel = try await client.group(Panel.self, "panel", through: policy)
@@ -114,7 +116,8 @@ struct ClientAskAllTests {
         }
     }
 
-    @Test func cannotSoCallUpdates() async throws {
+    @Test("A client cannot call an update through `all`")
+    func cannotSoCallUpdates() async throws {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             #expect(await code { _ = try await panel.all.add(1) } == .unsupported)
@@ -134,7 +137,8 @@ struct ClientAskAllTests {
         }
     }
 
-    @Test func askThroughMembersThatSend() async throws {
+    @Test("A client's call to all members goes through a member that sends")
+    func askThroughMembersThatSend() async throws {
         let silent: @Sendable (Int) -> GroupOptions = { place in onDedicatedThread { $0.sends = place != 0 } }
         try await withPanels(options: silent) { _, _, client in
             let panel = try await client.group(Panel.self, "panel")
@@ -144,7 +148,8 @@ struct ClientAskAllTests {
         }
     }
 
-    @Test func doWithoutThoseWhoAreLate() async throws {
+    @Test("A client gets `noAnswer` for a member that misses the deadline")
+    func doWithoutThoseWhoAreLate() async throws {
         try await withPanels(callTimeout: .seconds(2)) { _, _, client in
             let panel = try await client.group(Panel.self, "panel")
             var answers: [Answer<Int>]
@@ -157,7 +162,8 @@ struct ClientAskAllTests {
         }
     }
 
-    @Test func doWithoutThoseWhoAreGone() async throws {
+    @Test("A client gets `noAnswer` for a member that leaves during the call")
+    func doWithoutThoseWhoAreGone() async throws {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { try await panel.all.wait(at: #function) }
@@ -171,7 +177,8 @@ struct ClientAskAllTests {
         }
     }
 
-    @Test func askAgainThroughAnotherMember() async throws {
+    @Test("A client's query to all members is retried when its member dies")
+    func askAgainThroughAnotherMember() async throws {
         try await withPanels { nodes, _, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { try await panel.all.wait(at: #function) }
@@ -186,7 +193,8 @@ struct ClientAskAllTests {
         }
     }
 
-    @Test func doNotRunTwiceWhatIsNoQuery() async throws {
+    @Test("A client's direct call to all members is not retried when its member dies")
+    func doNotRunTwiceWhatIsNoQuery() async throws {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { _ = try await panel.all.note("once", at: #function) }

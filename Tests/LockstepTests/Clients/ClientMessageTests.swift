@@ -52,15 +52,15 @@ private var query: MemberCallBytes {
     return MemberCallBytes(group: "bank", view: 0, way: .leased, patience: 100, payload: call.bytes)
 }
 
-@Suite("Messages of clients")
+@Suite("Client messages")
 struct ClientMessageTests {
-    @Test(arguments: clientMessages)
+    @Test("A client message survives encoding", arguments: clientMessages)
     func surviveTheWire(_ message: ClientMessage) throws {
         #expect(try ClientMessage(decoding: message.encoded()) == message)
     }
 
     /// Whatever is cut off, a message is refused, or is shorter where it has bytes at its end.
-    @Test(arguments: clientMessages)
+    @Test("A truncated client message is never read as the original", arguments: clientMessages)
     func maybeCutAnywhere(_ message: ClientMessage) {
         let bytes = message.encoded()
         for length in 0..<bytes.count {
@@ -70,7 +70,7 @@ struct ClientMessageTests {
     }
 
     /// A decoded message encodes to the same bytes: nothing is made up, or takes more memory than the input.
-    @Test(arguments: 0..<50)
+    @Test("A damaged client message is rejected or encodes to the same bytes", arguments: 0..<50)
     func mayHoldAnything(seed: Int) {
         var random = SeededRandom(seed: UInt64(seed))
         for _ in 0..<2000 {
@@ -85,7 +85,8 @@ struct ClientMessageTests {
         }
     }
 
-    @Test func numbersThatContradictEachOtherAreRefused() {
+    @Test("A client message with contradictory numbers is rejected")
+    func numbersThatContradictEachOtherAreRefused() {
         let id = ClientCallID(session: clientKey, sequence: 1, settled: 2)
         let other = ClientCallID(session: clientKey, sequence: 2, settled: 2)
         let early = ClientCallID(session: clientKey, sequence: 2, settled: 2, after: 1)
@@ -100,7 +101,7 @@ struct ClientMessageTests {
     }
 }
 
-@Suite("Which member a client calls")
+@Suite("Member policies of clients")
 struct MemberPolicyTests {
     private let candidates = ["a", "b", "c", "d"].enumerated().map { rank, name in
         MemberPolicy.Candidate(
@@ -112,7 +113,8 @@ struct MemberPolicyTests {
         return policy.order(candidates, turn: turn).map { candidates[$0].name }.joined()
     }
 
-    @Test func eachHasItsOrder() {
+    @Test("Each member policy orders the candidates by its own rule")
+    func eachHasItsOrder() {
         #expect(names(.first) == "abcd")
         #expect((0..<5).map { names(.roundRobin, turn: $0) } == ["abcd", "bcda", "cdab", "dabc", "abcd"])
         #expect(names(.nearest) == "cdba")
@@ -124,7 +126,8 @@ struct MemberPolicyTests {
         }
     }
 
-    @Test func onlyTheKeysOfAMemberThatGoesLeadElsewhere() {
+    @Test("Only the keys of a departed member move to other members")
+    func onlyTheKeysOfAMemberThatGoesLeadElsewhere() {
         let keys = (0..<400).map { "\($0)" }
         var counts: [Character: Int] = [:]
         for key in keys {

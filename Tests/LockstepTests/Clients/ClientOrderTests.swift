@@ -9,7 +9,8 @@ import Testing
 @Suite("The order of a client's updates")
 struct ClientOrderTests {
     /// A query may be what has ended its member, so the client waits for that connection to end. Its updates must not wait there.
-    @Test func isKeptWhenAMemberIsLeftOutThatHasAQuery() {
+    @Test("A client's updates keep their order when a member with a pending query is removed")
+    func isKeptWhenAMemberIsLeftOutThatHasAQuery() {
         let sequences = SimulatedProcess.runAlone {
             let stage = Stage(members: 2)
             let ledger = stage.open()
@@ -24,7 +25,8 @@ struct ClientOrderTests {
     }
 
     /// Later ones may still be on their way through the member that has refused the first.
-    @Test func isKeptWhenAMemberRefusesSome() {
+    @Test("A client's updates keep their order when a member refuses them")
+    func isKeptWhenAMemberRefusesSome() {
         let sequences = SimulatedProcess.runAlone {
             let stage = Stage(members: 2)
             let ledger = stage.open()

@@ -7,7 +7,7 @@ import Testing
 struct ClientOutcomeTests {
     private let cluster = TestCluster(size: 3)
 
-    @Test("is known to clients and members after its deadline has passed")
+    @Test("Clients and members can look up the outcome of an update that timed out")
     func afterADeadline() async throws {
         let latch = Latch.named(#function)
         defer { latch.open() }
@@ -35,7 +35,8 @@ struct ClientOutcomeTests {
         await leave(nodes)
     }
 
-    @Test("is right under random cancellations and deadlines, while a member dies", arguments: [false, true])
+    @Test(
+        "Outcomes are correct under random cancellations and deadlines while a member dies", arguments: [false, true])
     func underRandomCancellations(spreadsCalls: Bool) async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)

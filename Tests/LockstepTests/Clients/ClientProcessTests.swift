@@ -4,15 +4,17 @@ import Testing
 
 extension ProcessTests {
     /// A client whose member is another process, which is killed or stopped in the middle of its calls.
-    @Suite("The member of a client")
+    @Suite("Failure of a client's member")
     struct ClientProcessTests {
-        @Test func isKilled() async throws {
+        @Test("A client continues when its member is killed")
+        func isKilled() async throws {
             async let end: Void = expectToBeKilled()
             try await callUntil(in: "client-killed-\(getpid())") { #expect(kill($0, SIGKILL) == 0) }
             await end
         }
 
-        @Test func isStopped() async throws {
+        @Test("A client continues when its member is stopped")
+        func isStopped() async throws {
             async let end: Void = expectToBeStopped()
             var stopped: Int32 = 0
             try await callUntil(in: "client-stopped-\(getpid())") { process in

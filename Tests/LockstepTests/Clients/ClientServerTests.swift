@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Clients: bad input", .timeLimit(.minutes(2)))
+@Suite("Misbehaving clients", .timeLimit(.minutes(2)))
 struct ClientServerTests {
     private let cluster = TestCluster(size: 1)
 
@@ -19,7 +19,8 @@ struct ClientServerTests {
         await node.leave()
     }
 
-    @Test func garbageClosesOnlyItsOwnConnection() async throws {
+    @Test("Garbage from one client does not disturb the member")
+    func garbageClosesOnlyItsOwnConnection() async throws {
         try await withNode { _, address in
             var random = SeededRandom(seed: 5)
             for index in 0..<300 {
@@ -35,7 +36,8 @@ struct ClientServerTests {
         }
     }
 
-    @Test func whatComesAtTheWrongTimeIsToldSo() async throws {
+    @Test("An unexpected client message is rejected, and its connection is closed")
+    func whatComesAtTheWrongTimeIsToldSo() async throws {
         try await withNode { _, address in
             for message in [ClientMessage.ping, .pong, .hello(cluster: cluster.name, name: "x")] {
                 let raw = try await RawClient(
@@ -51,7 +53,8 @@ struct ClientServerTests {
         }
     }
 
-    @Test func whoDoesNotReadIsLeft() async throws {
+    @Test("A client that does not read is disconnected")
+    func whoDoesNotReadIsLeft() async throws {
         try await withNode { ledger, address in
             for _ in 0..<4 { try await ledger.note(String(repeating: "x", count: 12_000)) }
             let raw = try await RawClient(to: address, in: cluster.name)
@@ -71,7 +74,8 @@ struct ClientServerTests {
         }
     }
 
-    @Test func moreRequestsThanTheyMayHaveAreRefused() async throws {
+    @Test("Requests beyond a client's limit are refused")
+    func moreRequestsThanTheyMayHaveAreRefused() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let address = ClientAddress(cluster: cluster.name, node: "a")
@@ -94,7 +98,8 @@ struct ClientServerTests {
         await leave(nodes)
     }
 
-    @Test func whoSaysNothingIsLeft() async throws {
+    @Test("A client that sends no greeting is disconnected")
+    func whoSaysNothingIsLeft() async throws {
         try await withNode { _, address in
             let silent = try await RawClient(to: address, in: cluster.name, greets: false)
             while try await silent.next() != nil {}
@@ -106,7 +111,8 @@ struct ClientServerTests {
 struct ClientStreamTests {
     private let cluster = TestCluster(size: 3, seeds: NodeAddress.free(2))
 
-    @Test func goOnWithAnotherMember() async throws {
+    @Test("A TCP client continues with another member when its member dies")
+    func goOnWithAnotherMember() async throws {
         var cluster = cluster
         cluster.failureTimeout = .seconds(5)
         let nodes = try await cluster.found()
@@ -122,7 +128,8 @@ struct ClientStreamTests {
         await leave(nodes)
     }
 
-    @Test func garbageAtThePortDisturbsNobody() async throws {
+    @Test("Garbage at the client port does not disturb other clients")
+    func garbageAtThePortDisturbsNobody() async throws {
         let nodes = try await cluster.found()
         _ = try await hostLedger(on: nodes)
         let port = try #require(cluster.seeds.first)
@@ -137,7 +144,8 @@ struct ClientStreamTests {
         await leave(nodes)
     }
 
-    @Test func nearestIsTheMemberOfThisHost() async throws {
+    @Test("A TCP client can call through the `nearest` policy")
+    func nearestIsTheMemberOfThisHost() async throws {
         var cluster = TestCluster(size: 2, seeds: NodeAddress.free(1))
         cluster.sharesMemory = true
         let nodes = try await cluster.found()
@@ -150,7 +158,8 @@ struct ClientStreamTests {
     }
 
     #if TLS
-        @Test func showCertificates() async throws {
+        @Test("A client connects and calls over TLS")
+        func showCertificates() async throws {
             var cluster = TestCluster(size: 2, seeds: NodeAddress.free(1))
             let certificates = try TestCertificates(of: cluster.name)
             cluster.security = certificates.security

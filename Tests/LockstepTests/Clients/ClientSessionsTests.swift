@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Sessions of clients, as state")
+@Suite("Client session state")
 struct ClientSessionsTests {
     private let key = SessionKey(opened: 3, nonce: 7)
     private let start: Int64 = 1_000
@@ -31,7 +31,8 @@ struct ClientSessionsTests {
         return try ClientSessions(from: StateReader(writer.finish().encoded()))
     }
 
-    @Test func anUpdateThatComesAgainIsAnsweredWithWhatItCameTo() {
+    @Test("A repeated update gets its stored result")
+    func anUpdateThatComesAgainIsAnsweredWithWhatItCameTo() {
         var sessions = opened(key)
         #expect(sessions.admit(call(0), at: start) == .runs)
         sessions.note(.result([1]), of: call(0))
@@ -40,7 +41,8 @@ struct ClientSessionsTests {
         #expect(sessions.admit(call(0), at: start) == .settled)
     }
 
-    @Test func anOutcomeNeverChangesHoweverAttemptsAndQuestionsArrive() throws {
+    @Test("A reported outcome stays true for any order of attempts and lookups")
+    func anOutcomeNeverChangesHoweverAttemptsAndQuestionsArrive() throws {
         for seed in 0..<1000 as Range<UInt64> {
             var (random, sessions) = (SeededRandom(seed: seed), opened(key))
             var (ran, told) = (Set<UInt64>(), [(sequence: UInt64, outcome: CallOutcome)]())
@@ -63,7 +65,8 @@ struct ClientSessionsTests {
         }
     }
 
-    @Test func theOldestOutcomesAreUnknownBeyondTheLimit() {
+    @Test("The oldest outcomes become unknown beyond the session's limit")
+    func theOldestOutcomesAreUnknownBeyondTheLimit() {
         var sessions = opened(key)
         for sequence in stride(from: 1, through: 2 * UInt64(OmittedUpdates.rangesMax) + 1, by: 2) {
             _ = sessions.admit(call(sequence, settled: sequence), at: start)
@@ -72,13 +75,15 @@ struct ClientSessionsTests {
         #expect((0...2).map { sessions.withdraw($0, of: key) } == [.unknown, .executed, .notExecuted])
     }
 
-    @Test func anUpdateThatHasRunKeepsItsResultIfACanaryIsLostAtItsRepetition() {
+    @Test("An update keeps its result if the canary is lost during its retry")
+    func anUpdateThatHasRunKeepsItsResultIfACanaryIsLostAtItsRepetition() {
         var sessions = opened(key)
         sessions.note(.result([1]), of: call(0))
         #expect(sessions.skip(call(0), with: .notKept, at: start) == .result([1]))
     }
 
-    @Test func anUpdateRunsAfterTheOneThatItNames() {
+    @Test("An update runs only after its predecessor has run or been given up")
+    func anUpdateRunsAfterTheOneThatItNames() {
         var sessions = opened(key)
         #expect(sessions.admit(call(1, after: 0), at: start) == .tooEarly)
         #expect(sessions.admit(call(0), at: start) == .runs)
@@ -90,7 +95,8 @@ struct ClientSessionsTests {
         #expect(sessions.admit(call(3, after: 2), at: start) == .runs)
     }
 
-    @Test func nothingRunsWithoutASession() {
+    @Test("No update runs without a session")
+    func nothingRunsWithoutASession() {
         var sessions = ClientSessions()
         #expect(sessions.admit(call(0), at: start) == .noSession)
         sessions = opened(key)
@@ -110,7 +116,8 @@ struct ClientSessionsTests {
         return all
     }
 
-    @Test func aSessionEndsWhenNothingIsHeard() throws {
+    @Test("A session expires when its client is silent")
+    func aSessionEndsWhenNothingIsHeard() throws {
         var sessions = opened(key)
         let due = sessions.nextDue()
         let first = try #require(due)
@@ -122,7 +129,8 @@ struct ClientSessionsTests {
         #expect(sessions.admit(call(0), at: start) == .noSession)
     }
 
-    @Test func aSessionGoesOnIfItsClientWasHeardSinceItsEndWasProposed() {
+    @Test("A session survives if its client is heard after the expiry was proposed")
+    func aSessionGoesOnIfItsClientWasHeardSinceItsEndWasProposed() {
         var sessions = opened(key)
         for time in [start + timeout, start + timeout + timeout / 8] { _ = proposed(&sessions, at: time) }
         #expect(sessions.admit(call(0), at: start + timeout) == .runs)
@@ -131,8 +139,8 @@ struct ClientSessionsTests {
     }
 
     /// Messages that clients sent during the pause are read soon after it.
-    @Test(arguments: [0, 1, 3, 100]) func aMemberThatWasPausedEndsNoSessionBeforeItHasReadWhatCame(times: Int64) throws
-    {
+    @Test("A paused member reads waiting messages before it expires a session", arguments: [0, 1, 3, 100])
+    func aMemberThatWasPausedEndsNoSessionBeforeItHasReadWhatCame(times: Int64) throws {
         var sessions = opened(key)
         // It was found silent once before, or was not.
         if times % 2 == 1 { #expect(proposed(&sessions, at: start + timeout - timeout / 8).isEmpty) }
@@ -143,7 +151,8 @@ struct ClientSessionsTests {
         #expect(sessions.nextDue() == end + timeout - timeout / 8)
     }
 
-    @Test func eachEndIsProposedOnceUntilItIsTakenOver() {
+    @Test("A session's expiry is proposed once, and again after a takeover")
+    func eachEndIsProposedOnceUntilItIsTakenOver() {
         let other = SessionKey(opened: 4, nonce: 7)
         var sessions = opened(key, other)
         #expect(proposed(&sessions, at: start + timeout).isEmpty)
@@ -156,7 +165,8 @@ struct ClientSessionsTests {
         #expect(proposed(&sessions, at: due + timeout / 8) == [key: 0, other: 0])
     }
 
-    @Test func keepsNoMoreThanItMay() {
+    @Test("Sessions and their stored results are bounded")
+    func keepsNoMoreThanItMay() {
         var sessions = opened(key)
         let resultBytes = ClientSessions.keptBytesMax / 4
         for sequence in 0..<ClientSessions.windowMax {
@@ -180,7 +190,8 @@ struct ClientSessionsTests {
         #expect(sessions.nextDue() != nil)
     }
 
-    @Test func isEqualAfterARestore() throws {
+    @Test("Sessions are unchanged by a snapshot and restore")
+    func isEqualAfterARestore() throws {
         var before = opened(key, SessionKey(opened: 9, nonce: 1))
         for sequence in 0..<10 as Range<UInt64> {
             #expect(before.admit(call(sequence, settled: sequence / 2), at: start) == .runs)
@@ -196,7 +207,7 @@ struct ClientSessionsTests {
 
     /// A client that tries its updates again and again through several members, whose messages come in an order of their own
     /// each, on replicas that are restored now and then.
-    @Test(arguments: 0..<200)
+    @Test("Every update runs once despite retries through several members", arguments: 0..<200)
     func everyUpdateRunsOnce(seed: Int) throws {
         var random = SeededRandom(seed: UInt64(seed))
         var replicas = [opened(key), opened(key)]

@@ -7,7 +7,8 @@ import Testing
 struct ClientTests {
     private let cluster = TestCluster(size: 3)
 
-    @Test func callThroughAMember() async throws {
+    @Test("A client calls updates and queries through a member")
+    func callThroughAMember() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let client = try await cluster.connect()
@@ -26,7 +27,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func hearWhatMethodsThrow() async throws {
+    @Test("A client receives the errors of methods and of invalid calls")
+    func hearWhatMethodsThrow() async throws {
         let nodes = try await cluster.found()
         _ = try await hostLedger(on: nodes)
         let client = try await cluster.connect()
@@ -44,7 +46,8 @@ struct ClientTests {
     }
 
     /// Calls are given up by other threads than that of the client, at any moment.
-    @Test func goOnWhileTheirCallsAreCancelled() async throws {
+    @Test("A client keeps working while its calls are cancelled")
+    func goOnWhileTheirCallsAreCancelled() async throws {
         let nodes = try await cluster.found()
         _ = try await hostLedger(on: nodes)
         let client = try await cluster.connect()
@@ -66,7 +69,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func goOnWithAnotherMemberAndRunEveryUpdateOnce() async throws {
+    @Test("A client fails over to another member and runs every update once")
+    func goOnWithAnotherMemberAndRunEveryUpdateOnce() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let client = try await cluster.connect()
@@ -93,7 +97,8 @@ struct ClientTests {
     }
 
     /// It listens for clients a moment after it is in the view.
-    @Test func reachAMemberThatComesLater() async throws {
+    @Test("A client reaches a member that joins later")
+    func reachAMemberThatComesLater() async throws {
         let cluster = TestCluster(size: 1)
         var nodes = try await cluster.found()
         let first = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
@@ -111,7 +116,8 @@ struct ClientTests {
     }
 
     /// A query that ends one member would end the next one too.
-    @Test func askNoOtherMemberForWhatHasEndedOne() async throws {
+    @Test("A query that stalled one member is not retried on another")
+    func askNoOtherMemberForWhatHasEndedOne() async throws {
         var cluster = cluster
         cluster.stallTimeout = .milliseconds(400)
         let nodes = try await cluster.found()
@@ -129,7 +135,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func keepTheOrderOfAPipelineWhenMembersLeave() async throws {
+    @Test("A client's pipeline keeps its order when a member leaves")
+    func keepTheOrderOfAPipelineWhenMembersLeave() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let client = try await cluster.connect()
@@ -149,7 +156,9 @@ struct ClientTests {
         return calls
     }
 
-    @Test(arguments: [.random, .roundRobin, .nearest, .key("k"), .named("c")] as [MemberPolicy])
+    @Test(
+        "A client chooses its member by the given policy",
+        arguments: [.random, .roundRobin, .nearest, .key("k"), .named("c")] as [MemberPolicy])
     func chooseTheirMember(_ policy: MemberPolicy) async throws {
         let nodes = try await cluster.found()
         _ = try await hostEverywhere("caller", on: nodes) { CallerTeller(actorSystem: $0) }
@@ -167,7 +176,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func findTheReplicasOfAGroup() async throws {
+    @Test("A client finds the only replica of a group")
+    func findTheReplicasOfAGroup() async throws {
         let nodes = try await cluster.found()
         for node in nodes { _ = try await node.host("ledger", placement: .replicas(1)) { Ledger(actorSystem: $0) } }
         let client = try await cluster.connect()
@@ -179,7 +189,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func hearWhatGroupsPublishThoughMembersLeave() async throws {
+    @Test("A client misses no published change when a member leaves")
+    func hearWhatGroupsPublishThoughMembersLeave() async throws {
         let nodes = try await cluster.found()
         let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
         let client = try await cluster.connect()
@@ -198,7 +209,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func hearOnlyWhatConcernsThem() async throws {
+    @Test("A client does not receive changes addressed to another client")
+    func hearOnlyWhatConcernsThem() async throws {
         let nodes = try await cluster.found()
         let seats = try await hostEverywhere("seats", on: nodes) { Seats(actorSystem: $0) }
         let clients = [try await cluster.connect(), try await cluster.connect()]
@@ -216,7 +228,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func hearWhatEachOfTheirSessionsIsTold() async throws {
+    @Test("Two sessions on one connection each receive their own changes")
+    func hearWhatEachOfTheirSessionsIsTold() async throws {
         let nodes = try await cluster.found()
         let seats = try await hostEverywhere("seats", on: nodes) { Seats(actorSystem: $0) }
         let client = try await cluster.connect()
@@ -237,7 +250,8 @@ struct ClientTests {
 
     // MARK: - Sessions
 
-    @Test func sessionsEndWhenNothingIsHeard() async throws {
+    @Test("An update of an expired session is refused")
+    func sessionsEndWhenNothingIsHeard() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let ghost = try await cluster.openSession(timeout: .milliseconds(200))
@@ -256,7 +270,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func sessionsLastAsLongAsTheirClient() async throws {
+    @Test("An idle client keeps its session until it closes")
+    func sessionsLastAsLongAsTheirClient() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         var configuration = cluster.clientConfiguration
@@ -273,7 +288,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func actorsHearOfTheEndOfSessions() async throws {
+    @Test("An actor is told when a client's session ends")
+    func actorsHearOfTheEndOfSessions() async throws {
         let nodes = try await cluster.found()
         let seats = try await hostEverywhere("seats", on: nodes) { Seats(actorSystem: $0) }
         let first = try await cluster.connect()
@@ -294,7 +310,8 @@ struct ClientTests {
         await leave(nodes)
     }
 
-    @Test func sessionsAreGivenToWhoComesLater() async throws {
+    @Test("A late member receives the client sessions with the state")
+    func sessionsAreGivenToWhoComesLater() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let client = try await cluster.connect()
@@ -321,7 +338,8 @@ struct ClientTests {
 
     // MARK: - Who is turned away
 
-    @Test func findNobody() async throws {
+    @Test("Connecting fails without a cluster or with an invalid configuration")
+    func findNobody() async throws {
         var configuration = ClientConfiguration(cluster: "nobody-\(UInt64.random(in: .min ... .max))")
         configuration.connectTimeout = .milliseconds(200)
         #expect(await code { _ = try await Client.connect(configuration) } == .joinTimedOut)
@@ -332,7 +350,8 @@ struct ClientTests {
         #expect(await code { _ = try await Client.connect(configuration) } == .invalidConfiguration)
     }
 
-    @Test func withAnotherKeyAreTurnedAway() async throws {
+    @Test("A client with another key is rejected")
+    func withAnotherKeyAreTurnedAway() async throws {
         let alone = TestCluster(size: 1)
         let node = try await alone.join("a")
         var configuration = alone.clientConfiguration
@@ -342,7 +361,8 @@ struct ClientTests {
         await node.leave()
     }
 
-    @Test func ofAnotherActorAreTold() async throws {
+    @Test("A client with another actor type gets `schemaMismatch`")
+    func ofAnotherActorAreTold() async throws {
         let alone = TestCluster(size: 1)
         let node = try await alone.join("a")
         _ = try await node.host("ledger") { Ledger(actorSystem: $0) }
@@ -352,7 +372,8 @@ struct ClientTests {
         await node.leave()
     }
 
-    @Test func waitForTheGroup() async throws {
+    @Test("A client waits until its group is hosted or its call times out")
+    func waitForTheGroup() async throws {
         let alone = TestCluster(size: 1)
         let node = try await alone.join("a")
         var configuration = alone.clientConfiguration

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Damaged messages of other nodes are refused or read as something, and never end the process")
+@Suite("Damaged network messages")
 struct NetworkDamageTests {
     private struct Refused: Error {}
 
@@ -23,7 +23,8 @@ struct NetworkDamageTests {
         .disagreement,
     ]
 
-    @Test func ofTheRendezvous() throws {
+    @Test("A damaged rendezvous message never crashes the decoder")
+    func ofTheRendezvous() throws {
         let hello = RendezvousHello(
             cluster: "shop", name: "a", incarnation: 7, expected: 3, regionSize: 1 << 20, process: 5,
             address: NodeAddress("host.example:7400"), traits: nodes[1].traits)
@@ -42,7 +43,8 @@ struct NetworkDamageTests {
         try Damage().check(messages.map { $0.encoded() }) { try RendezvousMessage(decoding: $0).encoded() }
     }
 
-    @Test func ofTheMesh() throws {
+    @Test("A damaged mesh message never crashes the decoder")
+    func ofTheMesh() throws {
         let messages: [MeshMessage] =
             handshakes.map { .handshake($0) } + [
                 .hello(cluster: "shop", nodes[1]),
@@ -56,7 +58,8 @@ struct NetworkDamageTests {
         try Damage().check(messages.map { $0.encoded() }) { try MeshMessage(decoding: $0).encoded() }
     }
 
-    @Test func ofTheCluster() throws {
+    @Test("A damaged cluster message never crashes the decoder")
+    func ofTheCluster() throws {
         let node = ClusterMessage.NodeRecord(peer: 3, incarnation: 8, votes: true, info: [1, 2, 3])
         let messages: [ClusterMessage] = [
             .whichView,
@@ -83,7 +86,8 @@ struct NetworkDamageTests {
         }
     }
 
-    @Test func thatCallOneMember() throws {
+    @Test("A damaged call to one member never crashes the decoder")
+    func thatCallOneMember() throws {
         var arguments = CallArguments()
         arguments.begin(9, as: .askedQuery, question: 12, baggage: [1, 2, 3])
         try arguments.add("text")
@@ -100,7 +104,8 @@ struct NetworkDamageTests {
         }
     }
 
-    @Test func thatAnswerACall() throws {
+    @Test("A damaged reply never crashes the decoder")
+    func thatAnswerACall() throws {
         let replies: [MemberReply] = [
             .answered(.success([1, 2, 3])),
             .answered(.failure(LockstepError(.methodThrew, "It is empty."))),
@@ -112,7 +117,8 @@ struct NetworkDamageTests {
         }
     }
 
-    @Test func ofTheCatalogue() throws {
+    @Test("A damaged catalogue update never crashes the decoder")
+    func ofTheCatalogue() throws {
         let updates: [CatalogueUpdate] = [
             .host(
                 Registration(

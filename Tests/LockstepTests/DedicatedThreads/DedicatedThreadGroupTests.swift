@@ -6,7 +6,8 @@ import Testing
 
 @Suite("A group on a dedicated thread", .timeLimit(.minutes(1)))
 struct DedicatedThreadGroupTests {
-    @Test func doesWhatOneOnThePollerDoes() async throws {
+    @Test("A group on a dedicated thread keeps one order and equal replicas")
+    func doesWhatOneOnThePollerDoes() async throws {
         try await withCluster(of: 3) { nodes in
             let options = onDedicatedThread { $0.auditInterval = 16 }
             let ledgers = try await hostEverywhere("ledger", on: nodes, options: options) { Ledger(actorSystem: $0) }
@@ -22,7 +23,8 @@ struct DedicatedThreadGroupTests {
         }
     }
 
-    @Test func mayBeOneOnOneMemberOnly() async throws {
+    @Test("A group can use a dedicated thread on only one member")
+    func mayBeOneOnOneMemberOnly() async throws {
         try await withCluster(of: 2) { nodes in
             let inline = try await nodes[0].host("slow") { Slow(actorSystem: $0) }
             let dedicatedThread = try await nodes[1].host("slow", options: onDedicatedThread()) {
@@ -34,7 +36,8 @@ struct DedicatedThreadGroupTests {
         }
     }
 
-    @Test func isMadeAnewFromSnapshots() async throws {
+    @Test("A replica on a dedicated thread is restored from snapshots")
+    func isMadeAnewFromSnapshots() async throws {
         try await withCluster(of: 2) { nodes in
             let options = onDedicatedThread { $0.restoresOneIn = 3 }
             let slow = try await hostEverywhere("slow", on: nodes, options: options) { Slow(actorSystem: $0) }
@@ -46,7 +49,8 @@ struct DedicatedThreadGroupTests {
         }
     }
 
-    @Test func leavesTheOtherGroupsOfTheNodeAlone() async throws {
+    @Test("A blocked dedicated thread does not delay other groups")
+    func leavesTheOtherGroupsOfTheNodeAlone() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
             let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) {
@@ -68,7 +72,8 @@ struct DedicatedThreadGroupTests {
         }
     }
 
-    @Test func losesNothingWhenItsBacklogIsFull() async throws {
+    @Test("A dedicated thread with a full backlog loses no update")
+    func losesNothingWhenItsBacklogIsFull() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
             let options = onDedicatedThread {
@@ -99,7 +104,8 @@ struct DedicatedThreadGroupTests {
         }
     }
 
-    @Test func failsItsCallersAtTheirDeadlines() async throws {
+    @Test("Calls to a blocked dedicated thread fail at their deadlines")
+    func failsItsCallersAtTheirDeadlines() async throws {
         try await withCluster(of: 1, configure: { $0.callTimeout = .seconds(1) }) { nodes in
             let latch = Latch.named(#function)
             let slow = try await nodes[0].host("slow", options: onDedicatedThread()) { Slow(actorSystem: $0) }
@@ -111,7 +117,8 @@ struct DedicatedThreadGroupTests {
         }
     }
 
-    @Test func mayBeLeftWhileItIsBusy() async throws {
+    @Test("A node can leave while its dedicated thread is busy")
+    func mayBeLeftWhileItIsBusy() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
             let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) {
@@ -129,7 +136,8 @@ struct DedicatedThreadGroupTests {
         }
     }
 
-    @Test func finishesWhatWasDeliveredWhenItsViewEnds() async throws {
+    @Test("A dedicated thread finishes a delivered update after its view ends")
+    func finishesWhatWasDeliveredWhenItsViewEnds() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
             let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) {
@@ -169,20 +177,23 @@ struct DedicatedThreadGroupTests {
         await leave(nodes + [late])
     }
 
-    @Test func ofASpareFailsItsCallersAtTheirDeadlines() async throws {
+    @Test("A running call fails at its deadline after its member becomes a spare")
+    func ofASpareFailsItsCallersAtTheirDeadlines() async throws {
         try await withSpare(#function, callTimeout: .seconds(3)) { _, running in
             #expect(await code { _ = try await running.value } == .outcomeUnknown)
         }
     }
 
-    @Test func ofASpareMayBeLeft() async throws {
+    @Test("A spare can leave while its dedicated thread is busy")
+    func ofASpareMayBeLeft() async throws {
         try await withSpare(#function, callTimeout: .seconds(60)) { node, running in
             await node.leave()
             #expect(await code { _ = try await running.value } == .outcomeUnknown)
         }
     }
 
-    @Test func isNotForRawGroups() async throws {
+    @Test("A dedicated thread is rejected for a raw group or a backlog of zero")
+    func isNotForRawGroups() async throws {
         struct Deaf: RawReceiver {
             mutating func receive(_ message: RawMessage, _ bytes: RawSpan) {}
         }

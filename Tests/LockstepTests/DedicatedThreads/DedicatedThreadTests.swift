@@ -31,7 +31,7 @@ private final class Positions: Sendable {
     let roomsTold = Atomic<Int>(0)
 }
 
-@Suite("A dedicated thread", .timeLimit(.minutes(1)))
+@Suite("Dedicated threads", .timeLimit(.minutes(1)))
 struct DedicatedThreadTests {
     private func message(_ position: UInt64, _ byteCount: Int) -> DedicatedThread.Message {
         DedicatedThread.Message(
@@ -51,7 +51,8 @@ struct DedicatedThreadTests {
         await withCheckedContinuation { done in thread.inspect { _ in done.resume() } }
     }
 
-    @Test func isFullAtItsBoundAndTellsWhenThereIsRoomAgain() async throws {
+    @Test("A full backlog signals once when it has room again")
+    func isFullAtItsBoundAndTellsWhenThereIsRoomAgain() async throws {
         let (latch, positions) = (Latch.named(#function), Positions())
         let thread = try makeThread(latch, positions, backlogMax: 300)
         thread.put(message(0, 36))
@@ -69,7 +70,8 @@ struct DedicatedThreadTests {
         thread.end()
     }
 
-    @Test func dropsWhatWaitsWhenItEndsAndAnswersAllTheSame() async throws {
+    @Test("An ended thread drops its backlog and still answers inspections")
+    func dropsWhatWaitsWhenItEndsAndAnswersAllTheSame() async throws {
         let (latch, positions) = (Latch.named(#function), Positions())
         let thread = try makeThread(latch, positions, backlogMax: 300)
         for position in 0..<3 { thread.put(message(UInt64(position), 0)) }
@@ -83,7 +85,8 @@ struct DedicatedThreadTests {
         #expect(isGone)
     }
 
-    @Test func keepsNothingAliveAfterItsEnd() async throws {
+    @Test("A dedicated thread is released after it ends")
+    func keepsNothingAliveAfterItsEnd() async throws {
         weak var weakThread: DedicatedThread?
         do {
             let thread = try makeThread(Latch.named(#function), Positions(), backlogMax: 300)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("What updates have left, as state")
+@Suite("Timer and outbox state")
 struct EffectStateTests {
     /// The time of the updates and on the monotonic clock alike.
     private let start: Int64 = 1
@@ -57,7 +57,8 @@ struct EffectStateTests {
         return places
     }
 
-    @Test func isEqualAfterARestore() throws {
+    @Test("Timers and the outbox are unchanged by a snapshot and restore")
+    func isEqualAfterARestore() throws {
         var before = try effects(timers: 100, outbox: 50)
         var after = try restored(before)
         #expect(hash(before) == hash(after))
@@ -69,7 +70,8 @@ struct EffectStateTests {
         #expect(after.forwarded.outcome(of: EffectID(group: "other", place: place(5))) == nil)
     }
 
-    @Test func hashesAlikeOnlyIfItIsEqual() throws {
+    @Test("A change to the timers or the outbox changes the hash")
+    func hashesAlikeOnlyIfItIsEqual() throws {
         var effects = try effects(timers: 2, outbox: 2)
         var hashes = [hash(Effects()), hash(effects)]
         let taken = effects.timers.take(place(0))
@@ -83,7 +85,8 @@ struct EffectStateTests {
         #expect(!hashes.contains(hash(effects)))
     }
 
-    @Test func proposesTimersInTheOrderOfTimeAndOnce() throws {
+    @Test("Due timers are proposed in time order, once until a takeover")
+    func proposesTimersInTheOrderOfTimeAndOnce() throws {
         var effects = try effects(timers: 30, outbox: 0)
         let due = [proposed(&effects, at: 10), proposed(&effects, at: 10)]
         #expect(due == [(20..<30).reversed().map(place), []])
@@ -95,7 +98,8 @@ struct EffectStateTests {
         #expect(again == due[0])
     }
 
-    @Test func forgetsTimersThatAreTakenBack() throws {
+    @Test("Cancelled timers are never proposed")
+    func forgetsTimersThatAreTakenBack() throws {
         var effects = try effects(timers: 10_000, outbox: 0)
         for number in 1..<10_000 { _ = effects.timers.take(place(number)) }
         #expect(effects.timers.count == 1)
@@ -103,7 +107,8 @@ struct EffectStateTests {
         #expect(left == [place(0)])
     }
 
-    @Test func beginsOneCallOfAGroupAtATime() throws {
+    @Test("The outbox starts one call at a time for each target group")
+    func beginsOneCallOfAGroupAtATime() throws {
         var effects = try effects(timers: 0, outbox: 50)
         let begun = Set(effects.outbox.takeReady { _ in false }.map(\.0))
         #expect(begun.count == 18)

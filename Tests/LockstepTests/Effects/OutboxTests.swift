@@ -53,9 +53,10 @@ private final class Outside: Sendable {
     func note(_ effect: Till.Effect, _ id: EffectID) { state.withLock { $0.append((effect, id)) } }
 }
 
-@Suite("Calls of other groups", .timeLimit(.minutes(1)))
+@Suite("Calls forwarded to other groups", .timeLimit(.minutes(1)))
 struct ForwardedCallTests {
-    @Test func runOnceAndInTheirOrder() async throws {
+    @Test("Forwarded calls run once and in order")
+    func runOnceAndInTheirOrder() async throws {
         try await withTills { _, tills, books in
             for number in 0..<100 { try await tills[number % 3].sell(number) }
             for handle in books { #expect(try await handle.posted(atLeast: 100) == Array(0..<100)) }
@@ -66,14 +67,16 @@ struct ForwardedCallTests {
         }
     }
 
-    @Test func ofOneUpdateKeepTheirOrder() async throws {
+    @Test("Calls forwarded by one update keep their order")
+    func ofOneUpdateKeepTheirOrder() async throws {
         try await withTills { _, tills, books in
             try await tills[1].sellMany(50)
             #expect(try await books[1].posted(atLeast: 50) == Array(0..<50))
         }
     }
 
-    @Test func runOnceThoughTwoMembersMakeThem() async throws {
+    @Test("A forwarded call runs once even if two members send it")
+    func runOnceThoughTwoMembersMakeThem() async throws {
         try await withTills { _, tills, books in
             try await tills[1].group.setRunsEffects(true)
             for number in 0..<50 { try await tills[2].sell(number) }
@@ -85,7 +88,8 @@ struct ForwardedCallTests {
         }
     }
 
-    @Test func areTakenOverByAnotherMember() async throws {
+    @Test("Another member takes over pending forwarded calls")
+    func areTakenOverByAnotherMember() async throws {
         try await withTills { _, tills, books in
             try await tills[0].group.setRunsEffects(false)
             try await tills[0].sellMany(3)
@@ -97,7 +101,8 @@ struct ForwardedCallTests {
         }
     }
 
-    @Test func goOnAfterARestore() async throws {
+    @Test("Forwarded calls continue after a restore")
+    func goOnAfterARestore() async throws {
         try await withTills(restoresOneIn: 2) { _, tills, books in
             for number in 0..<20 {
                 try await tills[number % 3].sell(2 * number)
@@ -109,7 +114,8 @@ struct ForwardedCallTests {
         }
     }
 
-    @Test func changeHandsAgainAndAgain() async throws {
+    @Test("Forwarded calls run once and in order through repeated takeovers")
+    func changeHandsAgainAndAgain() async throws {
         try await withTills { _, tills, books in
             for number in 0..<30 {
                 try await tills[number % 3].sell(number)
@@ -122,7 +128,8 @@ struct ForwardedCallTests {
         }
     }
 
-    @Test func thatThrowAreReportedOnceToTheActor() async throws {
+    @Test("A forwarded call's error is reported once to the calling actor")
+    func thatThrowAreReportedOnceToTheActor() async throws {
         try await withTills { _, tills, books in
             try await tills[1].sell(-1)
             try await tills[1].sell(2)
@@ -131,7 +138,8 @@ struct ForwardedCallTests {
         }
     }
 
-    @Test func thatThrowAreReportedByTheNextMemberToo() async throws {
+    @Test("A forwarded call's error is still reported after a takeover")
+    func thatThrowAreReportedByTheNextMemberToo() async throws {
         try await withTills { _, tills, books in
             try await tills[0].group.setRunsEffects(false)
             try await tills[1].sell(-1)
@@ -148,7 +156,8 @@ struct ForwardedCallTests {
         }
     }
 
-    @Test func waitUntilTheGroupIsHosted() async throws {
+    @Test("A forwarded call waits until its target group is hosted")
+    func waitUntilTheGroupIsHosted() async throws {
         try await withTills(hasBooks: false) { nodes, tills, _ in
             try await tills[1].sell(7)
             #expect(try await tills[1].group.status().outbox == 1)
@@ -157,7 +166,8 @@ struct ForwardedCallTests {
         }
     }
 
-    @Test func ofAGroupOfAnotherActorFail() async throws {
+    @Test("A call forwarded to a group of another actor type fails")
+    func ofAGroupOfAnotherActorFail() async throws {
         try await withTills { _, tills, _ in
             try await tills[0].use("till")
             try await tills[0].sell(1)
@@ -167,9 +177,10 @@ struct ForwardedCallTests {
     }
 }
 
-@Suite("Effects outside", .timeLimit(.minutes(1)))
+@Suite("External effects", .timeLimit(.minutes(1)))
 struct OutsideEffectTests {
-    @Test func areDoneByOneMemberWithTheirIdentity() async throws {
+    @Test("One member performs each effect, with a unique ID")
+    func areDoneByOneMemberWithTheirIdentity() async throws {
         let outside = Outside()
         try await withTills(performing: outside.note) { _, tills, _ in
             var ids: [EffectID] = []
@@ -183,7 +194,8 @@ struct OutsideEffectTests {
         }
     }
 
-    @Test func areTriedAgainWithTheSameIdentity() async throws {
+    @Test("A failed effect is retried with the same ID")
+    func areTriedAgainWithTheSameIdentity() async throws {
         let outside = Outside()
         try await withTills { effect, id in
             outside.note(effect, id)
@@ -196,7 +208,8 @@ struct OutsideEffectTests {
         }
     }
 
-    @Test func failAfterSoManyAttempts() async throws {
+    @Test("An effect is reported as failed after its last attempt")
+    func failAfterSoManyAttempts() async throws {
         let outside = Outside()
         try await withTills(attemptsMax: 2) { effect, id in
             outside.note(effect, id)
@@ -208,7 +221,8 @@ struct OutsideEffectTests {
         }
     }
 
-    @Test func areTakenOverByAnotherMember() async throws {
+    @Test("Another member takes over an unfinished effect")
+    func areTakenOverByAnotherMember() async throws {
         let outside = Outside()
         let started = Count()
         try await withTills { effect, id in
@@ -227,7 +241,8 @@ struct OutsideEffectTests {
         }
     }
 
-    @Test func areBegunAnewWhenAMemberIsTheOneAgain() async throws {
+    @Test("An unfinished effect restarts when the same member takes over again")
+    func areBegunAnewWhenAMemberIsTheOneAgain() async throws {
         let outside = Outside()
         let started = Count()
         try await withTills { effect, id in
@@ -243,7 +258,8 @@ struct OutsideEffectTests {
         }
     }
 
-    @Test func areRefusedWhereTheOutboxIsFull() async throws {
+    @Test("A full outbox refuses effects with `outboxFull`")
+    func areRefusedWhereTheOutboxIsFull() async throws {
         try await withTills(performing: { _, _ in try await Task.sleep(for: .seconds(3600)) }) { _, tills, _ in
             // A part at a time: a node that is at one update for too long leaves.
             let part = Outbox.countMax / 8
@@ -256,7 +272,8 @@ struct OutsideEffectTests {
         }
     }
 
-    @Test func areState() async throws {
+    @Test("The outbox is part of the replicated state")
+    func areState() async throws {
         try await checkDeterminism(of: { Till(actorSystem: $0) }) { till in
             for number in 0..<60 {
                 // No node hosts the books, so the calls stay in the outbox.

@@ -22,7 +22,8 @@ extension Locks.Handle {
 
 @Suite("Timers", .timeLimit(.minutes(1)))
 struct TimerTests {
-    @Test func runOnceOnEveryReplica() async throws {
+    @Test("A timer runs once on every replica")
+    func runOnceOnEveryReplica() async throws {
         try await withLocks { locks in
             try await locks[2].take("runway", for: "c", milliseconds: 1)
             for handle in locks { #expect(try await handle.expired(atLeast: 1) == ["runway"]) }
@@ -31,7 +32,8 @@ struct TimerTests {
         }
     }
 
-    @Test func runNotBeforeTheyAreDue() async throws {
+    @Test("A timer never runs before it is due")
+    func runNotBeforeTheyAreDue() async throws {
         try await withLocks { locks in
             for number in 0..<20 { try await locks[number % 3].take("\(number)", for: "a", milliseconds: number) }
             _ = try await locks[0].expired(atLeast: 20)
@@ -41,14 +43,16 @@ struct TimerTests {
         }
     }
 
-    @Test func comeInTheOrderOfTheirTimes() async throws {
+    @Test("Timers run in the order of their due times")
+    func comeInTheOrderOfTheirTimes() async throws {
         try await withLocks { locks in
             try await locks[1].takeMany(300, milliseconds: 5)
             #expect(try await locks[1].expired(atLeast: 300) == (0..<300).map { "\($0)" })
         }
     }
 
-    @Test func canBeTakenBack() async throws {
+    @Test("A timer can be cancelled")
+    func canBeTakenBack() async throws {
         try await withLocks { locks in
             try await locks[0].take("kept", for: "a", milliseconds: 3_600_000)
             try await locks[0].take("released", for: "a", milliseconds: 3_600_000)
@@ -58,14 +62,16 @@ struct TimerTests {
         }
     }
 
-    @Test func mayLeaveOthers() async throws {
+    @Test("A timer can set another timer")
+    func mayLeaveOthers() async throws {
         try await withLocks { locks in
             try await locks[0].chain(9)
             #expect(try await locks[2].expired(atLeast: 10) == (0...9).reversed().map { "\($0)" })
         }
     }
 
-    @Test func mayThrow() async throws {
+    @Test("A timer that throws does not stop other timers")
+    func mayThrow() async throws {
         try await withLocks { locks in
             try await locks[0].throwLater()
             try await locks[0].chain(0)
@@ -74,7 +80,8 @@ struct TimerTests {
         }
     }
 
-    @Test func runOnceThoughTwoMembersProposeThem() async throws {
+    @Test("A timer runs once even if two members propose it")
+    func runOnceThoughTwoMembersProposeThem() async throws {
         try await withLocks { locks in
             try await locks[2].group.setRunsEffects(true)
             for number in 0..<50 { try await locks[1].take("\(number)", for: "b", milliseconds: number % 5) }
@@ -87,7 +94,8 @@ struct TimerTests {
         }
     }
 
-    @Test func areTakenOverByAnotherMember() async throws {
+    @Test("Another member takes over pending timers")
+    func areTakenOverByAnotherMember() async throws {
         try await withLocks { locks in
             try await locks[0].group.setRunsEffects(false)
             try await locks[0].take("runway", for: "a", milliseconds: 0)
@@ -99,7 +107,8 @@ struct TimerTests {
         }
     }
 
-    @Test func areDoneByAMemberThatSends() async throws {
+    @Test("Timers run even if the first member does not send")
+    func areDoneByAMemberThatSends() async throws {
         try await withCluster(of: 2) { nodes in
             var options = GroupOptions()
             options.sends = false
@@ -110,7 +119,8 @@ struct TimerTests {
         }
     }
 
-    @Test func areState() async throws {
+    @Test("Timers are part of the replicated state")
+    func areState() async throws {
         try await checkDeterminism(of: { Locks(actorSystem: $0) }) { locks in
             for number in 0..<60 {
                 try await locks.take("\(number)", for: "a", milliseconds: number % 3 == 0 ? 3_600_000 : 1)

@@ -3,7 +3,7 @@ import Testing
 @testable import Lockstep
 
 extension EncodingTests {
-    @Suite("Equal values have equal bytes")
+    @Suite("Canonical encoding")
     struct CanonicalTests {
         /// Equal sets that were filled in another order and have another capacity.
         func variants<T: Hashable>(_ items: [T]) -> [Set<T>] {
@@ -12,7 +12,8 @@ extension EncodingTests {
             return [Set(items), grown, Set(items.shuffled())]
         }
 
-        @Test func setsAndDictionariesAtAnyDepth() throws {
+        @Test("Equal sets and dictionaries have equal bytes at any depth")
+        func setsAndDictionariesAtAnyDepth() throws {
             let numbers = Array(0..<200)
             let points = numbers.map { Point(x: $0, y: Double($0)) }
             #expect(Set(try variants(numbers).map { try encode($0) }).count == 1)
@@ -31,7 +32,8 @@ extension EncodingTests {
             #expect(Set(try names.map { try encode(Boxed(value: $0)) }).count == 1)
         }
 
-        @Test func everyPathWritesTheSame() throws {
+        @Test("Every encoding path writes the same bytes")
+        func everyPathWritesTheSame() throws {
             let values = [Point(x: 1, y: 2)]
             let whole = try encode(values)
             #expect(try encode(Wrapped(value: values)) == whole)
@@ -42,7 +44,8 @@ extension EncodingTests {
             #expect(try encode(Point?.none) == [0xC0])
         }
 
-        @Test func dictionariesWithKeysThatLookAlikeAreRefused() throws {
+        @Test("A dictionary with two keys of equal bytes is rejected")
+        func dictionariesWithKeysThatLookAlikeAreRefused() throws {
             #expect(throws: WireError.ambiguous(type: "Dictionary<Double, Int>")) {
                 try encode([Double.nan: 1, Double.nan: 2])
             }
@@ -50,7 +53,8 @@ extension EncodingTests {
             #expect(try roundTrip(Set(payloads)).count == 2)
         }
 
-        @Test func onlyHashesUnifyNaN() throws {
+        @Test("All NaNs have one hash but keep their own bytes")
+        func onlyHashesUnifyNaN() throws {
             let odd = Double(bitPattern: 0x7FF8_0000_0000_0001)
             #expect(try encode(odd) != (try encode(Double.nan)))
             #expect(hash(odd) == hash(Double.nan))
@@ -59,7 +63,8 @@ extension EncodingTests {
             #expect(hash([Double.nan: 1, odd: 2]) == hash([odd: 1, Double.nan: 2]))
         }
 
-        @Test func hashesDependOnNamesAndNotOnOrder() {
+        @Test("A state hash depends on property names and values, not on their order")
+        func hashesDependOnNamesAndNotOnOrder() {
             var one = StateHasher()
             one.combine(1, named: "a")
             one.combine("x", named: "b")
@@ -73,7 +78,8 @@ extension EncodingTests {
             #expect(hash(Int?.none) != StateHasher().finalize())
         }
 
-        @Test func theHashIsTheSameForEver() {
+        @Test("The stable hash matches its recorded value")
+        func theHashIsTheSameForEver() {
             #expect(hash(Everything()) == hash(Everything()))
             let bytes = Array("the quick brown fox".utf8)
             #expect(bytes.withUnsafeBytes { StableHash.of($0) } == 13_395_226_682_231_822_085)
@@ -83,7 +89,8 @@ extension EncodingTests {
             #expect(Set(hashes).count == 64)
         }
 
-        @Test func aValueThatFailsToEncodeHasAFixedHash() {
+        @Test("A value that fails to encode has a fixed hash")
+        func aValueThatFailsToEncodeHasAFixedHash() {
             #expect(hash([Double.nan: Unwilling()]) == hash(Unwilling()))
             #expect(hash(Unwilling()) != hash(Nothing()))
         }

@@ -32,9 +32,10 @@ extension EncodingTests {
         try bytes.withUnsafeBytes { try body(TreeDecoder(reader: WireReader($0), codingPath: [])) }
     }
 
-    @Suite("Containers do what Codable promises")
+    @Suite("Codable containers")
     struct ContainerTests {
-        @Test func nestedContainersMayBeFilledInTurns() throws {
+        @Test("Nested containers can be filled alternately")
+        func nestedContainersMayBeFilledInTurns() throws {
             let bytes = try encode(
                 Custom { encoder in
                     var outer = encoder.container(keyedBy: Names.self)
@@ -71,7 +72,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func otherTypesOfTheSameShapeCanRead() throws {
+        @Test("A value can be decoded as another type of the same shape")
+        func otherTypesOfTheSameShapeCanRead() throws {
             #expect(try decode([Level].self, from: try encode([UInt8(1), 200])) == [.low, .high])
             #expect(try decode([Int].self, from: try encode([UInt8(1), 200])) == [1, 200])
             #expect(try decode(Set<Int>.self, from: try encode([3, 1])) == [1, 3])
@@ -79,7 +81,8 @@ extension EncodingTests {
             #expect(try decode(Identifier.self, from: try encode(UInt8(5))).rawValue == 5)
         }
 
-        @Test func mismatchesAreThoseThatCodableTypesCatch() throws {
+        @Test("A type mismatch or a missing key throws `DecodingError`")
+        func mismatchesAreThoseThatCodableTypesCatch() throws {
             let bytes = try encode(["a": "text"])
             try withDecoder(bytes) { decoder in
                 let container = try decoder.container(keyedBy: Names.self)
@@ -93,7 +96,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func anErrorOfTheTypeItselfPassesThrough() throws {
+        @Test("A type's own coding error reaches the caller")
+        func anErrorOfTheTypeItselfPassesThrough() throws {
             struct Picky: Codable {
                 func encode(to encoder: any Encoder) throws { throw Refusal() }
                 init() {}
@@ -107,7 +111,8 @@ extension EncodingTests {
             #expect(arguments.bytes == [7])
         }
 
-        @Test func twoKindsOfContainerAreAnError() {
+        @Test("Requesting two kinds of container from one encoder is an error")
+        func twoKindsOfContainerAreAnError() {
             #expect(throws: WireError.conflictingContainers(path: "the top level")) {
                 try encode(
                     Custom { encoder in

@@ -5,7 +5,7 @@ import Testing
 @testable import Lockstep
 
 extension EncodingTests {
-    @Suite("Damaged bytes give an error or a value, never a crash")
+    @Suite("Damaged encodings")
     struct DamageTests {
         /// Decodes the bytes as several types. Every decoded value must encode again.
         func readAll(_ bytes: [UInt8]) {
@@ -37,7 +37,8 @@ extension EncodingTests {
             ]
         }
 
-        @Test func truncations() throws {
+        @Test("Truncated input and trailing bytes are rejected")
+        func truncations() throws {
             for payload in try payloads() {
                 for count in payload.indices { readAll(Array(payload[..<count])) }
             }
@@ -52,7 +53,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func singleBits() throws {
+        @Test("A flipped bit never crashes the decoder")
+        func singleBits() throws {
             for payload in try payloads() {
                 for bit in 0..<payload.count * 8 {
                     var damaged = payload
@@ -62,7 +64,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func randomBytes() {
+        @Test("Random bytes never crash the decoder")
+        func randomBytes() {
             var generator = SeededRandom(seed: 42)
             for _ in 0..<20_000 {
                 let count = Int.random(in: 0..<48, using: &generator)
@@ -76,7 +79,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func absurdCounts() {
+        @Test("An impossibly large element count is rejected")
+        func absurdCounts() {
             let counts: [[UInt8]] = [
                 [0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0x01],
                 [0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0x7F],
@@ -93,7 +97,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func absurdDepth() throws {
+        @Test("Nesting beyond the depth limit is rejected")
+        func absurdDepth() throws {
             for head: [UInt8] in [[0xCC, 1], [0xCD, 1], [0xCE, 1, 0], [0xCE, 1], [0xC1]] {
                 let bytes = Array(repeatElement(head, count: 100_000).joined()) + [0]
                 readAll(bytes)
@@ -107,7 +112,8 @@ extension EncodingTests {
             #expect(throws: WireError.self) { try encode(Endless(next: nil, isEndless: true)) }
         }
 
-        @Test func endlessNestedContainersAreRefused() {
+        @Test("Encoding 100,000 nested containers throws `tooDeep`")
+        func endlessNestedContainersAreRefused() {
             let error = #expect(throws: WireError.self) {
                 try encode(
                     Custom { encoder in
@@ -119,6 +125,7 @@ extension EncodingTests {
         }
 
         @Test(
+            "A set that is not in canonical form is rejected",
             arguments: [
                 [0xCD, 2, 2, 1], [0xCD, 2, 1, 1], [0xCD, 2, 1, 0xC4, 1], [0xCD, 1, 0xC4, 0x80, 0x00],
             ] as [[UInt8]])
@@ -127,7 +134,8 @@ extension EncodingTests {
             #expect(throws: (any Error).self) { try decode(Set<Identifier>.self, from: bytes) }
         }
 
-        @Test func mapsOutOfOrder() {
+        @Test("A map with unordered or duplicate keys is rejected")
+        func mapsOutOfOrder() {
             for bytes: [UInt8] in [[0xCE, 2, 2, 0, 1, 0], [0xCE, 2, 1, 0, 1, 0]] {
                 #expect(throws: WireError.unordered(offset: 4)) { try decode([Int: Int].self, from: bytes) }
                 #expect(throws: WireError.self) { try decode(Point.self, from: bytes) }
@@ -137,7 +145,8 @@ extension EncodingTests {
             #expect(throws: WireError.unordered(offset: 6)) { try decode([String: Int].self, from: equal) }
         }
 
-        @Test func errorsSayWhatWasFound() throws {
+        @Test("A decoding error gives the offset and the expected and found content")
+        func errorsSayWhatWasFound() throws {
             #expect(throws: WireError.unexpected(offset: 0, found: "a String", expected: "an integer")) {
                 try decode(Int.self, from: try encode("x"))
             }

@@ -24,7 +24,7 @@ extension EncodingTests {
         }
     }
 
-    @Suite("The document says what the code does")
+    @Suite("The encoding document")
     struct DocumentTests {
         /// The values of the document's examples, and what checks them.
         static let examples: [Example] = [
@@ -53,7 +53,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func everyExampleIsRight() throws {
+        @Test("Every example in the encoding document matches the code")
+        func everyExampleIsRight() throws {
             let rows = try Document().rows(below: "| Swift | bytes |")
             #expect(rows.map(\.left) == Self.examples.map(\.name))
             for (row, example) in zip(rows, Self.examples) {
@@ -62,7 +63,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func everyCounterexampleIsRefused() throws {
+        @Test("Every counterexample in the encoding document is rejected")
+        func everyCounterexampleIsRefused() throws {
             let rows = try Document().rows(below: "| bytes | why |")
             #expect(rows.count > 10)
             for row in rows {
@@ -81,7 +83,8 @@ extension EncodingTests {
             (try? decode(type, from: bytes)) == nil
         }
 
-        @Test func everyFirstByteIsListed() throws {
+        @Test("The encoding document lists every tag byte")
+        func everyFirstByteIsListed() throws {
             let rows = try Document().rows(below: "| first byte | value | what follows |")
             let listed = rows.flatMap { row in row.left.split(separator: "`").filter { $0.count == 2 }.map(String.init)
             }

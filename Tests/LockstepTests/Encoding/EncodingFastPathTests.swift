@@ -67,9 +67,10 @@ extension EncodingTests {
         Order(id: 0, note: "", price: 1, lines: [0], place: Spot(x: 1, y: 1), loose: .list([.null]), tags: ["": 0]),
     ]
 
-    @Suite("The fast path writes and reads what Codable does")
+    @Suite("The encoding fast path")
     struct FastPathTests {
-        @Test func theBytesAreTheSame() throws {
+        @Test("The fast path writes the same bytes as `Codable`")
+        func theBytesAreTheSame() throws {
             for order in orders {
                 let bytes = try encode(order)
                 #expect(bytes == (try encode(Slow(order))))
@@ -84,7 +85,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func whatTheCompilerChoosesWritesTheSame() throws {
+        @Test("Specialized overloads write the same bytes as the generic encoder")
+        func whatTheCompilerChoosesWritesTheSame() throws {
             func check<T: WireCodable>(_ values: [T]) throws {
                 var writer = WireWriter()
                 try writer.write(values)
@@ -119,7 +121,8 @@ extension EncodingTests {
             try check(orders)
         }
 
-        @Test func unknownFieldsArePassedOver() throws {
+        @Test("The fast path skips unknown fields")
+        func unknownFieldsArePassedOver() throws {
             let more: [String: Loose] = ["w": .null, "x": .number(3), "xx": .list([.text("deep")]), "z": .null]
             let bytes: [UInt8] = [0xCE, 2, 0x81, 0x78, 3, 0x81, 0x79, 0xC9, 0, 0, 0, 0, 0, 0, 0, 0]
             #expect(try decode(Spot.self, from: bytes) == Spot(x: 3, y: 0))
@@ -130,7 +133,8 @@ extension EncodingTests {
             #expect(try decode(Spot.self, from: try encode(Wider())) == Spot(x: 4, y: 0.5))
         }
 
-        @Test func fieldsOutOfOrderAreRefused() throws {
+        @Test("The fast path rejects unordered and duplicate fields")
+        func fieldsOutOfOrderAreRefused() throws {
             let y: [UInt8] = [0x81, 0x79, 0xC9, 0, 0, 0, 0, 0, 0, 0, 0]
             let x: [UInt8] = [0x81, 0x78, 3]
             #expect(throws: (any Error).self) { try decode(Spot.self, from: [0xCE, 2] + y + x) }
@@ -139,7 +143,8 @@ extension EncodingTests {
             #expect(throws: (any Error).self) { try decode(Spot.self, from: [0xCE, 3] + x + y + [0x81, 0x61, 0]) }
         }
 
-        @Test func damageGivesWhatCodableGives() throws {
+        @Test("The fast path treats damaged bytes as `Codable` does")
+        func damageGivesWhatCodableGives() throws {
             for order in orders {
                 let bytes = try encode(order)
                 for bit in 0..<bytes.count * 8 {
@@ -155,7 +160,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func sizesAreThoseOfTheBytes() throws {
+        @Test("`encodedSize` equals the number of encoded bytes")
+        func sizesAreThoseOfTheBytes() throws {
             func check<T: WireCodable>(_ values: T...) throws {
                 for value in values {
                     if let size = value.encodedSize { #expect(size == (try encode(value)).count, "\(value)") }
@@ -173,9 +179,9 @@ extension EncodingTests {
         }
     }
 
-    @Suite("Memory that is lent")
+    @Suite("Argument buffers")
     struct LentMemoryTests {
-        @Test(arguments: [0, 1, 5, 6, 7, 64])
+        @Test("Arguments use borrowed memory until it is too small", arguments: [0, 1, 5, 6, 7, 64])
         func itIsFilledFirstAndLeftWhenItIsTooSmall(size: Int) throws {
             let expected = try encode([1, 2, 300])
             var memory = [UInt8](repeating: 0xEE, count: size)
@@ -192,7 +198,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func copiesOfArgumentsAreIndependent() throws {
+        @Test("Copies of call arguments are independent")
+        func copiesOfArgumentsAreIndependent() throws {
             var one = CallArguments()
             try one.add(1)
             var other = one

@@ -4,7 +4,7 @@ import Testing
 @testable import Lockstep
 
 extension EncodingTests {
-    @Suite("Values come back as they were")
+    @Suite("Encoding round trips")
     struct RoundTripTests {
         func same<T: Codable & Equatable & Sendable>(_ values: T..., place: SourceLocation = #_sourceLocation)
             throws
@@ -19,7 +19,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func integers() throws {
+        @Test("Integers of every width survive encoding")
+        func integers() throws {
             try same(0, 1, -1, 127, 128, -128, Int.min, Int.max)
             try same(UInt64.min, UInt64.max, 1 << 63)
             try same(Int8.min, Int8.max)
@@ -34,7 +35,8 @@ extension EncodingTests {
             try same(UInt128.max, UInt128(UInt64.max) + 1)
         }
 
-        @Test func floatingPointIsExactToTheBit() throws {
+        @Test("Floating-point values survive encoding bit for bit")
+        func floatingPointIsExactToTheBit() throws {
             for bits: UInt64 in [0, 1 << 63, 1, 0x7FF8_0000_DEAD_BEEF, 0xFFF0_0000_0000_0001, .max] {
                 let value = Double(bitPattern: bits)
                 #expect(try roundTrip(value).bitPattern == bits)
@@ -47,13 +49,15 @@ extension EncodingTests {
             try same(Float16(1.5))
         }
 
-        @Test func strings() throws {
+        @Test("Strings survive encoding without normalization")
+        func strings() throws {
             try same("", "a", "é", "e\u{301}", "\0", "👩‍👩‍👧", String(repeating: "x", count: 63))
             try same(String(repeating: "x", count: 64), String(repeating: "日", count: 10_000))
             #expect(Array(try roundTrip("e\u{301}").utf8) == Array("e\u{301}".utf8))
         }
 
-        @Test func collections() throws {
+        @Test("Collections survive encoding")
+        func collections() throws {
             try same([[Int]](), [[]], [[1], [], [2, 3]])
             try same([Point](), [Point(x: .max, y: .infinity)])
             try same([nil, 3, nil])
@@ -69,7 +73,8 @@ extension EncodingTests {
             try same(ContiguousArray([1, 2]), [])
         }
 
-        @Test func enumsAndStructs() throws {
+        @Test("Enums and structs survive encoding")
+        func enumsAndStructs() throws {
             try same(Colour.red, .green)
             try same(
                 Shape.none, .line(Point(x: 1, y: 2), Point(x: 3, y: 4)), .group([.none, .circle(radius: 1)]))
@@ -79,7 +84,8 @@ extension EncodingTests {
             try same(Everything())
         }
 
-        @Test func optionalsOfOptionalsKeepTheirLevel() throws {
+        @Test("Nested optionals keep the level of their nil")
+        func optionalsOfOptionalsKeepTheirLevel() throws {
             let values: [Int???] = [nil, .some(nil), .some(.some(nil)), 3]
             #expect(try roundTrip(values) == values)
             for value in values { #expect(try roundTrip(Boxed(value: value)).value == value) }
@@ -90,7 +96,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func foundationTypes() throws {
+        @Test("Foundation types survive encoding")
+        func foundationTypes() throws {
             try same(Date(timeIntervalSinceReferenceDate: 123.456), .distantPast)
             try same(Data(), Data([0, 255, 128]), Data(repeating: 7, count: 1000))
             try same(try #require(URL(string: "https://example.org/a?b=c#d")))
@@ -99,7 +106,8 @@ extension EncodingTests {
             #expect(try encode(Data(repeating: 255, count: 1000)).count < 1010)
         }
 
-        @Test func classesWithSuperclasses() throws {
+        @Test("A subclass survives encoding with its inherited properties")
+        func classesWithSuperclasses() throws {
             let puppy = try roundTrip(Puppy(age: 3))
             #expect(puppy.age == 3)
             #expect(puppy.name == "Rex")

@@ -3,7 +3,7 @@ import Testing
 @testable import Lockstep
 
 extension EncodingTests {
-    @Suite("Varints are written in one way, and read wherever they end")
+    @Suite("Varints")
     struct VarintTests {
         /// Both ends of each length, and what lies between.
         static let values: [UInt64] = {
@@ -33,7 +33,7 @@ extension EncodingTests {
             }
         }
 
-        @Test(arguments: values)
+        @Test("A varint is written in its canonical form", arguments: values)
         func areWrittenInOneWay(_ value: UInt64) {
             var writer = WireWriter()
             writer.writeHead(.unsigned, size: value)
@@ -41,7 +41,7 @@ extension EncodingTests {
             #expect(WireVarint.size(value) == writer.bytes.count - 1)
         }
 
-        @Test(arguments: values)
+        @Test("A varint is read correctly between any other bytes", arguments: values)
         func areReadWhateverStandsAround(_ value: UInt64) throws {
             let varint = Self.bytes(of: value)
             for before in 0...9 {
@@ -54,7 +54,7 @@ extension EncodingTests {
             }
         }
 
-        @Test(arguments: values)
+        @Test("A truncated varint is rejected", arguments: values)
         func areRefusedIfTheirEndIsMissing(_ value: UInt64) {
             let varint = Self.bytes(of: value)
             for count in 0..<varint.count {
@@ -65,7 +65,7 @@ extension EncodingTests {
             }
         }
 
-        @Test(arguments: values.filter { $0 < 1 << 56 }, [0, 8])
+        @Test("An overlong varint is rejected", arguments: values.filter { $0 < 1 << 56 }, [0, 8])
         func areRefusedIfTheyAreLongerThanTheyNeedBe(_ value: UInt64, before: Int) {
             var varint = Self.bytes(of: value)
             varint[varint.count - 1] |= 0x80
@@ -75,7 +75,7 @@ extension EncodingTests {
             }
         }
 
-        @Test
+        @Test("A varint of more than 64 bits is rejected")
         func areRefusedIfTheyHaveMoreThan64Bits() {
             for last in [UInt8(2), 0x7F, 0x81] {
                 let bytes = [UInt8](repeating: 0xFF, count: 9) + [last, 0]

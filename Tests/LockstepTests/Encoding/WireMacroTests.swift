@@ -3,7 +3,7 @@ import Testing
 @testable import Lockstep
 
 extension EncodingTests {
-    @Suite("Types with @Wire write and read what Codable does")
+    @Suite("The @Wire macro")
     struct WireMacroTests {
         /// Checks a value against the synthesized code of its own type.
         func check<T: WireCodable & Sendable>(_ values: [T], place: SourceLocation = #_sourceLocation) throws {
@@ -39,7 +39,8 @@ extension EncodingTests {
             #expect(fast == slow, "\(bytes)", sourceLocation: place)
         }
 
-        @Test func structs() throws {
+        @Test("A `@Wire` struct is encoded as `Codable` encodes it")
+        func structs() throws {
             try check(WireSamples.orders)
             try check([WireSamples.Later()])
             try check([WireSamples.Nothing()])
@@ -48,21 +49,24 @@ extension EncodingTests {
             #expect(try roundTrip(order) == order)
         }
 
-        @Test func namesThatTheUserGives() throws {
+        @Test("A `@Wire` type honours custom coding keys")
+        func namesThatTheUserGives() throws {
             let value = WireSamples.Renamed(first: 1, second: nil, cache: 9)
             try check([value, WireSamples.Renamed(first: 1, second: 2)])
             #expect(try encode(value) == [0xCE, 1, 0x81, 0x7A, 1])
             #expect(try roundTrip(value).cache == 5)
         }
 
-        @Test func generics() throws {
+        @Test("A generic `@Wire` type is encoded as `Codable` encodes it")
+        func generics() throws {
             try check([WireSamples.Box(value: 1), WireSamples.Box(value: 300, more: [])])
             try check([WireSamples.Box(value: WireSamples.shapes[5], more: WireSamples.shapes)])
             // The type that is written is the parameter, which the struct does not know to be an optional.
             try check([WireSamples.Box(value: Int?.none), WireSamples.Box(value: 5, more: [nil])])
         }
 
-        @Test func enums() throws {
+        @Test("A `@Wire` enum is encoded as `Codable` encodes it")
+        func enums() throws {
             try check(WireSamples.Colour.allCases)
             try check([WireSamples.Level.low, .high])
             try check(WireSamples.Plain.allCases)
@@ -70,7 +74,8 @@ extension EncodingTests {
             #expect(try roundTrip(WireSamples.shapes) == WireSamples.shapes)
         }
 
-        @Test func aCaseAmongUnknownOnes() throws {
+        @Test("A `@Wire` enum ignores unknown keys and requires exactly one known case")
+        func aCaseAmongUnknownOnes() throws {
             let circle = try encode(["radius": 1.5])
             for more in ["a", "circlf", "unknown"] {
                 var map = [(name: "circle", value: circle), (name: more, value: [0xCE, 0])]
@@ -84,7 +89,8 @@ extension EncodingTests {
             }
         }
 
-        @Test func depthIsBounded() throws {
+        @Test("A `@Wire` type rejects nesting beyond the depth limit")
+        func depthIsBounded() throws {
             let deep = (0..<40).reduce(WireSamples.Shape.none) { shape, _ in .group([shape]) }
             #expect(throws: WireError.tooDeep(limit: WireLimit.depth)) { try encode(deep) }
             let key: [UInt8] = try encode("group") + [0xCE, 1] + encode("_0")

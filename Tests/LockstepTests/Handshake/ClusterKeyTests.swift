@@ -49,9 +49,10 @@ private func objection(to body: () throws -> some Any) -> String {
 
 private let sound = [UInt8](repeating: 5, count: 32)
 
-@Suite("Cluster key")
+@Suite("Cluster keys")
 struct ClusterKeyTests {
-    @Test func isAllOfAFile() async throws {
+    @Test("A cluster key is the whole content of its file")
+    func isAllOfAFile() async throws {
         try await withFolder { folder in
             for mode: mode_t in [0o600, 0o400] {
                 write(sound, to: "\(folder)/key", mode: mode)
@@ -62,7 +63,9 @@ struct ClusterKeyTests {
         }
     }
 
-    @Test(arguments: [0o640, 0o620, 0o604, 0o602, 0o610] as [mode_t])
+    @Test(
+        "A key file that other users can access is rejected",
+        arguments: [0o640, 0o620, 0o604, 0o602, 0o610] as [mode_t])
     func isRefusedIfOthersMayReadOrWriteIt(mode: mode_t) async throws {
         try await withFolder { folder in
             write(sound, to: "\(folder)/key", mode: mode)
@@ -71,7 +74,7 @@ struct ClusterKeyTests {
         }
     }
 
-    @Test(arguments: [0, 15, 1025, 100_000])
+    @Test("A key must have 16 to 1,024 bytes", arguments: [0, 15, 1025, 100_000])
     func hasABoundedSize(count: Int) async throws {
         try await withFolder { folder in
             let bytes = [UInt8](repeating: 1, count: count)
@@ -81,7 +84,8 @@ struct ClusterKeyTests {
         }
     }
 
-    @Test func mustBeAFileThatIsThere() async throws {
+    @Test("A key path must name an existing regular file")
+    func mustBeAFileThatIsThere() async throws {
         try await withFolder { folder in
             #expect(objection { try ClusterKey.file("\(folder)/key").load() }.contains("head -c 32 /dev/urandom"))
             #expect(objection { try ClusterKey.file(folder).load() }.contains("is not a file"))
@@ -91,7 +95,8 @@ struct ClusterKeyTests {
         }
     }
 
-    @Test func isMadeOnFirstUseForItsOwnerAlone() async throws {
+    @Test("A key file is created on first use, for its owner only")
+    func isMadeOnFirstUseForItsOwnerAlone() async throws {
         try await withFolder { folder in
             let file = KeyFile(path: "\(folder)/state/lockstep/key", sizes: 32...32)
             let key = try file.readOrMake()
@@ -108,7 +113,8 @@ struct ClusterKeyTests {
         }
     }
 
-    @Test func isTheSameForAllWhoMakeItAtOnce() async throws {
+    @Test("Tasks that create a key file at the same time get the same key")
+    func isTheSameForAllWhoMakeItAtOnce() async throws {
         for _ in 0..<20 {
             try await withFolder { folder in
                 let file = KeyFile(path: "\(folder)/lockstep/key", sizes: 32...32)
@@ -122,7 +128,8 @@ struct ClusterKeyTests {
         }
     }
 
-    @Test func thatCannotBeMadeSaysWhatToDo() {
+    @Test("The error for a key file that cannot be created gives the path and a remedy")
+    func thatCannotBeMadeSaysWhatToDo() {
         for path in ["/proc/lockstep/key", "/dev/null/lockstep/key"] {
             let text = objection { try KeyFile(path: path, sizes: 32...32).readOrMake() }
             #expect(text.contains(path) && text.contains("XDG_STATE_HOME"))
@@ -130,7 +137,8 @@ struct ClusterKeyTests {
     }
 
     /// In processes of their own, because the environment belongs to all tests.
-    @Test func liesInTheFolderForState() async {
+    @Test("The default key file is in the XDG state folder")
+    func liesInTheFolderForState() async {
         await #expect(processExitsWith: .success) {
             setenv("HOME", "/home/someone", 1)
             for (folder, path) in [
@@ -148,7 +156,8 @@ struct ClusterKeyTests {
         }
     }
 
-    @Test func isNeverShown() {
+    @Test("Printing a configuration never shows its key")
+    func isNeverShown() {
         let configuration = {
             var configuration = NodeConfiguration(cluster: "shop", name: "a", expecting: 3)
             configuration.key = .secret([UInt8](repeating: 201, count: 32))

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Handshake")
+@Suite("The handshake")
 struct HandshakeTests {
     private static let address = "lockstep/1000/shop"
 
@@ -15,7 +15,8 @@ struct HandshakeTests {
         Handshake(as: .called, at: address, key: key)
     }
 
-    @Test func whoKnowTheKeyAgree() throws {
+    @Test("Two peers with the same key complete the handshake")
+    func whoKnowTheKeyAgree() throws {
         var (caller, called) = (caller(), called())
         let answer = try #require(try called.take(caller.greeting))
         #expect(!caller.isProven && !called.isProven)
@@ -25,7 +26,8 @@ struct HandshakeTests {
         #expect(called.isProven)
     }
 
-    @Test func bothFindOutThatTheKeysDiffer() throws {
+    @Test("Both peers learn that their keys differ")
+    func bothFindOutThatTheKeysDiffer() throws {
         var (caller, called) = (caller(key: .other), called())
         let answer = try #require(try called.take(caller.greeting))
         #expect(throws: ControlFlaw.otherKey) { try caller.take(answer) }
@@ -33,7 +35,8 @@ struct HandshakeTests {
         #expect(!caller.isProven && !called.isProven)
     }
 
-    @Test func aCallerThatDoesNotCareAboutTheAnswerIsFoundOut() throws {
+    @Test("A caller's proof made with another key is rejected")
+    func aCallerThatDoesNotCareAboutTheAnswerIsFoundOut() throws {
         var (caller, called) = (caller(key: .other), called())
         _ = try called.take(caller.greeting)
         // It answers itself with its own key, and so gets a proof to show.
@@ -43,7 +46,8 @@ struct HandshakeTests {
         #expect(throws: ControlFlaw.otherKey) { try called.take(proof) }
     }
 
-    @Test func nobodyIsConvincedByItsOwnProof() throws {
+    @Test("A reflected proof is rejected")
+    func nobodyIsConvincedByItsOwnProof() throws {
         // A stranger calls a member with the member's own words, or has them said by another connection to it.
         var (first, second) = (called(), called())
         guard case .answer(let nonce, let proof)? = try first.take(.greeting(nonce: handshakeBytes)) else {
@@ -60,7 +64,8 @@ struct HandshakeTests {
         #expect(throws: ControlFlaw.otherKey) { try caller.take(.answer(nonce: own, proof: proof)) }
     }
 
-    @Test func aProofIsGoodForOneHandshakeAndOnePlace() throws {
+    @Test("A proof is valid for one handshake and one address")
+    func aProofIsGoodForOneHandshakeAndOnePlace() throws {
         var (caller, called) = (caller(), called())
         let greeting = caller.greeting
         let answer = try #require(try called.take(greeting))
@@ -77,7 +82,8 @@ struct HandshakeTests {
         #expect(throws: ControlFlaw.otherKey) { try elsewhere.take(other) }
     }
 
-    @Test func stepsComeInOrderAndOnce() throws {
+    @Test("Handshake steps must come in order, once each")
+    func stepsComeInOrderAndOnce() throws {
         var called = called()
         #expect(throws: ControlFlaw.self) { try called.take(.proof(handshakeBytes)) }
         #expect(throws: ControlFlaw.self) { try called.take(.disagreement) }
@@ -92,18 +98,20 @@ struct HandshakeTests {
         #expect(throws: ControlFlaw.self) { try called.take(.disagreement) }
     }
 
-    @Test func noTwoNoncesAreEqual() {
+    @Test("Every handshake uses a new nonce")
+    func noTwoNoncesAreEqual() {
         let greetings = (0..<100).map { _ in caller().greeting }
         for (place, greeting) in greetings.enumerated() { #expect(!greetings[..<place].contains(greeting)) }
     }
 }
 
 /// `docs/handshake.md`, whose bytes are compared with the code's.
-@Suite("Handshake: the document says what the code does")
+@Suite("The handshake document")
 struct HandshakeDocumentTests {
     private let address = "lockstep/1000/shop"
 
-    @Test func everyMessageIsRight() throws {
+    @Test("Every message in the handshake document matches the code")
+    func everyMessageIsRight() throws {
         var caller = Handshake(as: .caller, at: address, key: .test, nonce: Array(1...32))
         var called = Handshake(as: .called, at: address, key: .test, nonce: Array(33...64))
         let answer = try #require(try called.take(caller.greeting))

@@ -5,9 +5,10 @@ import Testing
 @testable import Lockstep
 
 /// Nodes that do not know the cluster's key.
-@Suite("Another key", .timeLimit(.minutes(2)))
+@Suite("Nodes with another key", .timeLimit(.minutes(2)))
 struct OtherKeyTests {
-    @Test func endsTheJoinOfANodeThatComesFirstOrLater() async throws {
+    @Test("A node with another key can join neither a forming nor a running cluster")
+    func endsTheJoinOfANodeThatComesFirstOrLater() async throws {
         let log = LogLines()
         let cluster = freshCluster()
         let founder = RendezvousNode("a", in: cluster, expecting: 2, log: log)
@@ -31,7 +32,8 @@ struct OtherKeyTests {
         }
     }
 
-    @Test func isToldToAStrangerThatMakesUpAProof() async throws {
+    @Test("A peer with a forged proof is rejected and disconnected")
+    func isToldToAStrangerThatMakesUpAProof() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 1)
         let member = try await node.join()
         defer { member.leave() }
@@ -45,7 +47,8 @@ struct OtherKeyTests {
         #expect(try await raw.next() == nil)
     }
 
-    @Test func isFoundOutBeforeANodeSaysWhoItIs() async throws {
+    @Test("A node detects another key before it identifies itself")
+    func isFoundOutBeforeANodeSaysWhoItIs() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 1)
         let registrar = try RawRegistrar(of: node.request.cluster)
         let joining = Task { try await node.join() }
@@ -53,7 +56,8 @@ struct OtherKeyTests {
         await #expect(throws: RendezvousError.self) { try await joining.value }
     }
 
-    @Test func keepsMeshesApart() async throws {
+    @Test("Meshes with different keys do not connect")
+    func keepsMeshesApart() async throws {
         let cluster = freshCluster()
         let log = LogLines()
         let pair = try [MeshMember("a", in: cluster, log: log), MeshMember("b", in: cluster, key: .other)]
@@ -65,7 +69,8 @@ struct OtherKeyTests {
         try await third.connect(to: pair[0])
     }
 
-    @Test func isAConfigurationErrorOfTheNode() async throws {
+    @Test("Joining with another key throws `invalidConfiguration`, and the cluster continues")
+    func isAConfigurationErrorOfTheNode() async throws {
         let log = LogLines()
         try await withCluster(of: 1, logger: log.logger) { nodes in
             let cluster = try await nodes[0].status.cluster

@@ -3,10 +3,10 @@ import Testing
 @testable import Lockstep
 
 /// The test vectors of FIPS 180-4 (as NIST's examples have them) and RFC 4231.
-@Suite("The proof of a key")
+@Suite("Message authentication")
 struct SecretKeyTests {
     @Test(
-        "hashes as SHA-256 does",
+        "SHA-256 matches its test vectors",
         arguments: [
             ("", 1, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
             ("abc", 1, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"),
@@ -31,7 +31,7 @@ struct SecretKeyTests {
     }
 
     @Test(
-        "signs as HMAC-SHA-256 does",
+        "HMAC-SHA-256 matches its test vectors and rejects an altered code",
         arguments: [
             (
                 [UInt8](repeating: 0x0b, count: 20), "Hi There",
@@ -57,7 +57,8 @@ struct SecretKeyTests {
     }
 
     /// A comparison once passed one wrong code in 256.
-    @Test func noCodeOfAnotherMessageIsValid() {
+    @Test("The authentication code of another message is invalid")
+    func noCodeOfAnotherMessageIsValid() {
         let key = SecretKey([1, 2, 3])
         let valid = (0..<4096).filter { key.isValid(key.code(of: [UInt8($0 >> 8), UInt8($0 & 255)]), of: [0]) }
         #expect(valid.isEmpty)

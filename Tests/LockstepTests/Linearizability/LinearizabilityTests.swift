@@ -41,7 +41,8 @@ struct LinearizabilityTests {
         }
     }
 
-    @Test func allowsWhatOverlapsInAnyOrder() {
+    @Test("Overlapping operations may take effect in any one order")
+    func allowsWhatOverlapsInAnyOrder() {
         let write = HistoryOperation(RegisterModel.Input.write("x", 1), 0, at: 1...10)
         #expect(
             isLinearizable([
@@ -53,14 +54,16 @@ struct LinearizabilityTests {
             ]))
     }
 
-    @Test func findsAStaleRead() {
+    @Test("The checker detects a stale read")
+    func findsAStaleRead() {
         let write = HistoryOperation(RegisterModel.Input.write("x", 1), 0, at: 1...2)
         #expect(isLinearizable([write, HistoryOperation(.read("x"), 0, at: 2...4)]))
         #expect(!isLinearizable([write, HistoryOperation(.read("x"), 0, at: 3...4)]))
         #expect(!isLinearizable([write, HistoryOperation(.read("x"), 7, at: 3...4)]))
     }
 
-    @Test func findsTwoWhoBothSwapped() {
+    @Test("The checker detects two successful swaps from the same value")
+    func findsTwoWhoBothSwapped() {
         let first = HistoryOperation(RegisterModel.Input.swap("x", from: 0, to: 1), 1, at: 1...4)
         #expect(isLinearizable([first, HistoryOperation(.swap("x", from: 0, to: 2), 0, at: 2...3)]))
         #expect(!isLinearizable([first, HistoryOperation(.swap("x", from: 0, to: 2), 1, at: 2...3)]))
@@ -68,7 +71,8 @@ struct LinearizabilityTests {
         #expect(isLinearizable([first, HistoryOperation(.swap("x", from: 1, to: 2), 1, at: 2...3)]))
     }
 
-    @Test func letsTheUnknownHappenOnceLateOrNever() {
+    @Test("An operation with an unknown outcome may take effect late or never, but is not undone")
+    func letsTheUnknownHappenOnceLateOrNever() {
         let write = HistoryOperation<RegisterModel.Input, Int>(.write("x", 1), nil, at: 1...1)
         func reads(_ values: [Int]) -> Operations {
             values.enumerated().map { number, value in
@@ -81,7 +85,8 @@ struct LinearizabilityTests {
         #expect(!isLinearizable([write] + reads([0, 1, 0])))
     }
 
-    @Test func looksAtEachPartAlone() throws {
+    @Test("The checker examines each key separately and names the failing one")
+    func looksAtEachPartAlone() throws {
         let operations: Operations = [
             HistoryOperation(.write("x", 1), 0, at: 1...2), HistoryOperation(.read("y"), 0, at: 3...4),
             HistoryOperation(.read("x"), 0, at: 5...6),
@@ -95,14 +100,16 @@ struct LinearizabilityTests {
     }
 
     /// Without memory of what led nowhere this would take as many steps as there are orders.
-    @Test func isQuickWithManyAtOnce() {
+    @Test("The checker handles 16 concurrent writes")
+    func isQuickWithManyAtOnce() {
         let writes = (1...16).map { HistoryOperation(RegisterModel.Input.write("x", $0 % 2), 0, at: 1...100) }
         #expect(!isLinearizable(writes + [HistoryOperation(.read("x"), 5, at: 50...60)]))
         #expect(isLinearizable(writes + [HistoryOperation(.read("x"), 1, at: 50...60)]))
     }
 
     /// One by one, any of them might have been done, or not.
-    @Test func isQuickWithManyUnknown() throws {
+    @Test("The checker handles 64 operations with unknown outcomes")
+    func isQuickWithManyUnknown() throws {
         let additions = (1...64 as ClosedRange<UInt64>).map { HistoryOperation<Int, Int>(1, nil, at: $0...$0) }
         try checkLinearizability(of: additions + [HistoryOperation(0, 40, at: 65...66)], against: CounterModel())
         #expect(throws: LinearizabilityError.self) {
@@ -121,7 +128,8 @@ struct LinearizabilityTests {
         }
     }
 
-    @Test func recordsWhatThrowsAsUnknown() async throws {
+    @Test("An operation that throws is recorded with an unknown outcome")
+    func recordsWhatThrowsAsUnknown() async throws {
         struct Failure: Error {}
         let history = History<RegisterModel>()
         _ = try? await history.record(.write("x", 1)) { throw Failure() }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Members on other hosts", .timeLimit(.minutes(2)))
+@Suite("Forgotten members", .timeLimit(.minutes(2)))
 struct ForgottenMembersTests {
     /// Nodes that know each other by TCP alone, so that the kernel does not say who is dead.
     private func cluster(of size: Int) -> TestCluster {
@@ -21,7 +21,8 @@ struct ForgottenMembersTests {
         }
     }
 
-    @Test func areForgottenWhenAPersonSaysSo() async throws {
+    @Test("A minority continues after an operator forgets the dead members")
+    func areForgottenWhenAPersonSaysSo() async throws {
         let nodes = try await cluster(of: 3).found()
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
@@ -33,7 +34,8 @@ struct ForgottenMembersTests {
         await leave(nodes)
     }
 
-    @Test func oneOfTheRestNeedsToKnow() async throws {
+    @Test("Forgetting members on one survivor is enough")
+    func oneOfTheRestNeedsToKnow() async throws {
         let nodes = try await cluster(of: 5).found()
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
@@ -44,14 +46,16 @@ struct ForgottenMembersTests {
         await leave(nodes)
     }
 
-    @Test func theNameOfALivingOneIsRefused() async throws {
+    @Test("A node cannot join with the name of a living member")
+    func theNameOfALivingOneIsRefused() async throws {
         let cluster = cluster(of: 2)
         let nodes = try await cluster.found()
         #expect(await code { _ = try await cluster.join("b") } == .nameTaken)
         await leave(nodes)
     }
 
-    @Test(.onOwnThreads) func areNotForgottenWhileTheyAreHeard() async throws {
+    @Test("A member that is still heard cannot be forgotten", .onOwnThreads)
+    func areNotForgottenWhileTheyAreHeard() async throws {
         let cluster = cluster(of: 2)
         let nodes = try await cluster.found()
         for name in ["a", "b", "c"] {

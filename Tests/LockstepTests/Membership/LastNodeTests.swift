@@ -5,7 +5,8 @@ import Testing
 
 @Suite("The last node of a host", .timeLimit(.minutes(1)))
 struct LastNodeTests {
-    @Test(arguments: 2...4) func goesOnAloneWithTheState(size: Int) async throws {
+    @Test("The last living node of a host continues with the state", arguments: 2...4)
+    func goesOnAloneWithTheState(size: Int) async throws {
         let nodes = try await TestCluster(size: size).found()
         let ledgers = try await hostLedger(on: nodes)
         for ledger in ledgers { _ = try await ledger.deposit(1, to: "x") }
@@ -22,7 +23,8 @@ struct LastNodeTests {
     }
 
     /// A node that is about to end fails its groups first, and may still have its say in the next view.
-    @Test func keepsItsGroupsIfThoseOfAnotherHaveFailed() async throws {
+    @Test("A node keeps its groups when another node's groups have failed")
+    func keepsItsGroupsIfThoseOfAnotherHaveFailed() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let ledgers = try await hostLedger(on: nodes)
         _ = try await ledgers[0].deposit(5, to: "x")
@@ -39,7 +41,8 @@ struct LastNodeTests {
         await leave(nodes)
     }
 
-    @Test func takesInOthersAgain() async throws {
+    @Test("The last living node accepts new members")
+    func takesInOthersAgain() async throws {
         let cluster = TestCluster(size: 3)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)

@@ -5,7 +5,8 @@ import Testing
 
 @Suite("A group that has used many positions", .timeLimit(.minutes(1)))
 struct LongViewTests {
-    @Test func goesOnInAnotherView() async throws {
+    @Test("A group moves to a new view before its positions run out")
+    func goesOnInAnotherView() async throws {
         var options = GroupOptions()
         options.positionMax = 4000
         try await withCluster(of: 2) { [options] nodes in

@@ -22,7 +22,8 @@ struct NoMajorityTests {
     }
 
     /// No next view can be decided, and each call ends all the same.
-    @Test func endsEveryCallAtItsDeadline() async throws {
+    @Test("A node without a majority times out ordered calls and answers local queries")
+    func endsEveryCallAtItsDeadline() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let acknowledged = await endOthers(of: nodes, ledgers[0])
@@ -41,7 +42,8 @@ struct NoMajorityTests {
     }
 
     /// Nothing else wakes the poller between the calls.
-    @Test func endsCallsThatComeOneByOne() async throws {
+    @Test("Consecutive calls without a majority each end at their deadline")
+    func endsCallsThatComeOneByOne() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         _ = await endOthers(of: nodes, ledgers[0])
@@ -53,7 +55,8 @@ struct NoMajorityTests {
     }
 
     /// The calls need more room than the ring has.
-    @Test func endsCallsThatWaitForRoom() async throws {
+    @Test("Calls that wait for ring space without a majority end at their deadline")
+    func endsCallsThatWaitForRoom() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         _ = await endOthers(of: nodes, ledgers[0])

@@ -4,11 +4,12 @@ import Testing
 
 extension ProcessTests {
     /// A process that is stopped for so long that the others go on without it, and then goes on itself.
-    @Suite("A node that was excluded")
+    @Suite("Excluded nodes")
     struct RejoinProcessTests {
         private typealias Parent = (nodes: [Node], ledgers: [Ledger.Handle])
 
-        @Test func findsOutBeforeItAnswersAnything() async throws {
+        @Test("An excluded node fails calls with `excluded` when it resumes")
+        func findsOutBeforeItAnswersAnything() async throws {
             async let end: Void = expectToStayOutside()
             let parent = try await found("never-\(getpid())")
             let process = try await stopTheChild(of: parent)
@@ -28,7 +29,8 @@ extension ProcessTests {
             }
         }
 
-        @Test func comesBackByItself() async throws {
+        @Test("An excluded node rejoins automatically and gets the current state")
+        func comesBackByItself() async throws {
             async let end: Void = expectToComeBack()
             let parent = try await found("back-\(getpid())")
             let process = try await stopTheChild(of: parent)
@@ -62,7 +64,8 @@ extension ProcessTests {
             }
         }
 
-        @Test func canLeaveInsteadOfComingBack() async throws {
+        @Test("An excluded node can leave instead of rejoining")
+        func canLeaveInsteadOfComingBack() async throws {
             async let end: Void = expectToLeave()
             let parent = try await found("leaves-\(getpid())")
             let process = try await stopTheChild(of: parent)

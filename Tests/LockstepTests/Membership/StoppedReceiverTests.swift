@@ -9,7 +9,8 @@ extension ProcessTests {
     struct StoppedReceiverTests {
         private static let messageBytes = 512
 
-        @Test func readsTheMessageAsItWasSent() async throws {
+        @Test("A receiver stopped inside a message still reads the bytes that were sent")
+        func readsTheMessageAsItWasSent() async throws {
             let cluster = "raw-\(getpid())"
             async let end: Void = expectTheSameBytes()
             async let a = Node.join(configuration(cluster, "a"))

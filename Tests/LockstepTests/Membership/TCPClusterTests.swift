@@ -10,11 +10,13 @@ struct TCPClusterTests {
 
     init() { cluster = TestCluster(size: 3, seeds: NodeAddress.free(2)) }
 
-    @Test func everyMemberRunsEveryUpdate() async throws {
+    @Test("Every member runs every update over TCP")
+    func everyMemberRunsEveryUpdate() async throws {
         try await cluster.runUpdatesOfAll()
     }
 
-    @Test func nodesOfOneHostShareMemoryUnlessTCPIsAskedFor() async throws {
+    @Test("Nodes on one host share memory unless TCP is requested")
+    func nodesOfOneHostShareMemoryUnlessTCPIsAskedFor() async throws {
         for (sharesMemory, link, reason) in [
             (false, .tcp, "it is asked for by name"), (true, .sharedMemory, "they are on one host"),
         ] as [(Bool, NodeStatus.Link, String)] {
@@ -31,7 +33,8 @@ struct TCPClusterTests {
         }
     }
 
-    @Test func strangersAtThePortDisturbNobody() async throws {
+    @Test("Garbage at a node's port closes only its own connection")
+    func strangersAtThePortDisturbNobody() async throws {
         let port = try #require(cluster.seeds.first)
         let nodes = try await cluster.found()
         var strangers: [any StreamSocket] = []
@@ -58,7 +61,8 @@ struct TCPClusterTests {
         }
     }
 
-    @Test func anAddressThatIsTakenIsSaid() async throws {
+    @Test("The error for an address in use names the address")
+    func anAddressThatIsTakenIsSaid() async throws {
         let alone = TestCluster(size: 1, seeds: NodeAddress.free(1))
         let node = try await alone.join("a")
         let error = await #expect(throws: LockstepError.self) {
@@ -68,11 +72,13 @@ struct TCPClusterTests {
         await node.leave()
     }
 
-    @Test func messagesThatFillTheRingMoreThanOnceArriveWhole() async throws {
+    @Test("Messages that wrap the ring arrive intact over TCP")
+    func messagesThatFillTheRingMoreThanOnceArriveWhole() async throws {
         try await cluster.fillTheRing()
     }
 
-    @Test func theOthersGoOnWithoutAMemberThatFallsSilent() async throws {
+    @Test("A TCP cluster continues without a silent member")
+    func theOthersGoOnWithoutAMemberThatFallsSilent() async throws {
         var cluster = cluster
         cluster.failureTimeout = .seconds(5)
         let nodes = try await cluster.found()
@@ -86,7 +92,8 @@ struct TCPClusterTests {
         await leave(Array(nodes.prefix(2)))
     }
 
-    @Test func allGoOnTogetherWhenConnectionsEnd() async throws {
+    @Test("All members stay in the cluster when connections break")
+    func allGoOnTogetherWhenConnectionsEnd() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         for broken in [[1], [1, 2]] {
@@ -105,7 +112,8 @@ struct TCPClusterTests {
         await leave(nodes)
     }
 
-    @Test func whoComesLaterGetsTheStateAndOutlivesTheFirstSeed() async throws {
+    @Test("A node joins and gets the state after the first seed has left")
+    func whoComesLaterGetsTheStateAndOutlivesTheFirstSeed() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         for amount in 1...100 { _ = try await ledgers[0].deposit(amount, to: "x") }
@@ -119,7 +127,8 @@ struct TCPClusterTests {
         await leave([nodes[1], nodes[2], late])
     }
 
-    @Test func noClusterBeginsWithoutMoreThanHalfOfTheSeeds() async throws {
+    @Test("A cluster forms only with more than half of its seeds")
+    func noClusterBeginsWithoutMoreThanHalfOfTheSeeds() async throws {
         let few = TestCluster(size: 2, seeds: NodeAddress.free(3))
         async let first = few.join("a")
         async let other = few.join("x")
@@ -131,7 +140,8 @@ struct TCPClusterTests {
         await leave(nodes)
     }
 
-    @Test func theFirstSeedComesBackToTheClusterThatRuns() async throws {
+    @Test("A restarted first seed joins the running cluster")
+    func theFirstSeedComesBackToTheClusterThatRuns() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         _ = try await ledgers[0].deposit(5, to: "x")

@@ -9,7 +9,8 @@ import Testing
 /// Nodes that speak over the RDMA devices of the test rig, one for each; elsewhere there are none to test with.
 @Suite("A cluster over RDMA", .enabled(if: Rig.isHere), .serialized, .timeLimit(.minutes(3)))
 struct VerbsClusterTests {
-    @Test func everyMemberRunsEveryUpdateAndANewcomerGetsTheState() async throws {
+    @Test("Every member runs every update over RDMA, and a new member gets the state")
+    func everyMemberRunsEveryUpdateAndANewcomerGetsTheState() async throws {
         let rig = Rig()
         let nodes = try await rig.found()
         let ledgers = try await hostLedger(on: nodes)
@@ -30,7 +31,8 @@ struct VerbsClusterTests {
         await leave(nodes + [late])
     }
 
-    @Test func messagesThatFillTheRingMoreThanOnceArriveWhole() async throws {
+    @Test("Messages that wrap the ring arrive intact over RDMA")
+    func messagesThatFillTheRingMoreThanOnceArriveWhole() async throws {
         let nodes = try await Rig().found()
         let ledgers = try await hostLedger(on: nodes)
         let bytes = (0..<200_000).map { UInt8(truncatingIfNeeded: $0) }
@@ -41,7 +43,9 @@ struct VerbsClusterTests {
     }
 
     /// Of two that have lost only each other, one is left out as well.
-    @Test(arguments: [("cut_off 2", "heal 2"), ("cut_between 1 2", "heal_between 1 2")])
+    @Test(
+        "A member that is cut off rejoins when its link is restored",
+        arguments: [("cut_off 2", "heal 2"), ("cut_between 1 2", "heal_between 1 2")])
     func whoIsCutOffFindsOutAndComesBackWhenItsCableIsHealed(cut command: String, heal: String) async throws {
         let rig = Rig()
         var cut = rig.configuration("b", on: 2)
@@ -67,7 +71,8 @@ struct VerbsClusterTests {
     }
 
     /// No member has a majority during the outage. A member that is reached late is excluded, and rejoins.
-    @Test func allGoOnWhenANetworkThatWasGoneIsBack() async throws {
+    @Test("All members continue after an outage of the whole network")
+    func allGoOnWhenANetworkThatWasGoneIsBack() async throws {
         let rig = Rig()
         let nodes = try await rig.found(rejoin: .automatically)
         let ledgers = try await hostLedger(on: nodes)
@@ -92,7 +97,8 @@ struct VerbsClusterTests {
         await leave(nodes)
     }
 
-    @Test func whereNothingLeadsToAPeerJoiningFailsWithTheReason() async throws {
+    @Test("Joining without an RDMA route fails with the reason")
+    func whereNothingLeadsToAPeerJoiningFailsWithTheReason() async throws {
         let rig = Rig()
         try rig.run("cut_off 2")
         let joining = ["a", "b", "c"].enumerated().map { place, name in
@@ -105,14 +111,16 @@ struct VerbsClusterTests {
         try rig.run("heal 2")
     }
 
-    @Test func aDeviceThatIsNotThereIsSaid() async throws {
+    @Test("The error for a missing RDMA device lists the available ports")
+    func aDeviceThatIsNotThereIsSaid() async throws {
         let configuration = Rig().configuration("a", on: 1, fabric: .verbs(device: "nobody", .plaintext))
         let error = await #expect(throws: LockstepError.self) { _ = try await Node.join(configuration) }
         #expect(error?.code == .invalidConfiguration && error?.message.contains("rdma1:1") == true)
     }
 
     /// The counts do not depend on the guest's speed.
-    @Test func anAwaitedUpdateTakesFewWrites() async throws {
+    @Test("An awaited update takes fewer than three RDMA writes per peer")
+    func anAwaitedUpdateTakesFewWrites() async throws {
         // So that there are few heartbeats meanwhile.
         let nodes = try await Rig(failureTimeout: .seconds(60)).found()
         let ledgers = try await hostLedger(on: nodes)
@@ -131,9 +139,10 @@ struct VerbsClusterTests {
 }
 
 extension ProcessTests {
-    @Suite("A process that is killed, over RDMA", .enabled(if: Rig.isHere))
+    @Suite("Killed processes in an RDMA cluster", .enabled(if: Rig.isHere))
     struct VerbsProcessTests {
-        @Test func isMissedByNobody() async throws {
+        @Test("An RDMA cluster continues after a member's process is killed")
+        func isMissedByNobody() async throws {
             async let end: Void = expectToBeKilled()
             let rig = Rig("killed-\(getpid())")
             async let a = rig.join("a", on: 1)

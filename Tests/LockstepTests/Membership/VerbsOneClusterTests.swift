@@ -6,9 +6,10 @@ import Testing
 
 extension ProcessTests {
     /// The shortest way through all that becomes of a cluster over the RDMA devices of the test rig: what CI has time for.
-    @Suite("One cluster over RDMA, and what becomes of it", .enabled(if: Rig.isHere))
+    @Suite("Successive faults in one RDMA cluster", .enabled(if: Rig.isHere))
     struct VerbsOneClusterTests {
-        @Test func aMemberIsKilledAnotherJoinsAndAThirdIsCutOffAndHealed() async throws {
+        @Test("An RDMA cluster survives a kill, a join and a temporary partition")
+        func aMemberIsKilledAnotherJoinsAndAThirdIsCutOffAndHealed() async throws {
             async let end: Void = expectToBeKilled()
             let rig = Rig("one-\(getpid())")
             var configuration = rig.configuration("b", on: 2)

@@ -49,7 +49,7 @@ distributed actor MemberLocks: ViewAware {
     distributed func expirations() -> Int { expired }
 }
 
-@Suite("Actors that hear of views", .timeLimit(.minutes(2)))
+@Suite("View-aware actors", .timeLimit(.minutes(2)))
 struct ViewAwareTests {
     private func locks(
         on nodes: [Node], options: GroupOptions = GroupOptions(),
@@ -69,7 +69,7 @@ struct ViewAwareTests {
         #expect(hashes.count == 1)
     }
 
-    @Test(arguments: [GroupOptions(), onDedicatedThread()])
+    @Test("An actor learns of a view before any update of that view", arguments: [GroupOptions(), onDedicatedThread()])
     func hearOfItBeforeAnyUpdateOfTheView(options: GroupOptions) async throws {
         let nodes = try await TestCluster(size: 3).found()
         let locks = try await locks(on: nodes, options: options)
@@ -85,7 +85,8 @@ struct ViewAwareTests {
         await leave(nodes)
     }
 
-    @Test func hearOfThoseWhoDied() async throws {
+    @Test("An actor learns which members died")
+    func hearOfThoseWhoDied() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let locks = try await locks(on: nodes)
         await nodes[1].membership.leave(isAbrupt: true)
@@ -96,7 +97,8 @@ struct ViewAwareTests {
     }
 
     /// A new member receives a state that already records its joining.
-    @Test func areEqualOnNewcomers() async throws {
+    @Test("A new replica has the same view history as the others")
+    func areEqualOnNewcomers() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         var locks = try await locks(on: nodes)
@@ -114,7 +116,8 @@ struct ViewAwareTests {
         await leave(nodes + [late])
     }
 
-    @Test func goByATimeThatTheMembersAgreeOn() async throws {
+    @Test("All replicas see the same time for a view change")
+    func goByATimeThatTheMembersAgreeOn() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let locks = try await locks(on: nodes)
         await nodes[2].leave()
@@ -126,7 +129,8 @@ struct ViewAwareTests {
         await leave(nodes)
     }
 
-    @Test func mayLeaveWhatIsToBeDone() async throws {
+    @Test("A view change handler can request effects and timers")
+    func mayLeaveWhatIsToBeDone() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let (freed, continuation) = AsyncStream.makeStream(of: (MemberLocks.Effect, EffectID).self)
         let locks = try await locks(on: nodes) { continuation.yield(($0, $1)) }
@@ -144,7 +148,8 @@ struct ViewAwareTests {
         await leave(nodes)
     }
 
-    @Test func hearNothingAsLongAsSomeReplicaWouldNot() {
+    @Test("An actor learns of views only when every replica is view-aware")
+    func hearNothingAsLongAsSomeReplicaWouldNot() {
         var state = CatalogueState()
         let place = ShardPlace(lines: 1 << 16, rings: 1 << 17, ringSize: 4096)
         func view(_ number: UInt64, _ names: String) -> View {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("The report of a change of views", .timeLimit(.minutes(2)))
+@Suite("View change reports", .timeLimit(.minutes(2)))
 struct ViewChangeReportTests {
     /// The report of the first change at a node, which may come a moment after the view.
     private func report(of node: Node) async -> ViewChangeReport {
@@ -13,7 +13,8 @@ struct ViewChangeReportTests {
         }
     }
 
-    @Test func saysWhoLeft() async throws {
+    @Test("A view change report names the member that left")
+    func saysWhoLeft() async throws {
         let nodes = try await TestCluster(size: 3).found()
         await nodes[2].leave()
         for node in nodes.prefix(2) {
@@ -27,7 +28,8 @@ struct ViewChangeReportTests {
         await leave(nodes)
     }
 
-    @Test func saysWhoJoined() async throws {
+    @Test("A view change report names the member that joined")
+    func saysWhoJoined() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let late = try await cluster.join("late")
@@ -36,7 +38,8 @@ struct ViewChangeReportTests {
         await leave(nodes + [late])
     }
 
-    @Test func saysWhoDied() async throws {
+    @Test("A view change report names the member that died")
+    func saysWhoDied() async throws {
         let nodes = try await TestCluster(size: 3).found()
         // The node leaves without notice, like a process that exits.
         await nodes[2].membership.leave(isAbrupt: true)
@@ -51,7 +54,8 @@ struct ViewChangeReportTests {
         await leave(nodes)
     }
 
-    @Test func hasThePhasesInTheirOrder() async throws {
+    @Test("A view change report lists the phases in order")
+    func hasThePhasesInTheirOrder() async throws {
         let nodes = try await TestCluster(size: 3).found()
         await nodes[1].leave()
         let leader = await report(of: nodes[0])
@@ -61,7 +65,8 @@ struct ViewChangeReportTests {
         await leave(nodes)
     }
 
-    @Test func isForgottenAfterSixteenOthers() async throws {
+    @Test("A node keeps the last 16 view change reports")
+    func isForgottenAfterSixteenOthers() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         for _ in 0..<9 { await (try await cluster.join("late")).leave() }
@@ -72,7 +77,8 @@ struct ViewChangeReportTests {
         await leave(nodes)
     }
 
-    @Test func isOneLineOfTheLog() async throws {
+    @Test("A view change is logged as one line")
+    func isOneLineOfTheLog() async throws {
         let lines = LogLines()
         try await withCluster(of: 2, logger: lines.logger) { nodes in
             await nodes[1].leave()

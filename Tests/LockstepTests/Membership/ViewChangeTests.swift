@@ -1,9 +1,10 @@
 import Lockstep
 import Testing
 
-@Suite("Views change", .timeLimit(.minutes(2)))
+@Suite("View changes", .timeLimit(.minutes(2)))
 struct ViewChangeTests {
-    @Test func theOthersGoOnWithoutAMemberThatLeaves() async throws {
+    @Test("The cluster continues after a member leaves")
+    func theOthersGoOnWithoutAMemberThatLeaves() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[2].deposit(5, to: "x") == 5)
@@ -19,7 +20,8 @@ struct ViewChangeTests {
         await leave(nodes)
     }
 
-    @Test func aCallOfAMemberThatHasLeftIsRefused() async throws {
+    @Test("A call on a member that has left throws `notMember`")
+    func aCallOfAMemberThatHasLeftIsRefused() async throws {
         let nodes = try await TestCluster(size: 2).found()
         let ledgers = try await hostLedger(on: nodes)
         await nodes[1].leave()
@@ -29,7 +31,8 @@ struct ViewChangeTests {
         await leave(nodes)
     }
 
-    @Test func whoComesLaterGetsTheState() async throws {
+    @Test("A member that joins later gets the state")
+    func whoComesLaterGetsTheState() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
@@ -46,7 +49,8 @@ struct ViewChangeTests {
         await leave(nodes + [late])
     }
 
-    @Test func aNodeOfAKnownNameComesBack() async throws {
+    @Test("A node rejoins under its name as a new incarnation")
+    func aNodeOfAKnownNameComesBack() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
@@ -60,7 +64,8 @@ struct ViewChangeTests {
         await leave([nodes[0], again])
     }
 
-    @Test func severalComeAtOnce() async throws {
+    @Test("Several nodes can join at once")
+    func severalComeAtOnce() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         async let c = cluster.join("c")
@@ -73,7 +78,8 @@ struct ViewChangeTests {
         await leave(all)
     }
 
-    @Test func whatIsCalledWhileAViewEndsRunsOnce() async throws {
+    @Test("Calls made during view changes run exactly once")
+    func whatIsCalledWhileAViewEndsRunsOnce() async throws {
         let cluster = TestCluster(size: 3)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
@@ -106,13 +112,15 @@ struct ViewChangeTests {
         await leave(nodes)
     }
 
-    @Test func theLastOneCanLeaveToo() async throws {
+    @Test("The last member can leave")
+    func theLastOneCanLeaveToo() async throws {
         let nodes = try await TestCluster(size: 3).found()
         for node in nodes { await node.leave() }
         #expect(nodes[2].membership.view.members.map(\.name) == ["c"])
     }
 
-    @Test func everybodySeesTheSameViews() async throws {
+    @Test("All members see the same views")
+    func everybodySeesTheSameViews() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let recorders = nodes.map { node in

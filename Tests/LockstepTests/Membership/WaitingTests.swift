@@ -3,9 +3,10 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Waiting for members", .timeLimit(.minutes(2)))
+@Suite("Waits for members", .timeLimit(.minutes(2)))
 struct WaitingTests {
-    @Test func endsWithTheViewThatHasThem() async throws {
+    @Test("A wait for members returns the view that has enough of them")
+    func endsWithTheViewThatHasThem() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         #expect(try await nodes[0].wait(forMembers: 2).number == 1)
@@ -15,7 +16,8 @@ struct WaitingTests {
         await leave(nodes + [late])
     }
 
-    @Test func ofAGroupEndsWhenTheyHaveItsState() async throws {
+    @Test("A group's wait for members ends when enough of them have its state")
+    func ofAGroupEndsWhenTheyHaveItsState() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
@@ -29,7 +31,8 @@ struct WaitingTests {
         await leave(nodes + [late])
     }
 
-    @Test func hasADeadline() async throws {
+    @Test("A wait for members throws `timedOut` at its deadline")
+    func hasADeadline() async throws {
         try await withCluster(of: 1) { nodes in
             let ledgers = try await hostLedger(on: nodes)
             let time = Duration.milliseconds(1)
@@ -38,7 +41,8 @@ struct WaitingTests {
         }
     }
 
-    @Test func canBeCancelled() async throws {
+    @Test("A wait for members can be cancelled")
+    func canBeCancelled() async throws {
         try await withCluster(of: 1) { nodes in
             let ledgers = try await hostLedger(on: nodes)
             let node = Task { try await nodes[0].wait(forMembers: 2) }
@@ -50,7 +54,8 @@ struct WaitingTests {
         }
     }
 
-    @Test func endsWhenTheNodeLeaves() async throws {
+    @Test("A wait for members throws `notMember` when the node leaves")
+    func endsWhenTheNodeLeaves() async throws {
         try await withCluster(of: 1) { nodes in
             let ledgers = try await hostLedger(on: nodes)
             let node = Task { await code { try await nodes[0].wait(forMembers: 2) } }

@@ -10,7 +10,8 @@ struct WedgedViewTests {
     /// Members that are held up must not look dead; those who go say so.
     private let cluster = TestCluster(size: 3, failureTimeout: .seconds(60))
 
-    @Test func aGroupThatIsCompleteNowBeginsInTheNextView() async throws {
+    @Test("A group that becomes complete in a wedged view starts in the next view")
+    func aGroupThatIsCompleteNowBeginsInTheNextView() async throws {
         let nodes = try await cluster.found()
         let (a, b, c) = (nodes[0], nodes[1], nodes[2])
         let (group, hosting) = try await completeAtTheWedge(a, b, heldUp: c)
@@ -28,7 +29,8 @@ struct WedgedViewTests {
         _ = await hosting[2].result
     }
 
-    @Test func withoutATotalOrderMembersMayHaveDeliveredMoreThanAllHaveReceived() async throws {
+    @Test("A group in sender order survives a view change after delivering unstable messages")
+    func withoutATotalOrderMembersMayHaveDeliveredMoreThanAllHaveReceived() async throws {
         let nodes = try await cluster.found()
         let tapes = try await hostTapes(on: nodes, order: .senders)
         for tape in tapes { try await tape.begins() }

@@ -7,9 +7,10 @@ import Testing
 @testable import Lockstep
 
 extension ProcessTests {
-    @Suite("Mesh: processes")
+    @Suite("The mesh between processes")
     struct MeshProcessTests {
-        @Test func aStoppedProcessLivesAndAKilledOneIsSeenAtOnce() async throws {
+        @Test("A stopped process counts as alive, and a killed one as dead")
+        func aStoppedProcessLivesAndAKilledOneIsSeenAtOnce() async throws {
             let parent = try await Parent(in: "killed-\(getpid())")
             async let end: Void = expectKilled()
             let child = try await parent.child()
@@ -27,7 +28,8 @@ extension ProcessTests {
             await #expect(processExitsWith: .signal(SIGKILL)) { try await live(in: "killed-\(getppid())") }
         }
 
-        @Test func aProcessThatIsToldToEndHasLeft() async throws {
+        @Test("A process that exits cleanly counts as having left")
+        func aProcessThatIsToldToEndHasLeft() async throws {
             let parent = try await Parent(in: "told-\(getpid())")
             async let end: Void = expectLeft()
             let child = try await parent.child()
@@ -42,7 +44,8 @@ extension ProcessTests {
             await #expect(processExitsWith: .success) { try await live(in: "told-\(getppid())") }
         }
 
-        @Test func theClusterOutlivesTheProcessThatGatheredIt() async throws {
+        @Test("A cluster outlives its registrar's process")
+        func theClusterOutlivesTheProcessThatGatheredIt() async throws {
             async let end: Void = expectKilledRegistrar()
             // Gathered by the child, whose address this waits for.
             let cluster = "registrar-\(getpid())"

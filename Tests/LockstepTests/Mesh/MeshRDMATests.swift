@@ -7,11 +7,12 @@ import Testing
 @testable import LockstepNetwork
 
 /// How two nodes agree on what moves their bytes, with a device that cannot be opened. `VerbsClusterTests` have devices that can.
-@Suite("Mesh: RDMA or TCP", .timeLimit(.minutes(1)))
+@Suite("The mesh's choice between RDMA and TCP", .timeLimit(.minutes(1)))
 struct MeshRDMATests {
     private let log = LogLines()
 
-    @Test func whereTheDeviceFailsTheyUseTCPAndSayWhy() async throws {
+    @Test("Nodes fall back to TCP and log the reason when the RDMA device fails")
+    func whereTheDeviceFailsTheyUseTCPAndSayWhy() async throws {
         let pair = try await members { .preferred($0) }
         pair[0].mesh.connect(to: pair[1].mesh.own)
         for member in pair {
@@ -21,7 +22,8 @@ struct MeshRDMATests {
         #expect(log.lines.count { $0.contains("RDMA is not used") } == 2)
     }
 
-    @Test func whereNothingLeadsToTheOtherTheyUseTCP() async throws {
+    @Test("Nodes fall back to TCP when their RDMA networks differ")
+    func whereNothingLeadsToTheOtherTheyUseTCP() async throws {
         let pair = try await members(["00000000000000000000ffff0a4d0001", "fd770000000000000000000000000002"]) {
             .preferred($0)
         }
@@ -30,7 +32,8 @@ struct MeshRDMATests {
     }
 
     /// As those do who hear no majority while they connect anew.
-    @Test func messagesBeforeTheyAreConnectedDisturbNobody() async throws {
+    @Test("Messages sent before a connection is ready do not break it")
+    func messagesBeforeTheyAreConnectedDisturbNobody() async throws {
         let pair = try await members { .preferred($0) }
         let talk = Task {
             while !Task.isCancelled {
@@ -46,7 +49,8 @@ struct MeshRDMATests {
         for member in pair { _ = try await member.connection() }
     }
 
-    @Test func whoUsesRDMAByNameDoesNotUseTCP() async throws {
+    @Test("A node that requires RDMA never falls back to TCP")
+    func whoUsesRDMAByNameDoesNotUseTCP() async throws {
         for caller in 0...1 {
             let pair = try await members { $1 == "a" ? .required($0) : .preferred($0) }
             pair[caller].mesh.connect(to: pair[1 - caller].mesh.own)

@@ -21,11 +21,11 @@ private let samples: [MeshMessage] = [
     .noRDMA(sentence: "no route"),
 ]
 
-@Suite("Mesh: bad input", .timeLimit(.minutes(2)))
+@Suite("Invalid mesh input", .timeLimit(.minutes(2)))
 struct MeshRobustnessTests {
     private let cluster = freshCluster()
 
-    @Test(arguments: samples)
+    @Test("A mesh message survives encoding", arguments: samples)
     func messagesSurviveTheWire(_ message: MeshMessage) throws {
         let bytes = message.encoded()
         #expect(try MeshMessage(decoding: bytes) == message)
@@ -38,7 +38,8 @@ struct MeshRobustnessTests {
         }
     }
 
-    @Test func garbageClosesOnlyItsOwnConnection() async throws {
+    @Test("Garbage on one mesh connection does not disturb another")
+    func garbageClosesOnlyItsOwnConnection() async throws {
         let pair = try [MeshMember("a", in: cluster), MeshMember("b", in: cluster)]
         try await pair[0].connect(to: pair[1])
         var numbers = SeededRandom(seed: 8)
@@ -58,7 +59,8 @@ struct MeshRobustnessTests {
         #expect(pair[1].journal.read.gone.isEmpty)
     }
 
-    @Test func strangersAreToldWhy() async throws {
+    @Test("A rejected mesh peer is told the reason")
+    func strangersAreToldWhy() async throws {
         let member = try MeshMember("a", in: cluster)
         for (bytes, why) in [
             (try await RawMeshPeer(to: member, in: cluster).hello(in: "other"), "belongs to cluster"),
@@ -78,7 +80,8 @@ struct MeshRobustnessTests {
         #expect(member.journal.read.connected.isEmpty)
     }
 
-    @Test func whoDoesNotReadLosesItsConnectionAndHoldsUpNobody() async throws {
+    @Test("A peer that does not read is disconnected and blocks no other peer")
+    func whoDoesNotReadLosesItsConnectionAndHoldsUpNobody() async throws {
         let pair = try [MeshMember("a", in: cluster), MeshMember("b", in: cluster)]
         try await pair[0].connect(to: pair[1])
         let raw = try await RawMeshPeer(to: pair[0], in: cluster)
@@ -91,7 +94,8 @@ struct MeshRobustnessTests {
         try await pair[0].journal.until { $0.gone == [raw.id: .died] }
     }
 
-    @Test func whatWaitsIsSentWhenThereIsRoom() async throws {
+    @Test("Queued mesh messages are sent in order once the peer reads")
+    func whatWaitsIsSentWhenThereIsRoom() async throws {
         let member = try MeshMember("a", in: cluster)
         let raw = try await RawMeshPeer(to: member, in: cluster)
         raw.say(raw.hello(in: cluster), descriptors: 1)
@@ -108,7 +112,9 @@ struct MeshRobustnessTests {
         }
     }
 
-    @Test(arguments: [[], [HandshakeMessage.greeting(nonce: handshakeBytes)]])
+    @Test(
+        "A mesh connection that stalls in the handshake is closed",
+        arguments: [[], [HandshakeMessage.greeting(nonce: handshakeBytes)]])
     func whoStopsHalfwayIsClosed(having said: [HandshakeMessage]) async throws {
         let member = try MeshMember("a", in: cluster, silenceNanoseconds: 30_000_000)
         let raw = try await RawMeshPeer(to: member, in: cluster, isProven: false)
@@ -118,7 +124,8 @@ struct MeshRobustnessTests {
         }
     }
 
-    @Test func anIdleConnectionIsClosedFirst() async throws {
+    @Test("A full mesh closes an idle connection to accept a new one")
+    func anIdleConnectionIsClosedFirst() async throws {
         let pair = try [MeshMember("a", in: cluster), MeshMember("b", in: cluster)]
         var strangers: [RawMeshPeer] = []
         for _ in 0...ControlLimit.connectionsMax {
@@ -131,7 +138,8 @@ struct MeshRobustnessTests {
         try await pair[1].connect(to: pair[0])
     }
 
-    @Test func anIdentityIsUsedOnce() throws {
+    @Test("Two open meshes cannot have the same incarnation")
+    func anIdentityIsUsedOnce() throws {
         let member = try MeshMember("a", in: cluster, incarnation: 5)
         #expect(throws: RendezvousError.self) { try MeshMember("b", in: cluster, incarnation: 5) }
         member.mesh.close()

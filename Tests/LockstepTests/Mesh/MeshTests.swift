@@ -4,14 +4,15 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Mesh", .timeLimit(.minutes(2)))
+@Suite("The mesh", .timeLimit(.minutes(2)))
 struct MeshTests {
     private func members(_ names: [String]) throws -> [MeshMember] {
         let cluster = freshCluster()
         return try names.map { try MeshMember($0, in: cluster) }
     }
 
-    @Test func messagesComeInOrderInBothDirections() async throws {
+    @Test("Mesh messages arrive in order in both directions")
+    func messagesComeInOrderInBothDirections() async throws {
         let pair = try members(["a", "b"])
         try await pair[0].connect(to: pair[1])
         let texts = (0..<500).map { "\($0)" }
@@ -25,7 +26,8 @@ struct MeshTests {
         }
     }
 
-    @Test func longMessagesAndDescriptorsArrive() async throws {
+    @Test("The mesh carries long messages and file descriptors")
+    func longMessagesAndDescriptorsArrive() async throws {
         let arrived = Mutex<(UInt16, [UInt8], Descriptor?)?>(nil)
         let cluster = freshCluster()
         let sender = try MeshMember("a", in: cluster)
@@ -51,7 +53,8 @@ struct MeshTests {
         receiver.close()
     }
 
-    @Test func regionsAreExchanged() async throws {
+    @Test("Connected nodes can read each other's regions")
+    func regionsAreExchanged() async throws {
         let mirrors = Mutex<[String: any PeerMemory]>([:])
         let cluster = freshCluster()
         let meshes = try ["a", "b"].enumerated().map { index, name in
@@ -70,7 +73,8 @@ struct MeshTests {
         meshes.forEach { $0.close() }
     }
 
-    @Test func whoCallEachOtherAtOnceHaveOneConnection() async throws {
+    @Test("Two nodes that connect to each other at once get one connection")
+    func whoCallEachOtherAtOnceHaveOneConnection() async throws {
         for _ in 0..<200 {
             let pair = try members(["a", "b"])
             pair[0].mesh.connect(to: pair[1].mesh.own)
@@ -85,7 +89,8 @@ struct MeshTests {
         }
     }
 
-    @Test func aGoodbyeIsToldFromADeath() async throws {
+    @Test("The mesh distinguishes a peer that left from one that died")
+    func aGoodbyeIsToldFromADeath() async throws {
         let cluster = freshCluster()
         let member = try MeshMember("a", in: cluster)
         let leaver = try MeshMember("b", in: cluster)
@@ -100,7 +105,8 @@ struct MeshTests {
         try await member.journal.until { $0.gone[id] == .died }
     }
 
-    @Test func aConnectionCanBeEndedAndBegunAgain() async throws {
+    @Test("A mesh connection can be closed and opened again")
+    func aConnectionCanBeEndedAndBegunAgain() async throws {
         let pair = try members(["a", "b"])
         for round in 1...3 {
             pair[0].mesh.connect(to: pair[1].mesh.own)
@@ -112,7 +118,8 @@ struct MeshTests {
         }
     }
 
-    @Test func nobodyAtAnAddressIsAFailure() async throws {
+    @Test("Connecting to an address without a listener fails as unreachable")
+    func nobodyAtAnAddressIsAFailure() async throws {
         let failed = Mutex<MeshNode?>(nil)
         let mesh = try Mesh(cluster: freshCluster(), name: "a", incarnation: 1, region: .fresh()) { event in
             if case .failed(let node, .unreachable) = event { failed.withLock { $0 = node } }
@@ -124,7 +131,8 @@ struct MeshTests {
         mesh.close()
     }
 
-    @Test func closingFromTheHandlerIsAllowed() async throws {
+    @Test("A mesh can be closed from its own handler")
+    func closingFromTheHandlerIsAllowed() async throws {
         let cluster = freshCluster()
         let member = try MeshMember("a", in: cluster)
         let closer = Mutex<Mesh?>(nil)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("The members agree on the placement of a group")
+@Suite("Agreement on placement")
 struct PlacementStateTests {
     private let place = ShardPlace(lines: 1 << 16, rings: 1 << 17, ringSize: 4096)
     private let custom = ReplicaPlacement.custom("mine") { _ in [] }
@@ -57,7 +57,8 @@ struct PlacementStateTests {
         }
     }
 
-    @Test func othersAreSpares() {
+    @Test("Members beyond the replica count are spares")
+    func othersAreSpares() {
         let view = view(1, "abcd", as: "d")
         let state = hosted(.replicas(3), in: view)
         #expect(replicas(state, view) == "abc+")
@@ -67,7 +68,8 @@ struct PlacementStateTests {
         #expect(!state.wantsView(in: view))
     }
 
-    @Test func aSpareInheritsFromTheDead() {
+    @Test("A spare replaces a dead replica")
+    func aSpareInheritsFromTheDead() {
         var state = hosted(.replicas(2), in: view(1, "abc"))
         let second = view(2, "bc", as: "c")
         state.enter(second)
@@ -76,14 +78,16 @@ struct PlacementStateTests {
         #expect(state.part(in: "g", of: second)?.sources.map(\.name) == ["b"])
     }
 
-    @Test func witnessesAreNotWaitedFor() {
+    @Test("A group does not wait for witnesses")
+    func witnessesAreNotWaitedFor() {
         let view = view(1, "abW")
         let state = hosted(.everyone, in: view)
         #expect(replicas(state, view) == "ab+")
         #expect(state.missing(in: "g", of: view).isEmpty)
     }
 
-    @Test func aGroupOfThoseWhoAreGoneBeginsWithTheNextWhoHostIt() {
+    @Test("A group that never started can start on later members")
+    func aGroupOfThoseWhoAreGoneBeginsWithTheNextWhoHostIt() {
         let first = view(1, "abW", as: "a")
         var state = CatalogueState()
         _ = state.host(registration(.everyone), on: first.members[0], in: first)
@@ -95,7 +99,8 @@ struct PlacementStateTests {
         #expect(replicas(state, third) == "c+")
     }
 
-    @Test func tooFewSuspendAndEnoughResumeIt() {
+    @Test("A group is suspended with too few replicas and resumes with enough")
+    func tooFewSuspendAndEnoughResumeIt() {
         var state = hosted(.replicas(3), in: view(1, "abc"))
         #expect(state.suspension(of: "g") == nil)
         let second = view(2, "b", as: "b")
@@ -114,7 +119,8 @@ struct PlacementStateTests {
         #expect(replicas(state, view(4, "bd")) == "b+d")
     }
 
-    @Test func anotherPlacementIsRefused() {
+    @Test("The catalogue rejects a member with another placement")
+    func anotherPlacementIsRefused() {
         let view = view(1, "ab")
         var state = CatalogueState()
         _ = state.host(registration(.replicas(2)), on: view.members[0], in: view)
@@ -123,7 +129,8 @@ struct PlacementStateTests {
         #expect(state.missing(in: "g", of: view) == ["b"])
     }
 
-    @Test func whoNeedsNoStateIsWholeAtOnce() {
+    @Test("A stateless group needs no state transfer and is never lost")
+    func whoNeedsNoStateIsWholeAtOnce() {
         var state = hosted(.replicas(1), in: view(1, "ab"), hasState: false)
         let second = view(2, "b", as: "b")
         state.enter(second)
@@ -137,7 +144,8 @@ struct PlacementStateTests {
 
     // MARK: - Leaving
 
-    @Test func whoLeavesWaitsForItsHeirs() {
+    @Test("A leaving replica waits until its successor has the state")
+    func whoLeavesWaitsForItsHeirs() {
         let first = view(1, "ab")
         var state = hosted(.replicas(1), in: first)
         #expect(!state.mayLeave(first))
@@ -155,7 +163,8 @@ struct PlacementStateTests {
         #expect(replicas(state, view(3, "b", as: "b")) == "b+")
     }
 
-    @Test func whoLeavesDoesNotWaitWhereNobodyStays() {
+    @Test("A leaving replica does not wait when all members are leaving")
+    func whoLeavesDoesNotWaitWhereNobodyStays() {
         let view = view(1, "ab")
         var state = hosted(.everyone, in: view)
         for member in view.members { state.noteLeaving(member) }
@@ -164,7 +173,8 @@ struct PlacementStateTests {
 
     // MARK: - Placements of a user's own
 
-    @Test func whatAllFunctionsGiveCounts() {
+    @Test("A custom placement takes effect when all members compute the same result")
+    func whatAllFunctionsGiveCounts() {
         let first = view(1, "abc")
         var state = hosted(custom, in: first)
         #expect(state.part(in: "g", of: first) == nil)
@@ -188,11 +198,13 @@ struct PlacementStateTests {
         #expect(!state.wantsView(in: third))
     }
 
-    @Test(arguments: [
-        (["a": "ab", "b": "b"] as [Character: String], "gave [a, b] on a, and [b] on b"),
-        (["a": "ab", "b": "!"], "failed on b: no disk"), (["a": "", "b": ""], "gave no replicas"),
-        (["a": "az", "b": "az"], "nodes that do not host the group"),
-    ])
+    @Test(
+        "A custom placement that differs, fails or is invalid suspends the group",
+        arguments: [
+            (["a": "ab", "b": "b"] as [Character: String], "gave [a, b] on a, and [b] on b"),
+            (["a": "ab", "b": "!"], "failed on b: no disk"), (["a": "", "b": ""], "gave no replicas"),
+            (["a": "az", "b": "az"], "nodes that do not host the group"),
+        ])
     func functionsThatDoNotAgreeSuspendIt(answers: [Character: String], reason: String) {
         let first = view(1, "ab")
         var state = hosted(custom, in: first)
@@ -207,7 +219,8 @@ struct PlacementStateTests {
         #expect(replicas(state, second) == "ab+")
     }
 
-    @Test func aFunctionThatNeverComesToRestSuspendsIt() {
+    @Test("A custom placement that keeps changing suspends the group")
+    func aFunctionThatNeverComesToRestSuspendsIt() {
         var state = hosted(custom, in: view(1, "ab"))
         answer(&state, ["a": "ab", "b": "ab"], in: view(1, "ab"))
         var number: UInt64 = 2
@@ -225,7 +238,8 @@ struct PlacementStateTests {
         #expect(state.suspension(of: "g")?.contains("each time") == true)
     }
 
-    @Test func theStateIsNotLeftBehind() {
+    @Test("A placement that drops every replica with the state suspends the group")
+    func theStateIsNotLeftBehind() {
         let first = view(1, "ab")
         var state = hosted(custom, in: first)
         answer(&state, ["a": "a", "b": "a"], in: first)

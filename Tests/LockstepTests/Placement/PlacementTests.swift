@@ -2,7 +2,7 @@ import Lockstep
 import LockstepTesting
 import Testing
 
-@Suite("Groups are laid out over a cluster", .timeLimit(.minutes(2)))
+@Suite("Placement in a running cluster", .timeLimit(.minutes(2)))
 struct PlacementTests {
     private func host(
         _ placement: ReplicaPlacement, on nodes: [Node], timeout: Duration? = nil
@@ -19,7 +19,8 @@ struct PlacementTests {
         }
     }
 
-    @Test func aSpareRefusesCallsAndTakesOverWithTheState() async throws {
+    @Test("A spare refuses calls until it takes over with the state")
+    func aSpareRefusesCallsAndTakesOverWithTheState() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let ledgers = try await host(.replicas(2), on: nodes)
         for amount in 1...10 { _ = try await ledgers[0].deposit(amount, to: "x") }
@@ -41,7 +42,8 @@ struct PlacementTests {
         await leave(nodes)
     }
 
-    @Test func theOnlyReplicaHandsOverBeforeItLeaves() async throws {
+    @Test("The only replica hands over its state before it leaves")
+    func theOnlyReplicaHandsOverBeforeItLeaves() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let ledgers = try await host(.replicas(1), on: nodes)
         for amount in 1...10 { _ = try await ledgers[0].deposit(amount, to: "x") }
@@ -53,7 +55,8 @@ struct PlacementTests {
         await nodes[2].leave()
     }
 
-    @Test func tooFewReplicasSuspendIt() async throws {
+    @Test("An update waits while a group has too few replicas")
+    func tooFewReplicasSuspendIt() async throws {
         let cluster = TestCluster(size: 3)
         let nodes = try await cluster.found()
         let ledgers = try await host(.replicas(3, atLeast: 3), on: nodes)
@@ -72,7 +75,8 @@ struct PlacementTests {
         await leave(nodes + [late])
     }
 
-    @Test func callsOfASuspendedGroupFailAtTheirDeadline() async throws {
+    @Test("A call to a suspended group throws `groupSuspended` at its deadline")
+    func callsOfASuspendedGroupFailAtTheirDeadline() async throws {
         try await withCluster(of: 2) { configuration in
             configuration.callTimeout = .seconds(3)
         } _: { nodes in
@@ -83,7 +87,8 @@ struct PlacementTests {
         }
     }
 
-    @Test func aCustomPlacementDecides() async throws {
+    @Test("A custom placement chooses the replicas as members join and leave")
+    func aCustomPlacementDecides() async throws {
         let cluster = TestCluster(size: 3)
         let nodes = try await cluster.found()
         let placement = ReplicaPlacement.custom("the last two") { request in [Array(request.members.suffix(2))] }
@@ -111,7 +116,8 @@ struct PlacementTests {
         await leave(nodes)
     }
 
-    @Test func aFunctionThatThrowsSuspendsAndSaysWhere() async throws {
+    @Test("A placement function that throws suspends the group, and the error names the member")
+    func aFunctionThatThrowsSuspendsAndSaysWhere() async throws {
         struct NoDisk: Error {}
         try await withCluster(of: 2) { configuration in
             configuration.callTimeout = .seconds(3)
@@ -127,7 +133,8 @@ struct PlacementTests {
         }
     }
 
-    @Test func anotherPlacementIsRefusedAndTheClusterGoesOn() async throws {
+    @Test("A member with another placement is rejected, and the group continues")
+    func anotherPlacementIsRefusedAndTheClusterGoesOn() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await host(.replicas(2), on: nodes)
@@ -141,7 +148,8 @@ struct PlacementTests {
         await leave(nodes + [late])
     }
 
-    @Test func groupsOfSeveralShardsCannotBeHostedYet() async throws {
+    @Test("Hosting a group of several shards throws `unsupported`")
+    func groupsOfSeveralShardsCannotBeHostedYet() async throws {
         try await withCluster(of: 1) { nodes in
             let failure = await #expect(throws: LockstepError.self) {
                 try await nodes[0].host("ledger", placement: .shards(2, replicas: 1)) { Ledger(actorSystem: $0) }
@@ -150,7 +158,8 @@ struct PlacementTests {
         }
     }
 
-    @Test func aGroupOnFewNodesGoesOnThroughViews() async throws {
+    @Test("A single replica among four nodes keeps answering through a view change")
+    func aGroupOnFewNodesGoesOnThroughViews() async throws {
         // A single replica among four nodes needs a lease to acknowledge an update: see `mayDeliver`.
         let cluster = TestCluster(size: 4)
         let nodes = try await cluster.found()
@@ -163,7 +172,7 @@ struct PlacementTests {
     }
 }
 
-@Suite("Nodes have roles", .timeLimit(.minutes(2)))
+@Suite("Node roles", .timeLimit(.minutes(2)))
 struct NodeRoleTests {
     private func join(_ cluster: String, _ name: String, _ role: NodeRole, expecting: Int = 3) async throws -> Node {
         var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: expecting)
@@ -185,7 +194,8 @@ struct NodeRoleTests {
         }
     }
 
-    @Test func everybodyKnowsThem() async throws {
+    @Test("Every member sees all roles and labels")
+    func everybodyKnowsThem() async throws {
         let nodes = try await found([.member, .witness, .reader])
         for node in nodes {
             #expect(node.membership.view.members.map(\.role) == [.member, .witness, .reader])
@@ -195,7 +205,8 @@ struct NodeRoleTests {
         await leave(nodes)
     }
 
-    @Test func twoNodesAndAWitnessGoOnWithoutOneOfThem() async throws {
+    @Test("A member and a witness continue after the other member leaves")
+    func twoNodesAndAWitnessGoOnWithoutOneOfThem() async throws {
         let nodes = try await found([.member, .member, .witness])
         let ledgers = try await hostLedger(on: Array(nodes.prefix(2)))
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
@@ -208,7 +219,8 @@ struct NodeRoleTests {
         await leave(nodes)
     }
 
-    @Test func readersDoNotCount() async throws {
+    @Test("A lone voting member continues after two readers leave")
+    func readersDoNotCount() async throws {
         let nodes = try await found([.reader, .member, .reader])
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
@@ -221,7 +233,8 @@ struct NodeRoleTests {
         await nodes[1].leave()
     }
 
-    @Test func labelsThatDoNotFitAreRefused() async throws {
+    @Test("An invalid label is rejected")
+    func labelsThatDoNotFitAreRefused() async throws {
         var configuration = NodeConfiguration(cluster: "test", name: "a", expecting: 1)
         configuration.labels = ["zone": String(repeating: "x", count: 300)]
         let failure = await #expect(throws: LockstepError.self) { try await Node.join(configuration) }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A placement says who has replicas")
+@Suite("Replica placements")
 struct ReplicaPlacementTests {
     /// Members in rank order, with the labels of each.
     private func members(_ labels: [NodeLabels]) -> [View.Member] {
@@ -20,17 +20,20 @@ struct ReplicaPlacementTests {
 
     private func ranks(_ shards: [[View.Member]]) -> [[Int]] { shards.map { $0.map(\.rank) } }
 
-    @Test func everyoneHasOne() throws {
+    @Test("The `everyone` placement puts a replica on every member")
+    func everyoneHasOne() throws {
         #expect(ranks(try ReplicaPlacement.everyone.assign(PlacementContext(members: plain(4)))) == [[0, 1, 2, 3]])
     }
 
-    @Test func theFirstHaveThemWhereAllAreAlike() throws {
+    @Test("Replicas go to the lowest ranks when members are alike")
+    func theFirstHaveThemWhereAllAreAlike() throws {
         #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: plain(5)))) == [[0, 1, 2]])
         #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: plain(2)))) == [[0, 1]])
         #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: []))) == [[]])
     }
 
-    @Test func theyAreInDifferentZonesThenRacksThenHosts() throws {
+    @Test("Replicas are spread over zones, then racks, then hosts")
+    func theyAreInDifferentZonesThenRacksThenHosts() throws {
         let zones = members([["zone": "a"], ["zone": "a"], ["zone": "b"], ["zone": "c"]])
         #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: zones))) == [[0, 2, 3]])
         let racks = members([
@@ -41,13 +44,15 @@ struct ReplicaPlacementTests {
         #expect(ranks(try ReplicaPlacement.replicas(2).assign(PlacementContext(members: hosts))) == [[0, 2]])
     }
 
-    @Test func whoHasOneKeepsItThoughOthersWouldBeFurtherApart() throws {
+    @Test("A member keeps its replica even if another would improve the spread")
+    func whoHasOneKeepsItThoughOthersWouldBeFurtherApart() throws {
         let nodes = members([["zone": "a"], ["zone": "a"], ["zone": "b"]])
         let request = PlacementContext(members: nodes, current: [[nodes[0], nodes[1]]])
         #expect(ranks(try ReplicaPlacement.replicas(2).assign(request)) == [[0, 1]])
     }
 
-    @Test func shardsAreSpreadEvenlyAndTheirReplicasApart() throws {
+    @Test("Shards are spread evenly, with their replicas in different zones")
+    func shardsAreSpreadEvenlyAndTheirReplicasApart() throws {
         let nodes = members((0..<6).map { ["zone": "z\($0 % 3)", "host": "h\($0)"] })
         let shards = try ReplicaPlacement.shards(8, replicas: 3).assign(PlacementContext(members: nodes))
         #expect(shards.count == 8)
@@ -57,7 +62,7 @@ struct ReplicaPlacementTests {
     }
 
     @Test(
-        "Whatever comes and goes: nobody loses a replica, and no more move than must",
+        "A remaining member keeps its replicas through random joins and departures",
         arguments: 1...50 as ClosedRange<UInt64>)
     func isStable(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
@@ -82,17 +87,20 @@ struct ReplicaPlacementTests {
         }
     }
 
-    @Test(arguments: [
-        ReplicaPlacement.everyone(atLeast: 0), .replicas(0), .replicas(65), .replicas(3, atLeast: 4),
-        .replicas(3, atLeast: 0), .shards(0, replicas: 1), .shards(5000, replicas: 1),
-        .custom(String(repeating: "x", count: 65)) { _ in [] },
-    ])
+    @Test(
+        "An invalid placement is rejected",
+        arguments: [
+            ReplicaPlacement.everyone(atLeast: 0), .replicas(0), .replicas(65), .replicas(3, atLeast: 4),
+            .replicas(3, atLeast: 0), .shards(0, replicas: 1), .shards(5000, replicas: 1),
+            .custom(String(repeating: "x", count: 65)) { _ in [] },
+        ])
     func whatMakesNoSenseIsRefused(placement: ReplicaPlacement) {
         let failure = #expect(throws: LockstepError.self) { try placement.check() }
         #expect(failure?.code == .invalidConfiguration)
     }
 
-    @Test func itsNameTellsWhatItIs() {
+    @Test("A placement's description gives its kind and counts")
+    func itsNameTellsWhatItIs() {
         #expect("\(ReplicaPlacement.everyone)" == "everyone")
         #expect("\(ReplicaPlacement.replicas(3))" == "3 replicas, at least 2")
         #expect("\(ReplicaPlacement.shards(4, replicas: 3, atLeast: 1))" == "4 shards of 3 replicas, at least 1")

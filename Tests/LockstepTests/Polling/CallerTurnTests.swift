@@ -7,10 +7,10 @@ import Testing
 @testable import Lockstep
 
 /// Tasks that call leave the language's threads to others in time.
-@Suite("Callers", .timeLimit(.minutes(1)))
+@Suite("Callers that run the poller's loop", .timeLimit(.minutes(1)))
 struct CallerTurnTests {
     /// As many as there are threads, each in a loop of calls that are answered at once.
-    @Test("Tasks that call in loops let others run")
+    @Test("Tasks that call in a loop do not starve other tasks")
     func loops() async throws {
         try await withCluster(of: 1) { nodes in
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
@@ -47,7 +47,7 @@ struct CallerTurnTests {
     }
 
     /// A task that does the sleeping thread's work stops as soon as there is something else to do.
-    @Test("A long query that a task leaves to the node's thread is answered, whatever else comes")
+    @Test("A long query handed to the poller is answered despite concurrent queries")
     func leftToTheThread() async throws {
         try await withCluster(of: 1) { nodes in
             let places = try await nodes[0].host("places") { Places(actorSystem: $0) }
@@ -63,7 +63,7 @@ struct CallerTurnTests {
         }
     }
 
-    @Test("A method is short when it was so several times")
+    @Test("A method counts as short after three short runs, until a long one")
     func pace() {
         var pace = MethodPace()
         #expect(pace.begin(1) == nil)

@@ -9,9 +9,10 @@ private func unusedCore() -> Int { Int.random(in: 1_000_000...Int(Int32.max)) }
 /// Such a number that a process and those it starts agree on.
 private func sharedCore(of process: pid_t) -> Int { 100_000_000 + Int(process) }
 
-@Suite("A claim on a core")
+@Suite("Core claims")
 struct CoreClaimTests {
-    @Test func isRefusedToOthersUntilItEnds() {
+    @Test("A claimed core cannot be claimed again until it is released")
+    func isRefusedToOthersUntilItEnds() {
         let core = unusedCore()
         do {
             let claim = CoreClaim(core: core)
@@ -22,7 +23,8 @@ struct CoreClaimTests {
         #expect(isFree(core))
     }
 
-    @Test func isSeenByOtherProcessesAndEndsWithItsOwn() async {
+    @Test("A core claim holds across processes and ends with its process")
+    func isSeenByOtherProcessesAndEndsWithItsOwn() async {
         let core = sharedCore(of: getpid())
         do {
             let claim = CoreClaim(core: core)
@@ -47,15 +49,17 @@ private func isFree(_ core: Int) -> Bool {
     }
 }
 
-@Suite("The cores of a thread")
+@Suite("Thread affinity")
 struct CoreSetTests {
-    @Test func areAtLeastTheOneThatItRunsOn() throws {
+    @Test("A thread's core set contains its current core")
+    func areAtLeastTheOneThatItRunsOn() throws {
         let cores = try #require(CoreSet.ofThisThread)
         #expect(cores.count == Array(cores).count)
         #expect(cores.contains(CoreSet.current))
     }
 
-    @Test func areTheSameAfterItHasMoved() throws {
+    @Test("Moving a thread leaves its core set unchanged")
+    func areTheSameAfterItHasMoved() throws {
         let cores = try #require(CoreSet.ofThisThread)
         for core in cores {
             #expect(cores.moveThisThread(to: core))
@@ -63,7 +67,7 @@ struct CoreSetTests {
         }
     }
 
-    @Test(arguments: [-1, 1023, 1024, .max >> 32])
+    @Test("A refused move leaves a thread's core set unchanged", arguments: [-1, 1023, 1024, .max >> 32])
     func areTheSameAfterAMoveThatIsRefused(to core: Int) throws {
         let cores = try #require(CoreSet.ofThisThread)
         guard !cores.contains(core) else { return }
@@ -71,7 +75,8 @@ struct CoreSetTests {
         #expect(CoreSet.ofThisThread == cores)
     }
 
-    @Test func othersBeginAfterTheCore() throws {
+    @Test("The list of other cores starts after the given core and wraps around")
+    func othersBeginAfterTheCore() throws {
         let cores = try #require(CoreSet.ofThisThread)
         let all = Array(cores)
         for (index, core) in all.enumerated() {

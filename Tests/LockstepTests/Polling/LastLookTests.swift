@@ -91,10 +91,11 @@ private let twoMembers = View(
     rank: 0
 )
 
-@Suite("The last look before a poller sleeps", .timeLimit(.minutes(1)))
+@Suite("The last check before a poller sleeps", .timeLimit(.minutes(1)))
 struct LastLookTests {
     /// A task on the poller gets room in the ring in the very turn that otherwise finds nothing to do.
-    @Test func findsTheTaskThatItHasGivenRoom() async throws {
+    @Test("A poller stays awake for a task that got ring space in its last check")
+    func findsTheTaskThatItHasGivenRoom() async throws {
         let region = try SharedMemoryRegion(name: "last-look", size: 1 << 20)
         let peer = try SharedMemoryRegion(name: "last-look-peer", size: 1 << 20)
         #expect(try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize) == .catalogue)

@@ -2,9 +2,10 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A lease")
+@Suite("Leases")
 struct LeaseTests {
-    @Test func lastsUntilItsEnd() {
+    @Test("A lease holds before its end time")
+    func lastsUntilItsEnd() {
         let lease = Lease()
         #expect(!lease.holds)
         _ = lease.set(until: now() + 60_000_000_000)
@@ -13,7 +14,8 @@ struct LeaseTests {
         #expect(lease.holds && lease.age == 0)
     }
 
-    @Test func agesFromItsEnd() {
+    @Test("An expired lease ages from its end time")
+    func agesFromItsEnd() {
         let lease = Lease()
         let end = now() - 5_000_000_000
         _ = lease.set(until: end)
@@ -25,7 +27,8 @@ struct LeaseTests {
     }
 
     /// The others may go on without a member that has wedged its view, whatever they have promised before.
-    @Test func agesFromWhenItIsGivenUp() {
+    @Test("A lease that is given up ages from that moment")
+    func agesFromWhenItIsGivenUp() {
         let lease = Lease()
         _ = lease.set(until: now() + 60_000_000_000)
         let before = now()

@@ -4,9 +4,10 @@ import Testing
 @testable import Lockstep
 
 /// Tests of the lock that decides which thread runs a poller's loop.
-@Suite("LoopLock", .timeLimit(.minutes(1)))
+@Suite("The loop lock", .timeLimit(.minutes(1)))
 struct LoopLockTests {
-    @Test func belongsToTheThreadUntilThatSleeps() {
+    @Test("A task can take the loop lock only after the poller releases it")
+    func belongsToTheThreadUntilThatSleeps() {
         let loopLock = LoopLock()
         #expect(!loopLock.takeIfFree())
         #expect(!loopLock.isWanted)
@@ -26,7 +27,8 @@ struct LoopLockTests {
     }
 
     /// The thread takes it back as often as it lets go, and never while a task has it.
-    @Test func isNeverInTwoHands() async {
+    @Test("Two threads never hold the loop lock at once")
+    func isNeverInTwoHands() async {
         let ship = Ship()
         await withTaskGroup { group in
             for _ in 0..<3 { group.addTask { await ship.borrowLoop() } }

@@ -9,7 +9,8 @@ import Testing
 /// Where there are several NUMA nodes: in the rig, or on a host that has them.
 @Suite("Pollers on NUMA nodes", .enabled(if: (try? PollerPlan.automatic.homes(near: nil).count) ?? 1 > 1))
 struct NUMATests {
-    @Test func eachPollerKeepsToItsNodeWithItsMemory() async throws {
+    @Test("Each poller keeps its thread and memory on its NUMA node")
+    func eachPollerKeepsToItsNodeWithItsMemory() async throws {
         try await withCluster(of: 2) { nodes in
             let status = try await nodes[0].status
             let places = status.pollers.compactMap(\.numaNode)
@@ -41,7 +42,8 @@ struct NUMATests {
         #expect(heap == place)
     }
 
-    @Test func theNodeOfTheDeviceComesFirst() throws {
+    @Test("The first poller runs on the device's NUMA node")
+    func theNodeOfTheDeviceComesFirst() throws {
         let all = try PollerPlan.automatic.homes(near: nil).compactMap(\.numaNode)
         let last = try #require(all.last)
         #expect(try PollerPlan.automatic.homes(near: last).first?.numaNode == last)

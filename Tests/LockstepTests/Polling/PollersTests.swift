@@ -29,7 +29,7 @@ struct PollersTests {
     }
 
     @Test(
-        "Every update of every group runs everywhere",
+        "Every update runs on every member, for any mix of poller counts",
         arguments: [[2, 2, 2], [1, 2, 4], [8, 1, 1]], [false, true])
     func updates(pollers: [Int], isAbroad: Bool) async throws {
         let nodes = try await Self.cluster(pollers, isAbroad: isAbroad).found()
@@ -55,7 +55,7 @@ struct PollersTests {
         await leave(nodes)
     }
 
-    @Test("Groups of all pollers go from view to view", arguments: [false, true])
+    @Test("Groups on all pollers survive view changes", arguments: [false, true])
     func views(isAbroad: Bool) async throws {
         let cluster = Self.cluster([2, 4, 2], isAbroad: isAbroad)
         var nodes = try await cluster.found()
@@ -81,7 +81,8 @@ struct PollersTests {
         await leave(nodes)
     }
 
-    @Test func tasksRunOnThePollerOfTheirGroup() async throws {
+    @Test("A group's executor runs tasks on that group's poller")
+    func tasksRunOnThePollerOfTheirGroup() async throws {
         try await withCluster(of: 2, configure: { $0.pollers = .count(2) }) { nodes in
             let ledgers = try await Self.host(on: nodes)
             for (partition, group) in Self.groups.enumerated() {
@@ -95,7 +96,8 @@ struct PollersTests {
         }
     }
 
-    @Test func membersMustAgreeOnThePollerOfAGroup() async throws {
+    @Test("Members must agree on a group's poller partition")
+    func membersMustAgreeOnThePollerOfAGroup() async throws {
         try await withCluster(of: 2) { nodes in
             async let first = code { _ = try await nodes[0].host("a") { Ledger(actorSystem: $0) } }
             #expect(await first == nil)
@@ -109,19 +111,21 @@ struct PollersTests {
     }
 
     @Test(
-        "Plans that cannot be are refused",
+        "An invalid poller plan is rejected",
         arguments: [.count(0), .count(3), .count(16), .numaNodes([]), .numaNodes([0, 0]), .numaNodes([0, 1, 2])]
             as [PollerPlan])
     func badPlans(plan: PollerPlan) {
         #expect(throws: LockstepError.self) { try plan.check() }
     }
 
-    @Test func aNUMANodeThatIsNotThereIsNamed() throws {
+    @Test("The error for a missing NUMA node names it")
+    func aNUMANodeThatIsNotThereIsNamed() throws {
         let error = #expect(throws: LockstepError.self) { try PollerPlan.numaNodes([63]).homes(near: nil) }
         #expect(error?.message.contains("63") == true)
     }
 
-    @Test func namesSpreadOverThePartitions() {
+    @Test("Group names spread over all poller partitions")
+    func namesSpreadOverThePartitions() {
         var counts = [Int](repeating: 0, count: PollerPartition.count)
         for number in 0..<800 { counts[GroupID("shard \(number)").partition] += 1 }
         #expect(counts.allSatisfy { $0 > 50 })

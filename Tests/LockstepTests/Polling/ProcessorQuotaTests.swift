@@ -4,16 +4,19 @@ import Testing
 
 @Suite("Processor quotas")
 struct ProcessorQuotaTests {
-    @Test(arguments: [
-        ("max 100000\n", false), ("50000 100000\n", true), ("800000 100000\n", true),
-        ("-1\n", false), ("50000\n", true), ("0\n", false), ("", false), ("\n", false), ("max", false),
-        ("none at all", false), ("\u{fffd}\0", false), ("99999999999999999999 100000", false),
-    ])
+    @Test(
+        "Only a positive number counts as a processor quota",
+        arguments: [
+            ("max 100000\n", false), ("50000 100000\n", true), ("800000 100000\n", true),
+            ("-1\n", false), ("50000\n", true), ("0\n", false), ("", false), ("\n", false), ("max", false),
+            ("none at all", false), ("\u{fffd}\0", false), ("99999999999999999999 100000", false),
+        ])
     func aLimitIsAPositiveNumber(_ text: String, _ isLimit: Bool) {
         #expect(ProcessorQuota.isLimit(text) == isLimit)
     }
 
-    @Test func inVersion2ItIsThatOfTheGroupAndOfThoseAroundIt() {
+    @Test("A cgroup v2 quota is read from the cgroup and its ancestors")
+    func inVersion2ItIsThatOfTheGroupAndOfThoseAroundIt() {
         #expect(
             ProcessorQuota.files(for: "0::/a.slice/b\n") == [
                 "/sys/fs/cgroup/a.slice/b/cpu.max", "/sys/fs/cgroup/a.slice/cpu.max", "/sys/fs/cgroup/cpu.max",
@@ -22,7 +25,8 @@ struct ProcessorQuotaTests {
             ])
     }
 
-    @Test func inVersion1ItIsThatOfTheProcessorController() {
+    @Test("A cgroup v1 quota is read from the cpu controller")
+    func inVersion1ItIsThatOfTheProcessorController() {
         let memberships = """
             9:name=systemd:/user
             4:cpuset:/c
@@ -36,7 +40,7 @@ struct ProcessorQuotaTests {
             ])
     }
 
-    @Test(arguments: ["0::/", "0::", "0::///"])
+    @Test("The root cgroup is checked for a quota", arguments: ["0::/", "0::", "0::///"])
     func theRootIsAGroupToo(_ memberships: String) {
         #expect(
             ProcessorQuota.files(for: memberships) == [
@@ -44,7 +48,9 @@ struct ProcessorQuotaTests {
             ])
     }
 
-    @Test(arguments: ["", "\n\n", "garbage", "0:", "1:memory:/a", "::::"])
+    @Test(
+        "Malformed or unrelated cgroup lines yield no v1 quota file",
+        arguments: ["", "\n\n", "garbage", "0:", "1:memory:/a", "::::"])
     func whatIsNoMembershipHasNoFileOfVersion1(_ memberships: String) {
         #expect(!ProcessorQuota.files(for: memberships).contains { $0.hasSuffix("cfs_quota_us") })
     }

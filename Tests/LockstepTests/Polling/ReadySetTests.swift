@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A set of descriptors of which some are ready")
+@Suite("Ready sets")
 struct ReadySetTests {
     /// A pipe and what one waits for at its end.
     private final class Pipe {
@@ -21,7 +21,8 @@ struct ReadySetTests {
     /// A moment that has passed: who waits until then only looks.
     private let now: Int64 = 0
 
-    @Test func namesThoseThatHaveSomething() throws {
+    @Test("A ready set returns the descriptors that are readable")
+    func namesThoseThatHaveSomething() throws {
         let set = try ReadySet()
         let (first, second) = (try Pipe(), try Pipe())
         #expect(set.watch(first.watched, as: 1) && set.watch(second.watched, as: 2))
@@ -34,7 +35,8 @@ struct ReadySetTests {
         #expect(set.wait(until: nil) == [1])
     }
 
-    @Test func forgetsThoseOfWhichNothingIsWanted() throws {
+    @Test("A ready set ignores a replaced or removed descriptor")
+    func forgetsThoseOfWhichNothingIsWanted() throws {
         let set = try ReadySet()
         let (first, second) = (try Pipe(), try Pipe())
         first.wake.wake()
@@ -48,7 +50,8 @@ struct ReadySetTests {
         #expect(set.wait(until: now).isEmpty)
     }
 
-    @Test func waitsForOtherThingsOfOneDescriptor() throws {
+    @Test("A ready set can change the events that it watches on a descriptor")
+    func waitsForOtherThingsOfOneDescriptor() throws {
         let set = try ReadySet()
         var ends = [Int32](repeating: 0, count: 2)
         try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
@@ -64,7 +67,8 @@ struct ReadySetTests {
         #expect(set.wait(until: now).isEmpty)
     }
 
-    @Test func aClosedNumberIsNotAdded() throws {
+    @Test("A ready set rejects a descriptor that is not open")
+    func aClosedNumberIsNotAdded() throws {
         let set = try ReadySet()
         #expect(ReadySet.Watched(pollfd(reading: -1)) == nil)
         #expect(!set.watch(.init(pollfd(reading: 1_000_000)), as: 1))

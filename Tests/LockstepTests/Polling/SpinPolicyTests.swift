@@ -44,15 +44,17 @@ private final class Bench {
     }
 }
 
-@Suite("When a poller spins")
+@Suite("The spin policy")
 struct SpinPolicyTests {
-    @Test func withoutWorkItParks() {
+    @Test("A poller without work parks")
+    func withoutWorkItParks() {
         let bench = Bench()
         for _ in 0..<3 { #expect(bench.step(after: second) == .park) }
         #expect(bench.policy.idleDeadline == nil)
     }
 
-    @Test func workMakesItClaimACore() {
+    @Test("A poller with work claims a core and spins")
+    func workMakesItClaimACore() {
         let bench = Bench()
         #expect(bench.step(hasWorked: true) == .claim)
         bench.policy.own(lost: 0, at: bench.now)
@@ -60,6 +62,7 @@ struct SpinPolicyTests {
     }
 
     @Test(
+        "An idle poller spins for 100 µs and releases its core after a second",
         arguments: [
             (0, .spin), (99 * microsecond, .spin), (100 * microsecond, .park), (second - 1, .park), (second, .giveBack),
         ] as [(Int64, SpinPolicy.Step)])
@@ -69,7 +72,8 @@ struct SpinPolicyTests {
         #expect(bench.step(after: time) == step)
     }
 
-    @Test func moreWorkProlongsIt() {
+    @Test("New work extends the spin")
+    func moreWorkProlongsIt() {
         let bench = Bench()
         #expect(bench.own())
         for _ in 0..<10 {
@@ -80,7 +84,8 @@ struct SpinPolicyTests {
         #expect(bench.step(after: 10 * microsecond) == .park)
     }
 
-    @Test func aWakeUpWithoutWorkDoesNotProlongIt() {
+    @Test("A wake-up without work does not extend the spin")
+    func aWakeUpWithoutWorkDoesNotProlongIt() {
         let bench = Bench()
         #expect(bench.own())
         #expect(bench.step(after: millisecond) == .park)
@@ -88,7 +93,8 @@ struct SpinPolicyTests {
         #expect(bench.step(after: millisecond, hasWorked: true) == .sample)
     }
 
-    @Test func itLooksAtTheLostTimeNowAndThen() {
+    @Test("A spinning poller samples its lost time every 100 µs")
+    func itLooksAtTheLostTimeNowAndThen() {
         let bench = Bench()
         #expect(bench.own())
         var samples = 0
@@ -99,7 +105,8 @@ struct SpinPolicyTests {
         #expect(samples == 100)
     }
 
-    @Test func anIdleCoreIsGivenBackAndClaimedAgainAtOnce() {
+    @Test("An idle core is released and can be claimed again")
+    func anIdleCoreIsGivenBackAndClaimedAgainAtOnce() {
         let bench = Bench()
         #expect(bench.own())
         #expect(bench.policy.idleDeadline == bench.now + second)
@@ -111,6 +118,7 @@ struct SpinPolicyTests {
     }
 
     @Test(
+        "A poller keeps its core while it loses little time",
         arguments: [
             // Time between two looks, time lost in each, whether that lasts for a hundred looks.
             (100 * microsecond, 0, true),
@@ -131,7 +139,8 @@ struct SpinPolicyTests {
         #expect((looks == 100) == lasts)
     }
 
-    @Test func moreAtOnceIsForgivenOnce() {
+    @Test("A poller tolerates one burst of lost time")
+    func moreAtOnceIsForgivenOnce() {
         let bench = Bench()
         #expect(bench.own())
         #expect(bench.sample(after: 10 * second, losing: 0))
@@ -139,7 +148,8 @@ struct SpinPolicyTests {
         #expect(!bench.sample(after: microsecond, losing: microsecond))
     }
 
-    @Test func aDisturbedThreadParksAndBacksOff() {
+    @Test("A disturbed poller parks and backs off")
+    func aDisturbedThreadParksAndBacksOff() {
         let bench = Bench()
         bench.isDisturbed()
         #expect(bench.policy.idleDeadline == nil)
@@ -149,7 +159,8 @@ struct SpinPolicyTests {
         #expect(bench.step(hasWorked: true) == .claim)
     }
 
-    @Test func theBackoffDoublesUpToASecond() {
+    @Test("The spin backoff doubles up to one second")
+    func theBackoffDoublesUpToASecond() {
         let bench = Bench()
         for wanted in [10, 20, 40, 80, 160, 320, 640, 1000, 1000] as [Int64] {
             bench.isDisturbed()
@@ -157,7 +168,8 @@ struct SpinPolicyTests {
         }
     }
 
-    @Test func soItDoesWhenAllCoresAreTaken() {
+    @Test("The spin backoff doubles when all cores are taken")
+    func soItDoesWhenAllCoresAreTaken() {
         let bench = Bench()
         for wanted in [10, 20, 40] as [Int64] {
             #expect(bench.step(hasWorked: true) == .claim)
@@ -166,7 +178,9 @@ struct SpinPolicyTests {
         }
     }
 
-    @Test(arguments: [(second - 1, 80), (second, 10), (3 * second, 10)] as [(Int64, Int64)])
+    @Test(
+        "Owning a core for a second resets the backoff",
+        arguments: [(second - 1, 80), (second, 10), (3 * second, 10)] as [(Int64, Int64)])
     func owningACoreForASecondResetsIt(_ time: Int64, _ wanted: Int64) {
         let bench = Bench()
         for _ in 0..<3 {
@@ -177,7 +191,8 @@ struct SpinPolicyTests {
         #expect(bench.backoff() == wanted * millisecond)
     }
 
-    @Test func afterReleaseACoreMayBeClaimedAgain() {
+    @Test("A poller can claim a core again right after releasing one")
+    func afterReleaseACoreMayBeClaimedAgain() {
         let bench = Bench()
         #expect(bench.own())
         bench.policy.end(at: bench.now)

@@ -4,9 +4,10 @@ import Testing
 @testable import Lockstep
 
 /// Whether it may spin here depends on the host, and on who has its cores: the tests ask for what is true anyway.
-@Suite("A spinner")
+@Suite("Spinners")
 struct SpinnerTests {
-    @Test func withoutWorkParksAndOwnsNothing() {
+    @Test("A spinner without work parks and owns no core")
+    func withoutWorkParksAndOwnsNothing() {
         var spinner = Spinner()
         for _ in 0..<100 {
             let mayTurn = spinner.mayTurnAgain()
@@ -16,7 +17,8 @@ struct SpinnerTests {
         #expect(core == nil && parkLimit == nil)
     }
 
-    @Test func spinsOnlyOnACoreThatItOwns() {
+    @Test("A spinner spins only on a core that it owns")
+    func spinsOnlyOnACoreThatItOwns() {
         var spinner = Spinner()
         for _ in 0..<100 {
             spinner.noteWork()
@@ -28,7 +30,8 @@ struct SpinnerTests {
         }
     }
 
-    @Test func parksAtLastAndLeavesTheCoresOfTheThreadAsTheyWere() {
+    @Test("A spinner eventually parks and leaves its thread's affinity unchanged")
+    func parksAtLastAndLeavesTheCoresOfTheThreadAsTheyWere() {
         let cores = CoreSet.ofThisThread
         var spinner = Spinner()
         spinner.noteWork()
@@ -40,7 +43,8 @@ struct SpinnerTests {
         #expect(core == nil && parkLimit == nil)
     }
 
-    @Test func neverSharesACoreWithAnother() {
+    @Test("Two spinners never own the same core")
+    func neverSharesACoreWithAnother() {
         var first = Spinner()
         var second = Spinner()
         first.noteWork()
@@ -54,7 +58,8 @@ struct SpinnerTests {
     }
 
     /// Any core that the spinner took would be needed by a peer that it waits for.
-    @Test func ownsNothingWhereAllCoresAreWantedByPeers() throws {
+    @Test("A spinner takes no core when peers want all of them")
+    func ownsNothingWhereAllCoresAreWantedByPeers() throws {
         let cores = try Array(#require(CoreSet.ofThisThread))
         var spinner = Spinner()
         spinner.noteWork()
@@ -64,14 +69,16 @@ struct SpinnerTests {
         }
     }
 
-    @Test func knowsWhichCoresAreItsOwn() throws {
+    @Test("A core set contains exactly the cores that it lists")
+    func knowsWhichCoresAreItsOwn() throws {
         let cores = try #require(CoreSet.ofThisThread)
         let others = Set(0..<4096).subtracting(cores)
         #expect(cores.allSatisfy { cores.contains($0) } && !others.contains { cores.contains($0) })
     }
 
     /// It gives way a few times, and then parks.
-    @Test func needsMoreThanOneCoreToSpin() throws {
+    @Test("A thread pinned to one core does not spin")
+    func needsMoreThanOneCoreToSpin() throws {
         let turns = Mutex(Int.max)
         // A thread of its own, which starts no others: they would be pinned too.
         let thread = try BlockingThread(name: "pinned") {

@@ -21,10 +21,11 @@ distributed actor Forgetful {
     }
 }
 
-@Suite("Values that are bound to a task", .serialized, .timeLimit(.minutes(1)))
+@Suite("Task-local values", .serialized, .timeLimit(.minutes(1)))
 struct TaskLocalTests {
     /// The caller's task runs the update itself if the node's thread sleeps, or is its own.
-    @Test func areSeenByNoUpdateAndNoEffect() async throws {
+    @Test("Updates and effects do not see the caller's task-local values")
+    func areSeenByNoUpdateAndNoEffect() async throws {
         try await withCluster(of: 1) { nodes in
             seen.withLock { $0 = [] }
             let group = try await nodes[0].host(

@@ -4,9 +4,10 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("The watch over a poller", .timeLimit(.minutes(1)))
+@Suite("The poller watchdog", .timeLimit(.minutes(1)))
 struct WatchdogTests {
-    @Test func countsLooksThatFindTheSameStep() {
+    @Test("The watchdog counts consecutive checks without progress")
+    func countsLooksThatFindTheSameStep() {
         let progress = PollerProgress()
         var stall = StallCount()
         progress.begin(shard: 3)
@@ -17,7 +18,8 @@ struct WatchdogTests {
         #expect((0...1).map { _ in stall.note(progress.snapshot) } == [0, 1])
     }
 
-    @Test func letsOneSleep() {
+    @Test("A parked poller does not count as stalled")
+    func letsOneSleep() {
         let progress = PollerProgress()
         var stall = StallCount()
         progress.park()
@@ -28,7 +30,7 @@ struct WatchdogTests {
     }
 
     @Test(
-        "Calls of an only member end at their deadlines, and it stays, however long an update takes", arguments: [1, 2])
+        "A lone member stays through a long update, and its calls end at their deadlines", arguments: [1, 2])
     func alone(pollers: Int) async throws {
         let log = LogLines()
         let configure: @Sendable (inout NodeConfiguration) -> Void = {
@@ -54,7 +56,8 @@ struct WatchdogTests {
         }
     }
 
-    @Test(arguments: [1, 2]) func isNotStuckWhereAllAreSlow(groups: Int) async throws {
+    @Test("No member leaves when an update is slow on all of them", arguments: [1, 2])
+    func isNotStuckWhereAllAreSlow(groups: Int) async throws {
         let configure: @Sendable (inout NodeConfiguration) -> Void = {
             $0.stallTimeout = .milliseconds(800)
             // Members tell each other with their heartbeats.
@@ -80,7 +83,8 @@ struct WatchdogTests {
         }
     }
 
-    @Test func twoMembersThatHangInQueriesLeaveIfAThirdIsWell() {
+    @Test("Two members stuck in queries leave only if a third is healthy")
+    func twoMembersThatHangInQueriesLeaveIfAThirdIsWell() {
         func verdict(_ others: Duration...) -> StallVerdict {
             StallVerdict(after: .seconds(11), limit: .seconds(10), others: others, isAhead: false, isOwn: true)
         }
@@ -88,7 +92,8 @@ struct WatchdogTests {
         #expect(verdict(.seconds(11), .seconds(11)) == .stays)
     }
 
-    @Test func isStuckWhereOthersGoOn() async throws {
+    @Test("A stuck member leaves when the others make progress")
+    func isStuckWhereOthersGoOn() async throws {
         let log = LogLines()
         let configure: @Sendable (inout NodeConfiguration) -> Void = { $0.stallTimeout = .milliseconds(300) }
         try await withCluster(of: 3, logger: log.logger, configure: configure) { nodes in
@@ -104,7 +109,8 @@ struct WatchdogTests {
         }
     }
 
-    @Test func givesUpAnUpdateThatDoesNotEnd() async throws {
+    @Test("An update that never ends removes only the canary")
+    func givesUpAnUpdateThatDoesNotEnd() async throws {
         try await withCluster(of: 3, configure: { $0.stallTimeout = .milliseconds(100) }) { nodes in
             let latch = Latch.named(#function)
             defer { latch.open() }
@@ -118,7 +124,8 @@ struct WatchdogTests {
         }
     }
 
-    @Test func theOthersHearThatItLeaves() async throws {
+    @Test("A member whose poller is blocked by a task leaves the view")
+    func theOthersHearThatItLeaves() async throws {
         let log = LogLines()
         let configure: @Sendable (inout NodeConfiguration) -> Void = {
             if $0.name == "a" { $0.stallTimeout = .milliseconds(400) }
@@ -134,7 +141,8 @@ struct WatchdogTests {
         }
     }
 
-    @Test func needsALimit() async {
+    @Test("A stall timeout of zero is rejected")
+    func needsALimit() async {
         var configuration = NodeConfiguration(cluster: "x", name: "a", expecting: 1)
         configuration.stallTimeout = .zero
         let wrong = configuration

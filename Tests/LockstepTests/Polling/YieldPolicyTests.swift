@@ -2,11 +2,12 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A thread that shares its core")
+@Suite("The yield policy")
 struct YieldPolicyTests {
     private static let long = YieldPolicy.waitLimit + 1
 
-    @Test func givesWaySomeTimesAfterWork() {
+    @Test("A thread yields a bounded number of times after work")
+    func givesWaySomeTimesAfterWork() {
         var policy = YieldPolicy()
         #expect(yields(of: &policy) == 0)
         policy.noteWork()
@@ -15,7 +16,8 @@ struct YieldPolicyTests {
         #expect(yields(of: &policy) == YieldPolicy.yieldsMax)
     }
 
-    @Test func parksForAWhileWhenOthersHaveTheCoreTwiceInARow() {
+    @Test("A thread stops yielding for a while after two long waits in a row")
+    func parksForAWhileWhenOthersHaveTheCoreTwiceInARow() {
         var policy = YieldPolicy()
         policy.noteWork()
         policy.note(wait: Self.long, until: 0)
@@ -28,7 +30,8 @@ struct YieldPolicyTests {
         #expect(yields(of: &policy, at: 100 + YieldPolicy.backoffMin) == YieldPolicy.yieldsMax)
     }
 
-    @Test func parksForLongerTheLongerItIsSo() {
+    @Test("The yield backoff doubles up to its limit")
+    func parksForLongerTheLongerItIsSo() {
         var policy = YieldPolicy()
         policy.note(wait: Self.long, until: 0)
         var now: Int64 = 0
@@ -44,7 +47,8 @@ struct YieldPolicyTests {
         #expect(expected == YieldPolicy.backoffMax)
     }
 
-    @Test func beginsAnewWhenItWasUndisturbedForAMoment() {
+    @Test("The yield backoff resets after an undisturbed period")
+    func beginsAnewWhenItWasUndisturbedForAMoment() {
         var policy = YieldPolicy()
         for _ in 0..<10 { policy.note(wait: Self.long, until: 0) }
         let moment = YieldPolicy.backoffMax + YieldPolicy.undisturbedMin

@@ -6,7 +6,7 @@ import Testing
 struct ConsistencyTests {
     private static let all: [Consistency] = [.linearizable, .leased, .local]
 
-    @Test("see what is there, with each consistency", arguments: all)
+    @Test("A query of any consistency sees its own member's completed updates", arguments: all)
     func seeTheState(consistency: Consistency) async throws {
         try await withCluster(of: 3) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
@@ -19,7 +19,9 @@ struct ConsistencyTests {
         }
     }
 
-    @Test("see what anybody was told before, on every member", arguments: [.linearizable, .leased] as [Consistency])
+    @Test(
+        "A linearizable or leased query sees updates completed on other members",
+        arguments: [.linearizable, .leased] as [Consistency])
     func areLinearizable(consistency: Consistency) async throws {
         try await withCluster(of: 3) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
@@ -31,7 +33,7 @@ struct ConsistencyTests {
         }
     }
 
-    @Test("are answered by a member that does not send", arguments: all)
+    @Test("A member that does not send answers queries", arguments: all)
     func needNoRing(consistency: Consistency) async throws {
         try await withCluster(of: 2) { nodes in
             var options = GroupOptions()
@@ -49,7 +51,7 @@ struct ConsistencyTests {
         }
     }
 
-    @Test("are answered on a dedicated thread behind what was delivered before", arguments: all)
+    @Test("A query on a dedicated thread sees earlier updates", arguments: all)
     func keepTheOrderOfATarget(consistency: Consistency) async throws {
         try await withCluster(of: 2) { nodes in
             var options = GroupOptions()
@@ -63,7 +65,7 @@ struct ConsistencyTests {
         }
     }
 
-    @Test("go on in the next view", arguments: all)
+    @Test("Queries continue through a view change", arguments: all)
     func surviveAViewChange(consistency: Consistency) async throws {
         let nodes = try await TestCluster(size: 3).found()
         let ledgers = try await hostLedger(on: nodes)
@@ -76,7 +78,7 @@ struct ConsistencyTests {
         await leave(nodes)
     }
 
-    @Test("fail when their node has left", arguments: all)
+    @Test("A query throws `notMember` after its node has left", arguments: all)
     func failAfterTheEnd(consistency: Consistency) async throws {
         let nodes = try await TestCluster(size: 2).found()
         let ledgers = try await hostLedger(on: nodes)

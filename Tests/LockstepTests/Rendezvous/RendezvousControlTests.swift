@@ -3,9 +3,10 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Rendezvous: what the mesh has told")
+@Suite("Mesh events during the rendezvous")
 struct RendezvousControlTests {
-    @Test func whoIsGoneAgainIsNotWaitedFor() throws {
+    @Test("The rendezvous records a peer that disconnects as failed")
+    func whoIsGoneAgainIsNotWaitedFor() throws {
         let control = try RendezvousControl()
         let region = SharedMemoryRegion.fresh()
         let mirror = try SharedMemoryMirror(descriptor: region.descriptor, size: SharedMemoryRegion.testSize)

@@ -17,7 +17,7 @@ private func failure<Value>(_ work: () async throws -> Value) async -> Rendezvou
 /// One that this release does not speak.
 private let otherVersion = ControlLimit.wireVersion + 1
 
-@Suite("Rendezvous: refusals", .timeLimit(.minutes(2)))
+@Suite("Rendezvous errors", .timeLimit(.minutes(2)))
 struct RendezvousErrorTests {
     /// One node that waits for one more, and what another gets to hear.
     private func refusal(of other: (String) -> RendezvousNode) async throws -> RendezvousError? {
@@ -30,25 +30,29 @@ struct RendezvousErrorTests {
         return error
     }
 
-    @Test func aNameIsTakenOnce() async throws {
+    @Test("The error for a duplicate name gives the process that has it")
+    func aNameIsTakenOnce() async throws {
         let error = try await refusal { RendezvousNode("a", in: $0, expecting: 2) }
         guard case .nameTaken(let detail) = error else { throw error ?? .rejected("it joined") }
         #expect(detail.contains("Process \(getpid())"))
     }
 
-    @Test func allExpectTheSameNumber() async throws {
+    @Test("A node that expects another cluster size is rejected")
+    func allExpectTheSameNumber() async throws {
         let error = try await refusal { RendezvousNode("c", in: $0, expecting: 3) }
         guard case .expectedMismatch(let detail) = error else { throw error ?? .rejected("it joined") }
         #expect(detail.contains("expects 3 ") && detail.contains("expect 2:"))
     }
 
-    @Test func aRegionThatCannotBeMappedEndsOnlyThatNode() async throws {
+    @Test("A mapping failure ends only that node's join")
+    func aRegionThatCannotBeMappedEndsOnlyThatNode() async throws {
         let error = try await refusal { RendezvousNode("c", in: $0, expecting: 2, refusesToMap: true) }
         guard case .mappingFailed(let cause) = error else { throw error ?? .rejected("it joined") }
         #expect(cause is RendezvousNode.Refusal)
     }
 
-    @Test func aNodeOfAnotherVersionIsToldOurs() async throws {
+    @Test("A node of another wire version is told both versions")
+    func aNodeOfAnotherVersionIsToldOurs() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 2)
         let joining = Task { try await node.join() }
         let raw = try await RawPeer(to: node.request.cluster)
@@ -64,7 +68,8 @@ struct RendezvousErrorTests {
         _ = await joining.result
     }
 
-    @Test func aNodeOfAnotherClusterIsToldWhoseAddressItIs() async throws {
+    @Test("A node of another cluster is told both cluster names")
+    func aNodeOfAnotherClusterIsToldWhoseAddressItIs() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 1)
         let member = try await node.join()
         defer { member.leave() }
@@ -79,7 +84,8 @@ struct RendezvousErrorTests {
         #expect(sentence.contains("\"\(node.request.cluster)\"") && sentence.contains("\"elsewhere\""))
     }
 
-    @Test func aRegionThatIsNoneEndsOnlyItsOwnConnection() async throws {
+    @Test("An invalid region closes only its own connection")
+    func aRegionThatIsNoneEndsOnlyItsOwnConnection() async throws {
         let cluster = freshCluster()
         let first = RendezvousNode("a", in: cluster, expecting: 2)
         let second = RendezvousNode("b", in: cluster, expecting: 2)
@@ -98,7 +104,8 @@ struct RendezvousErrorTests {
         for node in others { node.leave() }
     }
 
-    @Test func aRegistrarOfAnotherVersionIsRefused() async throws {
+    @Test("A node rejects a registrar of another wire version")
+    func aRegistrarOfAnotherVersionIsRefused() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 2)
         let registrar = try RawRegistrar(of: node.request.cluster)
         let joining = Task { try await node.join() }
@@ -110,7 +117,8 @@ struct RendezvousErrorTests {
         }
     }
 
-    @Test func theDeadlineNamesWhoIsHere() async throws {
+    @Test("A rendezvous timeout names the nodes that are present")
+    func theDeadlineNamesWhoIsHere() async throws {
         let cluster = freshCluster()
         let patient = RendezvousNode("b", in: cluster, expecting: 3)
         let waiting = Task { try await patient.join() }
@@ -124,7 +132,8 @@ struct RendezvousErrorTests {
         await #expect(throws: CancellationError.self) { try await waiting.value }
     }
 
-    @Test func aCancelledTaskNeverJoins() async throws {
+    @Test("A cancelled task never joins")
+    func aCancelledTaskNeverJoins() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 1)
         let task = Task {
             while !Task.isCancelled { await Task.yield() }
@@ -134,7 +143,8 @@ struct RendezvousErrorTests {
         await #expect(throws: CancellationError.self) { try await task.value }
     }
 
-    @Test func impossibleRequestsAreRefusedAtOnce() async throws {
+    @Test("An invalid node name or cluster size is rejected")
+    func impossibleRequestsAreRefusedAtOnce() async throws {
         for (name, expected) in [("", 1), ("a", 0), ("a", 65), (String(repeating: "a", count: 129), 1)] {
             let error = await failure {
                 try await RendezvousNode(name, in: freshCluster(), expecting: expected).join()

@@ -36,10 +36,11 @@ private func threads(named name: String) -> Int {
     }
 }
 
-@Suite("Rendezvous: what is left", .timeLimit(.minutes(2)))
+@Suite("Rendezvous resources", .timeLimit(.minutes(2)))
 struct RendezvousLeakTests {
     /// Runs in its own process, where no other test opens descriptors.
-    @Test func nothingIsLeftOpen() async {
+    @Test("A rendezvous leaks no descriptor or thread")
+    func nothingIsLeftOpen() async {
         await #expect(processExitsWith: .success) {
             let before = openDescriptors()
             for _ in 0..<5 { try await leakNothing() }

@@ -25,9 +25,9 @@ private let samples: [RendezvousMessage] = [
     .formed(view: 7, members: [MeshNode(name: "a", incarnation: 2, process: 3, regionSize: 4)]),
 ]
 
-@Suite("Rendezvous: bad input", .timeLimit(.minutes(2)))
+@Suite("Invalid rendezvous input", .timeLimit(.minutes(2)))
 struct RendezvousRobustnessTests {
-    @Test(arguments: samples)
+    @Test("A rendezvous message survives encoding, and a wrong length is rejected", arguments: samples)
     func messagesSurviveTheWire(_ message: RendezvousMessage) throws {
         let bytes = message.encoded()
         #expect(try RendezvousMessage(decoding: bytes) == message)
@@ -39,7 +39,8 @@ struct RendezvousRobustnessTests {
         #expect(throws: ControlFlaw.self) { try RendezvousMessage(decoding: bytes + [0]) }
     }
 
-    @Test func longSentencesAreCutBetweenCharacters() throws {
+    @Test("A long rejection text is cut at a character boundary")
+    func longSentencesAreCutBetweenCharacters() throws {
         let message = RendezvousMessage.reject(.malformed, sentence: String(repeating: "€", count: 9000))
         guard case .reject(_, let sentence) = try RendezvousMessage(decoding: message.encoded()) else {
             Issue.record("a reject is decoded as something else")
@@ -48,7 +49,8 @@ struct RendezvousRobustnessTests {
         #expect(sentence.utf8.count <= ControlLimit.sentenceBytesMax && sentence.utf8.count > 8000)
     }
 
-    @Test func garbageClosesOnlyItsOwnConnection() async throws {
+    @Test("A cluster forms despite garbage on other connections")
+    func garbageClosesOnlyItsOwnConnection() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3)
         let joining = Task { try await node.join() }
         var numbers = SeededRandom(seed: 42)
@@ -70,7 +72,8 @@ struct RendezvousRobustnessTests {
         try await formsWithTwoMore(node, joining)
     }
 
-    @Test func whatIsTooLongOrEmptyOrTooMuchIsClosed() async throws {
+    @Test("An oversized, empty or malformed message closes its connection")
+    func whatIsTooLongOrEmptyOrTooMuchIsClosed() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3)
         let joining = Task { try await node.join() }
         let hello = RawPeer.hello("b", in: node.request.cluster, expecting: 3).encoded()
@@ -85,7 +88,9 @@ struct RendezvousRobustnessTests {
         try await formsWithTwoMore(node, joining)
     }
 
-    @Test(arguments: [[], [HandshakeMessage.greeting(nonce: handshakeBytes)]])
+    @Test(
+        "A rendezvous connection that stalls in the handshake is closed",
+        arguments: [[], [HandshakeMessage.greeting(nonce: handshakeBytes)]])
     func whoStopsHalfwayIsClosed(having said: [HandshakeMessage]) async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3, silenceNanoseconds: 30_000_000)
         let joining = Task { try await node.join() }
@@ -95,7 +100,8 @@ struct RendezvousRobustnessTests {
         try await formsWithTwoMore(node, joining)
     }
 
-    @Test func anIdleConnectionIsClosedFirst() async throws {
+    @Test("A full registrar closes an idle connection to accept a new one")
+    func anIdleConnectionIsClosedFirst() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3)
         let joining = Task { try await node.join() }
         try await node.journal.until { !$0.waiting.isEmpty }
@@ -107,7 +113,8 @@ struct RendezvousRobustnessTests {
         try await formsWithTwoMore(node, joining)
     }
 
-    @Test func tooManyWhoKnowTheKeyAreRefused() async throws {
+    @Test("A registrar refuses authenticated peers beyond its connection limit")
+    func tooManyWhoKnowTheKeyAreRefused() async throws {
         // No silent peer times out and frees a slot.
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3, silenceNanoseconds: .max / 2)
         let joining = Task { try await node.join() }

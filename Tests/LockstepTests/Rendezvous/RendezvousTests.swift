@@ -17,9 +17,10 @@ func nodes(_ names: [String], in cluster: String = freshCluster(), seconds: Doub
     names.map { RendezvousNode($0, in: cluster, expecting: names.count, seconds: seconds) }
 }
 
-@Suite("Rendezvous", .timeLimit(.minutes(2)))
+@Suite("The rendezvous", .timeLimit(.minutes(2)))
 struct RendezvousTests {
-    @Test func threeNodesAgreeOnTheFirstView() async throws {
+    @Test("Three nodes agree on the first view")
+    func threeNodesAgreeOnTheFirstView() async throws {
         let views = try await joinAll(nodes(["c", "a", "b"]))
         #expect(views.map(\.rank) == [2, 0, 1])
         #expect(views[0].members.map(\.name) == ["a", "b", "c"])
@@ -28,12 +29,14 @@ struct RendezvousTests {
         for view in views { view.leave() }
     }
 
-    @Test func aNodeCanBeAlone() async throws {
+    @Test("A single node forms a cluster")
+    func aNodeCanBeAlone() async throws {
         let view = try await RendezvousNode("only", in: freshCluster(), expecting: 1).join()
         #expect(view.rank == 0)
     }
 
-    @Test func tenClustersDoNotMeet() async throws {
+    @Test("Ten clusters form at once without mixing")
+    func tenClustersDoNotMeet() async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
             for _ in 0..<10 {
                 group.addTask {
@@ -46,13 +49,15 @@ struct RendezvousTests {
         }
     }
 
-    @Test func sixtyFourNodesMeet() async throws {
+    @Test("Sixty-four nodes form a cluster")
+    func sixtyFourNodesMeet() async throws {
         // Two thousand pairs prove to each other that they know the key.
         let views = try await joinAll(nodes((10..<74).map { "n\($0)" }, seconds: 110))
         #expect(views.map(\.rank) == Array(0..<64))
     }
 
-    @Test func anotherNodeReplacesTheRegistrarThatLeavesEarly() async throws {
+    @Test("Another node replaces a registrar that leaves early")
+    func anotherNodeReplacesTheRegistrarThatLeavesEarly() async throws {
         let cluster = freshCluster()
         let all = ["first", "x", "y", "z"].map { RendezvousNode($0, in: cluster, expecting: 3) }
         let first = Task { try await all[0].join() }
@@ -66,7 +71,8 @@ struct RendezvousTests {
         #expect(rest.map(\.rank) == [1, 2])
     }
 
-    @Test func whoIsLostBeforeTheInstallationIsReplaced() async throws {
+    @Test("A node that is lost before the first view is replaced")
+    func whoIsLostBeforeTheInstallationIsReplaced() async throws {
         let cluster = freshCluster()
         let pair = ["a", "c"].map { RendezvousNode($0, in: cluster, expecting: 2) }
         let joining = Task { try await pair[0].join() }
@@ -79,7 +85,8 @@ struct RendezvousTests {
         #expect(try await joining.value.members == second.members)
     }
 
-    @Test func aRegistrarThatBreaksOffItsProposalIsReplaced() async throws {
+    @Test("A registrar that dies after its proposal is replaced")
+    func aRegistrarThatBreaksOffItsProposalIsReplaced() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 1)
         var registrar: RawRegistrar? = try RawRegistrar(of: node.request.cluster)
         let joining = Task { try await node.join() }
@@ -95,7 +102,8 @@ struct RendezvousTests {
         #expect(try await joining.value.members.map(\.process) == [getpid()])
     }
 
-    @Test func whoHasNoTimeToAnswerIsCalledAgain() async throws {
+    @Test("A node retries a peer that was too busy to answer")
+    func whoHasNoTimeToAnswerIsCalledAgain() async throws {
         let node = RendezvousNode("b", in: freshCluster(), expecting: 2)
         let cluster = node.request.cluster
         let registrar = try RawRegistrar(of: cluster)
@@ -118,7 +126,8 @@ struct RendezvousTests {
         _ = await joining.result
     }
 
-    @Test func theOthersHearWhoLeft() async throws {
+    @Test("The other founders learn which node left")
+    func theOthersHearWhoLeft() async throws {
         let three = nodes(["a", "b", "c"])
         let views = try await joinAll(three)
         views[1].leave()

@@ -6,9 +6,10 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Rendezvous: a cluster that runs", .timeLimit(.minutes(2)))
+@Suite("Rendezvous with a running cluster", .timeLimit(.minutes(2)))
 struct RunningClusterTests {
-    @Test func aLatecomerIsConnectedToTheMembersAsACandidate() async throws {
+    @Test("A late node connects to all members as a candidate")
+    func aLatecomerIsConnectedToTheMembersAsACandidate() async throws {
         let three = nodes(["a", "b", "c"])
         let views = try await joinAll(three)
         let late = RendezvousNode("d", in: three[0].request.cluster, expecting: 3)
@@ -22,7 +23,8 @@ struct RunningClusterTests {
         }
     }
 
-    @Test func newcomersHearOfTheCurrentView() async throws {
+    @Test("A late node learns the current view")
+    func newcomersHearOfTheCurrentView() async throws {
         let first = RendezvousNode("a", in: freshCluster(), expecting: 1)
         let founder = try await first.join()
         let second = try await RendezvousNode("b", in: first.request.cluster, expecting: 1).join()
@@ -34,7 +36,8 @@ struct RunningClusterTests {
     }
 
     /// A second process of the same name would receive calls that are meant for the first.
-    @Test func theNameOfAMemberIsTakenAsLongAsItsProcessIsThere() async throws {
+    @Test("A member's name is taken while its process lives")
+    func theNameOfAMemberIsTakenAsLongAsItsProcessIsThere() async throws {
         let cluster = freshCluster()
         let founder = try await RendezvousNode("a", in: cluster, expecting: 1).join()
         let own = founder.mesh.own
@@ -49,7 +52,8 @@ struct RunningClusterTests {
         _ = consume process
     }
 
-    @Test func theAddressOutlivesEveryMemberButTheLast() async throws {
+    @Test("A cluster's address answers until its last member leaves")
+    func theAddressOutlivesEveryMemberButTheLast() async throws {
         let three = nodes(["a", "b", "c"])
         let views = try await joinAll(three)
         for view in views {
@@ -74,7 +78,8 @@ struct RunningClusterTests {
         return candidate
     }
 
-    @Test func aCandidateThatGivesUpLetsGoOfTheAddress() async throws {
+    @Test("A candidate that gives up releases the cluster's address")
+    func aCandidateThatGivesUpLetsGoOfTheAddress() async throws {
         let cluster = freshCluster()
         let candidate = try await lonelyCandidate(in: cluster)
         candidate.leave()
@@ -82,7 +87,8 @@ struct RunningClusterTests {
         #expect(next.rank == 0)
     }
 
-    @Test func aCandidateMayBecomeAMemberWhenAllWhomItMetAreGone() async throws {
+    @Test("A candidate can become a member after all members that it met are gone")
+    func aCandidateMayBecomeAMemberWhenAllWhomItMetAreGone() async throws {
         let cluster = freshCluster()
         let candidate = try await lonelyCandidate(in: cluster)
         try candidate.setMembers([candidate.mesh.own], view: 2)
@@ -90,7 +96,7 @@ struct RunningClusterTests {
         #expect(next.outcome == .candidate(view: 2, members: [candidate.mesh.own]))
     }
 
-    @Test(arguments: [[], [0], [1], [0, 1]])
+    @Test("Nodes agree on one view when the registrar dies while installing it", arguments: [[], [0], [1], [0, 1]])
     func aRegistrarThatDiesWhileItInstallsLeavesOneView(hearing: [Int]) async throws {
         let pair = nodes(["a", "b"])
         var registrar: RawRegistrar? = try RawRegistrar(of: pair[0].request.cluster)
@@ -118,7 +124,8 @@ struct RunningClusterTests {
         }
     }
 
-    @Test func whoGivesUpWhileOthersJoinLeavesOneView() async throws {
+    @Test("Nodes agree on one view when one of them cancels its join")
+    func whoGivesUpWhileOthersJoinLeavesOneView() async throws {
         var numbers = SeededRandom(seed: 5)
         for _ in 0..<30 {
             let cluster = freshCluster()

@@ -58,7 +58,7 @@ private enum New {
 
 @Suite("Members whose builds decode differently", .timeLimit(.minutes(1)))
 struct MixedBuildTests {
-    @Test("run an update only when all of them can decode it", arguments: [nil] + CanarySetting.allCases)
+    @Test("An update runs only when every member can decode it", arguments: [nil] + CanarySetting.allCases)
     func undecodableUpdate(setting: CanarySetting?) async throws {
         var (cluster, options) = ((setting ?? .oneHost).cluster, setting?.options ?? GroupOptions())
         cluster.pollers = { _ in .count(2) }
@@ -87,7 +87,7 @@ struct MixedBuildTests {
         await leave(nodes)
     }
 
-    @Test("tell a client which member refuses its update")
+    @Test("A client is told which member cannot decode its update")
     func ofAClient() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
@@ -104,7 +104,7 @@ struct MixedBuildTests {
         await leave(nodes)
     }
 
-    @Test("are told apart by the build ID of their programs")
+    @Test("The running program has a build ID")
     func buildID() { #expect(lockstep_build_id() != 0) }
 
     @Test("A timer that one replica cannot decode runs when that replica is gone", arguments: [0, 100_000])

@@ -55,7 +55,7 @@ private enum Second {
     enum Move: Codable, Sendable { case up(Int), down, back }
 }
 
-@Suite("Types of two members")
+@Suite("Schema comparison")
 struct SchemaComparisonTests {
     private func difference(_ one: any Sendable.Type, _ other: any Sendable.Type) -> String? {
         func schema(_ type: any Sendable.Type) -> ActorSchema {
@@ -66,13 +66,15 @@ struct SchemaComparisonTests {
         return schema(one).difference(from: schema(other), here: "a", there: "b")
     }
 
-    @Test func areTheSameHoweverTheyAreSpelled() {
+    @Test("Different spellings of one type are compatible")
+    func areTheSameHoweverTheyAreSpelled() {
         #expect(difference([First.Number?].self, Array<Optional<Int>>.self) == nil)
         #expect(difference(First.Order.self, First.Order.self) == nil)
         #expect(difference(First.Name.self, String.self) == nil)
     }
 
-    @Test func differByAPath() {
+    @Test("A type difference is reported with its path")
+    func differByAPath() {
         #expect(
             difference([First.Order].self, [Second.Order].self)
                 == "receive(_:of:) argument 2, [Order][].lines[].price, is Int on a, and String on b")
@@ -85,7 +87,8 @@ struct SchemaComparisonTests {
             difference(First.Step.self, First.Note.self) == "receive(_:of:) argument 2 is Step on a, and Note on b")
     }
 
-    @Test func mayHaveMoreFieldsThatAreOptional() {
+    @Test("An added field is compatible only if it is optional")
+    func mayHaveMoreFieldsThatAreOptional() {
         #expect(difference(First.Note.self, Second.Note.self) == nil)
         #expect(difference(Second.Note.self, First.Note.self) == nil)
         #expect(
@@ -96,7 +99,8 @@ struct SchemaComparisonTests {
                 == "receive(_:of:) argument 2, Longer.author, is String on a, and missing on b; make it optional")
     }
 
-    @Test func mayNotHaveMoreCases() {
+    @Test("An added enum case is incompatible")
+    func mayNotHaveMoreCases() {
         #expect(
             difference(First.Step.self, Second.Step.self)
                 == "receive(_:of:) argument 2 may be \"back\" on b, and not on a")
@@ -111,7 +115,8 @@ struct SchemaComparisonTests {
                 == "receive(_:of:) argument 2 may be \"back\" on b, and not on a")
     }
 
-    @Test func ofPropertiesAndErrorsDifferToo() {
+    @Test("Property types and error types are compared too")
+    func ofPropertiesAndErrorsDifferToo() {
         var (one, other) = (SchemaBuilder(Int.self), SchemaBuilder(Int.self))
         one.add(1, "f()", taking: [], returning: Void.self, throwing: First.Note.self)
         other.add(1, "f()", taking: [], returning: Void.self, throwing: Second.Longer.self)
@@ -124,7 +129,8 @@ struct SchemaComparisonTests {
     }
 
     /// A peer may send anything.
-    @Test func mayGoInCircles() {
+    @Test("A comparison of cyclic types terminates")
+    func mayGoInCircles() {
         let types: [String: TypeShape] = ["A": .single("B"), "B": .single("A"), "C": .array("C")]
         let schema = ActorSchema(type: "A", methods: [], properties: ["a": "A", "c": "C"], types: types)
         #expect(schema.difference(from: schema, here: "a", there: "b") == nil)

@@ -70,7 +70,7 @@ private enum Plain {
     struct Line2 { struct Line: Codable { var price: String } }
 }
 
-@Suite("A type is described")
+@Suite("Type descriptions")
 struct TypeDescriberTests {
     private let describer = TypeDescriber()
 
@@ -83,7 +83,8 @@ struct TypeDescriberTests {
         .fields(types.map { TypeShape.Field(name: $0.key, type: $0.value) }, isWhole: isWhole)
     }
 
-    @Test func byOneNameHoweverItIsSpelled() {
+    @Test("A type has one name however it is spelled")
+    func byOneNameHoweverItIsSpelled() {
         typealias Many = Array<Optional<Int>>
         #expect(describer.describe(Many.self) == "[Int?]")
         #expect(describer.describe([Swift.Int?].self) == "[Int?]")
@@ -91,7 +92,8 @@ struct TypeDescriberTests {
         #expect(describer.describe(Void.self) == "Void")
     }
 
-    @Test func byWhatItDecodes() {
+    @Test("A `Codable` type is described by the fields that it decodes")
+    func byWhatItDecodes() {
         #expect(
             shape(Plain.Order.self)
                 == fields([
@@ -104,7 +106,8 @@ struct TypeDescriberTests {
         #expect(describer.shapes["UUID"] == .single("String"))
     }
 
-    @Test func byWhatTheMacroWrites() {
+    @Test("A `@Wire` type is described by its generated code")
+    func byWhatTheMacroWrites() {
         #expect(
             shape(WireSamples.Renamed.self) == fields(["z": "Int", "second": "Int?"]), "without what has no key")
         #expect(shape(WireSamples.Level.self) == .rawValues(of: "UInt8", ["1", "200"]))
@@ -116,7 +119,8 @@ struct TypeDescriberTests {
         #expect(cases[4].fields.map(\.name) == ["_0", "of"] && cases[4].fields.map(\.type) == ["String", "Shape"])
     }
 
-    @Test func caseByCase() {
+    @Test("An enum is described case by case")
+    func caseByCase() {
         let payload = [TypeShape.Field(name: "_0", type: "Payload"), TypeShape.Field(name: "of", type: "Int")]
         #expect(
             shape(Plain.Payload.self)
@@ -127,12 +131,14 @@ struct TypeDescriberTests {
         #expect(EnumCases.count(of: Int.self) == nil)
     }
 
-    @Test func alsoIfItHoldsItself() {
+    @Test("A recursive type can be described")
+    func alsoIfItHoldsItself() {
         #expect(shape(Plain.Node.self) == fields(["next": "Node?", "all": "[String: Node]"]))
         #expect(describer.shapes["[String: Node]"] == .dictionary(key: "String", value: "Node"))
     }
 
-    @Test func asFarAsAValueCanBeMade() {
+    @Test("A description is partial when no sample value can be built")
+    func asFarAsAValueCanBeMade() {
         #expect(
             shape(Plain.Partial.self)
                 == fields(["first": "Int", "payload": "Payload", "picky": "Picky"], isWhole: false))
@@ -140,7 +146,8 @@ struct TypeDescriberTests {
         #expect(shape(EncodingTests.Endless.self) == .single("Endless?"))
     }
 
-    @Test func apartFromOthersOfItsName() {
+    @Test("Two types with the same name get distinct descriptions")
+    func apartFromOthersOfItsName() {
         #expect(describer.describe(Plain.Line.self) == "Line")
         #expect(describer.describe(Plain.Line2.Line.self) == "Line (2)")
         #expect(describer.describe(Plain.Line.self) == "Line")

@@ -56,9 +56,10 @@ private distributed actor WrongPrices {
     }
 }
 
-@Suite("State that an earlier release has saved")
+@Suite("Snapshot migration")
 struct MigrationTests {
-    @Test func isBroughtToTheLevelStepByStep() async throws {
+    @Test("An old snapshot is migrated level by level")
+    func isBroughtToTheLevelStepByStep() async throws {
         try await withReplicas({ Prices(actorSystem: $0) }, { LatestPrices(actorSystem: $0) }) { old, new in
             try await new.restore(try await old.snapshot())
             #expect(await new.whenLocal { $0.cents } == ["bolt": 300])
@@ -67,7 +68,8 @@ struct MigrationTests {
         }
     }
 
-    @Test func isNotMigratedToALevelThatItHas() async throws {
+    @Test("A snapshot skips the migrations of levels that it has reached")
+    func isNotMigratedToALevelThatItHas() async throws {
         try await withReplicas({ LaterPrices(actorSystem: $0) }, { LatestPrices(actorSystem: $0) }) { old, new in
             try await new.restore(try await old.snapshot())
             #expect(await new.whenLocal { $0.cents } == ["nut": 5])
@@ -79,7 +81,8 @@ struct MigrationTests {
         }
     }
 
-    @Test func ofALaterReleaseIsRefusedInWords() async throws {
+    @Test("A snapshot of a newer release is rejected with both levels")
+    func ofALaterReleaseIsRefusedInWords() async throws {
         try await withReplicas({ LatestPrices(actorSystem: $0) }, { Prices(actorSystem: $0) }) { new, old in
             let snapshot = try await new.snapshot()
             let error = await #expect(throws: LockstepError.self) { try await old.restore(snapshot) }
@@ -91,7 +94,8 @@ struct MigrationTests {
         }
     }
 
-    @Test func thatCannotBeMigratedNamesTheMigrationAndChangesNothing() async throws {
+    @Test("A failed migration is named in the error and changes no state")
+    func thatCannotBeMigratedNamesTheMigrationAndChangesNothing() async throws {
         try await withReplicas({ Prices(actorSystem: $0) }, { WrongPrices(actorSystem: $0) }) { old, new in
             let snapshot = try await old.snapshot()
             let error = await #expect(throws: LockstepError.self) { try await new.restore(snapshot) }

@@ -61,9 +61,10 @@ extension ReplicatedActor {
     }
 }
 
-@Suite("The snapshot of a replica")
+@Suite("Snapshots")
 struct SnapshotTests {
-    @Test func keepsThePropertiesThatAreRenamed() async throws {
+    @Test("A renamed property keeps its value across releases")
+    func keepsThePropertiesThatAreRenamed() async throws {
         try await withReplicas({ Archive(actorSystem: $0) }, { RenamedArchive(actorSystem: $0) }) { old, new in
             _ = await old.whenLocal { $0.fill(3) }
             try await new.restore(try await old.snapshot())
@@ -76,7 +77,8 @@ struct SnapshotTests {
         }
     }
 
-    @Test func makesAnEqualReplica() async throws {
+    @Test("Restoring a snapshot gives an equal replica")
+    func makesAnEqualReplica() async throws {
         try await withReplicas({ Archive(actorSystem: $0) }, { Archive(actorSystem: $0) }) { full, empty in
             _ = await full.whenLocal { $0.fill(40) }
             #expect(try await full.stateHash() != empty.stateHash())
@@ -88,7 +90,8 @@ struct SnapshotTests {
         }
     }
 
-    @Test func leavesLocalPropertiesAlone() async throws {
+    @Test("A snapshot omits local properties")
+    func leavesLocalPropertiesAlone() async throws {
         try await withReplicas({ Archive(actorSystem: $0) }, { Archive(actorSystem: $0) }) { full, empty in
             _ = await full.whenLocal { $0.fill(1) }
             try await empty.restore(try await full.snapshot())
@@ -97,7 +100,8 @@ struct SnapshotTests {
         }
     }
 
-    @Test func outlivesAddedAndRemovedProperties() async throws {
+    @Test("A snapshot can be restored after properties are added or removed")
+    func outlivesAddedAndRemovedProperties() async throws {
         try await withReplicas({ Archive(actorSystem: $0) }, { LaterArchive(actorSystem: $0) }) { old, new in
             _ = await old.whenLocal { $0.fill(2) }
             try await new.restore(try await old.snapshot())
@@ -112,7 +116,8 @@ struct SnapshotTests {
         }
     }
 
-    @Test func namesThePropertyThatCannotBeRead() async throws {
+    @Test("A restore error names the property that cannot be decoded")
+    func namesThePropertyThatCannotBeRead() async throws {
         try await withReplicas({ Archive(actorSystem: $0) }, { OtherArchive(actorSystem: $0) }) { full, other in
             _ = await full.whenLocal { $0.fill(2) }
             let snapshot = try await full.snapshot()
@@ -123,7 +128,8 @@ struct SnapshotTests {
         }
     }
 
-    @Test func namesThePropertyThatCannotBeWritten() async throws {
+    @Test("A snapshot error names the property that cannot be encoded")
+    func namesThePropertyThatCannotBeWritten() async throws {
         try await withReplicas({ Unwritable(actorSystem: $0) }, { LaterArchive(actorSystem: $0) }) { broken, _ in
             let error = await #expect(throws: LockstepError.self) { _ = try await broken.snapshot() }
             #expect(error?.code == .encodingFailed)
@@ -131,7 +137,8 @@ struct SnapshotTests {
         }
     }
 
-    @Test func refusesAnotherConstant() async throws {
+    @Test("A snapshot with a different constant is rejected")
+    func refusesAnotherConstant() async throws {
         try await withReplicas(
             { Archive(actorSystem: $0) }, { Archive(shelves: 4, actorSystem: $0) }
         ) { full, other in
@@ -143,7 +150,8 @@ struct SnapshotTests {
         }
     }
 
-    @Test func damageThrowsAndChangesNothingOrIsAnotherState() async throws {
+    @Test("A damaged snapshot that is rejected leaves the state unchanged")
+    func damageThrowsAndChangesNothingOrIsAnotherState() async throws {
         try await withReplicas({ Archive(actorSystem: $0) }, { Archive(actorSystem: $0) }) { full, other in
             _ = await full.whenLocal { $0.fill(6) }
             let snapshot = try await full.snapshot()

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("A state whose way is cut")
+@Suite("State requests over broken connections")
 struct StateExchangeTests {
     /// A mesh that keeps what is sent.
     private final class Mesh: MeshPort {
@@ -42,7 +42,8 @@ struct StateExchangeTests {
             peer: Peer(number))
     }
 
-    @Test func isAskedOfAnotherWhenTheFirstIsOutOfReach() async throws {
+    @Test("The state is requested from another member when the first disconnects")
+    func isAskedOfAnotherWhenTheFirstIsOutOfReach() async throws {
         let mesh = Mesh()
         mesh.connected.withLock { $0 = [2, 3] }
         let exchange = try makeExchange(mesh)
@@ -55,7 +56,8 @@ struct StateExchangeTests {
         exchange.close()
     }
 
-    @Test func isAskedForAsSoonAsSomebodyIsConnectedAgain() async throws {
+    @Test("The state is requested as soon as a source reconnects")
+    func isAskedForAsSoonAsSomebodyIsConnectedAgain() async throws {
         let mesh = Mesh()
         let exchange = try makeExchange(mesh)
         exchange.ask(sources, for: "ledger", shard: 1, in: 1)

@@ -2,7 +2,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Who is asked for a state")
+@Suite("The search for a state source")
 struct StateSearchesTests {
     /// Returns the member that receives the next request, and the request's number.
     private func ask(_ searches: inout StateSearches, _ shard: Int) -> (source: UInt64, request: UInt64)? {
@@ -10,7 +10,8 @@ struct StateSearchesTests {
         return (question.source, question.request)
     }
 
-    @Test func oneAfterTheOtherUntilItComes() throws {
+    @Test("State sources are asked in turn until one answers")
+    func oneAfterTheOtherUntilItComes() throws {
         var searches = StateSearches()
         searches.begin([7, 8], for: "g", shard: 3, in: 5)
         let asked = (0..<3).map { _ in ask(&searches, 3) }
@@ -25,7 +26,8 @@ struct StateSearchesTests {
         #expect(searches.progress(of: 3)?.source == 7)
     }
 
-    @Test func whatComesLateFromAnEarlierQuestionEndsNothing() throws {
+    @Test("A late answer to an earlier state request is ignored")
+    func whatComesLateFromAnEarlierQuestionEndsNothing() throws {
         var searches = StateSearches()
         searches.begin([7], for: "g", shard: 3, in: 5)
         let late = try #require(ask(&searches, 3)).request
@@ -38,7 +40,8 @@ struct StateSearchesTests {
         #expect(source == 8)
     }
 
-    @Test func whoCannotGiveItIsNotAskedAgainInTheView() throws {
+    @Test("A source that cannot provide the state is not asked again in that view")
+    func whoCannotGiveItIsNotAskedAgainInTheView() throws {
         var searches = StateSearches()
         searches.begin([7, 8], for: "g", shard: 3, in: 5)
         let goesOn = searches.refuse(try #require(ask(&searches, 3)).request, because: "7 cannot")

@@ -59,11 +59,12 @@ private struct Item: Codable, Equatable, Sendable {
     var price: Double?
 }
 
-@Suite("A state on its way", .timeLimit(.minutes(1)))
+@Suite("State streams", .timeLimit(.minutes(1)))
 struct StateStreamTests {
     private let words = (0..<10_000).map { "word \($0 &* 7919)" }
 
-    @Test func arrivesWithEveryShapeOfProperty() throws {
+    @Test("A state stream carries arrays, maps, sets, optionals and scalars")
+    func arrivesWithEveryShapeOfProperty() throws {
         let bytes = (0..<1_500_001).map { UInt8(truncatingIfNeeded: $0 &* 131) }
         let items = words.enumerated().map { Item(name: $1, price: $0.isMultiple(of: 3) ? nil : Double($0)) }
         let map = Dictionary(uniqueKeysWithValues: words.enumerated().map { ($1, $0) })
@@ -89,7 +90,8 @@ struct StateStreamTests {
         #expect(wire.incoming.progress.fraction == 1)
     }
 
-    @Test func isTheSameInAnyOrderAndAsOtherTypes() throws {
+    @Test("Streamed properties can be read in any order and as compatible types")
+    func isTheSameInAnyOrderAndAsOtherTypes() throws {
         let map = Dictionary(uniqueKeysWithValues: words.enumerated().map { ($1, $0) })
         let (_, reader) = try give { writer in
             writer.write(map, named: "map")
@@ -106,7 +108,8 @@ struct StateStreamTests {
         #expect(throws: LockstepError.self) { try reader.check(["a": 1], named: "map") }
     }
 
-    @Test func carriesOneValueThatIsLargerThanAllSlots() throws {
+    @Test("A state stream carries a value larger than all its slots")
+    func carriesOneValueThatIsLargerThanAllSlots() throws {
         let text = String(repeating: "é", count: 4_500_000)
         let (_, reader) = try give {
             $0.write([text, "b"], named: "texts"); $0.write(text, named: "text")
@@ -116,7 +119,7 @@ struct StateStreamTests {
     }
 
     /// However few and large its parts are.
-    @Test(arguments: [true, false])
+    @Test("A state stream reports steadily growing progress", arguments: [true, false])
     func tellsHowMuchHasCome(isInPieces: Bool) throws {
         let file = Array(repeating: 7 as UInt8, count: 5_000_000)
         let (wire, reader) = try give {
@@ -130,7 +133,8 @@ struct StateStreamTests {
         #expect(zip(fractions, fractions.dropFirst()).allSatisfy { $1 - $0 < 0.6 })
     }
 
-    @Test func sayWhichPropertyCannotBeGiven() throws {
+    @Test("A state stream's error names the property that cannot be encoded")
+    func sayWhichPropertyCannotBeGiven() throws {
         struct Stubborn: Codable, Sendable {
             struct Refusal: Error {}
             func encode(to encoder: any Encoder) throws { throw Refusal() }
@@ -146,7 +150,8 @@ struct StateStreamTests {
         }
     }
 
-    @Test func endsForTheGiverWhenNoMoreIsWanted() throws {
+    @Test("The sender stops when the receiver wants no more state")
+    func endsForTheGiverWhenNoMoreIsWanted() throws {
         var writer = StateWriter()
         writer.write([UInt8](repeating: 1, count: 20_000_000), named: "bytes")
         let captured = writer.finish()
@@ -155,7 +160,8 @@ struct StateStreamTests {
         #expect(throws: StateInterruption.self) { try captured.write(to: wire.outgoing) }
     }
 
-    @Test func isReadToWhereItBreaksOff() throws {
+    @Test("An interrupted state stream is readable up to the break")
+    func isReadToWhereItBreaksOff() throws {
         var writer = StateWriter()
         writer.write(words, named: "words")
         writer.write([UInt8](repeating: 1, count: 20_000_000), named: "bytes")
@@ -169,7 +175,8 @@ struct StateStreamTests {
         wire.outgoing.end(because: .isGone)
     }
 
-    @Test func isAsTheDocumentSays() throws {
+    @Test("A state stream's bytes match the state transfer document")
+    func isAsTheDocumentSays() throws {
         var writer = StateWriter()
         writer.write(7, named: "count")
         writer.write("ab", named: "name")
@@ -181,7 +188,8 @@ struct StateStreamTests {
         #expect(try String(contentsOf: document, encoding: .utf8).contains("\n\(text)\n"))
     }
 
-    @Test func neverCrashesOnDamage() throws {
+    @Test("A damaged state stream never crashes the reader")
+    func neverCrashesOnDamage() throws {
         var writer = StateWriter()
         writer.write(Array(0..<9_000), named: "numbers")
         writer.write(["a": 1, "b": 2], named: "map")

@@ -81,7 +81,7 @@ distributed actor Depot {
     distributed func size() -> Int { bytes.count }
 }
 
-@Suite("The state of a group", .timeLimit(.minutes(2)))
+@Suite("State transfer", .timeLimit(.minutes(2)))
 struct StateTransferTests {
     private static var options: GroupOptions {
         var options = GroupOptions()
@@ -102,7 +102,7 @@ struct StateTransferTests {
         return hashes
     }
 
-    @Test("goes on while a newcomer takes it, however often the view changes meanwhile")
+    @Test("A group keeps running during a state transfer, even across view changes")
     func keepsNobodyWaiting() async throws {
         let latch = "transfer-\(UInt64.random(in: .min ... .max))"
         let cluster = TestCluster(size: 2)
@@ -134,7 +134,7 @@ struct StateTransferTests {
         await leave(nodes + [late, another])
     }
 
-    @Test("comes from another member if the first one leaves")
+    @Test("A new member gets the state although the first source leaves")
     func comesFromTheNext() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
@@ -150,7 +150,7 @@ struct StateTransferTests {
         await leave(nodes + [late])
     }
 
-    @Test("comes anew from another member if the first one leaves while it gives it")
+    @Test("A transfer restarts from another member when its source leaves midway")
     func comesFromTheNextInTheMiddle() async throws {
         let latch = "quarry-\(UInt64.random(in: .min ... .max))"
         let cluster = TestCluster(size: 2)
@@ -179,7 +179,7 @@ struct StateTransferTests {
         await leave(nodes + [late])
     }
 
-    @Test("cannot be had if no member can encode it, and says why")
+    @Test("A new member is told why no member can encode the state")
     func cannotBeGiven() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
@@ -215,7 +215,7 @@ struct StateTransferTests {
     }
 
     /// A member that leaves has no other limit.
-    @Test("is waited for as long as others take some of it")
+    @Test("A leaving member waits as long as its state transfer makes progress")
     func isHandedOverHoweverLongItTakes() async throws {
         try await withCluster(of: 1) { nodes in
             let exchange = nodes[0].membership.exchange
@@ -236,7 +236,7 @@ struct StateTransferTests {
         }
     }
 
-    @Test("of the groups themselves is what no node can do without")
+    @Test("A node that cannot restore the catalogue leaves the cluster")
     func aNodeWithoutTheCatalogueLeaves() async throws {
         let cluster = TestCluster(size: 3)
         let nodes = try await cluster.found()
@@ -248,7 +248,7 @@ struct StateTransferTests {
         await leave(nodes)
     }
 
-    @Test("ends only the part of a newcomer that cannot take it")
+    @Test("A failed restore affects only that group on the new member")
     func cannotBeTaken() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()

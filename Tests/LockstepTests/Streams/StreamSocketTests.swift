@@ -6,7 +6,8 @@ import Testing
 @Suite("A connection between hosts", .timeLimit(.minutes(2)))
 struct StreamSocketTests {
     /// Each write completes at once then. Writes that call each other would overflow the stack.
-    @Test func takesManyMessagesBeforeItIsThere() async throws {
+    @Test("A connection delivers 50,000 messages queued while it opens")
+    func takesManyMessagesBeforeItIsThere() async throws {
         let endpoint = try await StreamEndpoint(at: "127.0.0.1:0", .test(), logger: Logger(label: "test"))
         endpoint.visitors.setOpen(true)
         let socket = try StreamCaller.test().connect(to: endpoint.address, for: .rendezvous)

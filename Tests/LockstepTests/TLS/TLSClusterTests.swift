@@ -16,15 +16,18 @@
             self.certificates = certificates
         }
 
-        @Test func everyMemberRunsEveryUpdate() async throws {
+        @Test("Every member runs every update over TLS")
+        func everyMemberRunsEveryUpdate() async throws {
             try await cluster.runUpdatesOfAll()
         }
 
-        @Test func messagesThatFillTheRingMoreThanOnceArriveWhole() async throws {
+        @Test("Messages that wrap the ring arrive intact over TLS")
+        func messagesThatFillTheRingMoreThanOnceArriveWhole() async throws {
             try await cluster.fillTheRing()
         }
 
-        @Test func losesAMemberAndTakesOneIn() async throws {
+        @Test("A TLS cluster survives a member's death and accepts a new member")
+        func losesAMemberAndTakesOneIn() async throws {
             var cluster = cluster
             cluster.failureTimeout = .seconds(5)
             let nodes = try await cluster.found()
@@ -43,19 +46,22 @@
 
         // MARK: - Who is turned away
 
-        @Test func aNodeOfAnotherAuthorityIsTurnedAway() async throws {
+        @Test("A node of another certificate authority is rejected")
+        func aNodeOfAnotherAuthorityIsTurnedAway() async throws {
             var stranger = cluster
             stranger.security = try TestCertificates(of: cluster.name).security
             try await expectToTurnAway(stranger, telling: "authority", logging: "authority")
         }
 
-        @Test func aNodeWithoutTLSIsTurnedAway() async throws {
+        @Test("A TLS cluster rejects a plaintext node")
+        func aNodeWithoutTLSIsTurnedAway() async throws {
             var stranger = cluster
             stranger.security = { _ in .plaintext }
             try await expectToTurnAway(stranger, telling: "speaks TLS", logging: "does not speak TLS")
         }
 
-        @Test func aNodeWithTLSIsTurnedAwayByThoseWithout() async throws {
+        @Test("A plaintext cluster rejects a TLS node")
+        func aNodeWithTLSIsTurnedAwayByThoseWithout() async throws {
             var stranger = cluster
             stranger.security = certificates.security
             var open = cluster

@@ -7,14 +7,15 @@
     @testable import Lockstep
     @testable import LockstepNetwork
 
-    @Suite("What a node needs for TLS")
+    @Suite("TLS credentials")
     struct TLSCredentialsTests {
         private let certificates: TestCertificates
         private let node = NodeIdentity(cluster: "shop", name: "a")
 
         init() throws { certificates = try TestCertificates() }
 
-        @Test func isReadFromAFolder() throws {
+        @Test("Credentials load from files, with a warning if they expire soon")
+        func isReadFromAFolder() throws {
             let log = LogLines()
             let credentials = try TLSCredentials(certificates.files("a", until: 9), of: node, logger: log.logger)
             #expect(credentials.own.identities == [node])
@@ -22,7 +23,8 @@
             #expect(log.lines.contains { $0.contains("ends soon") })
         }
 
-        @Test func isMissed() throws {
+        @Test("The error for a missing credential file says how to create it")
+        func isMissed() throws {
             for path in [\NodeCertificate.Files.certificate, \.key, \.authority] {
                 let files = try certificates.files("a")
                 try FileManager.default.removeItem(atPath: files[keyPath: path])
@@ -31,13 +33,15 @@
             }
         }
 
-        @Test(arguments: [0o640, 0o604, 0o660] as [mode_t]) func mayBeKnownToOthers(mode: mode_t) throws {
+        @Test("A private key that other users can access is rejected", arguments: [0o640, 0o604, 0o660] as [mode_t])
+        func mayBeKnownToOthers(mode: mode_t) throws {
             let files = try certificates.files("a")
             #expect(chmod(files.key, mode) == 0)
             expectObjection(to: files, "chmod 600 \(files.key)")
         }
 
-        @Test func isSomethingElse() throws {
+        @Test("A file that holds no certificate or key is rejected")
+        func isSomethingElse() throws {
             let objections: [(KeyPath<NodeCertificate.Files, String>, String)] = [
                 (\.certificate, "not a certificate"), (\.authority, "not a certificate"), (\.key, "not a private key"),
             ]
@@ -50,21 +54,24 @@
             }
         }
 
-        @Test func isAFolder() throws {
+        @Test("A folder is rejected as a certificate file")
+        func isAFolder() throws {
             let files = try certificates.files("a")
             let folder = NodeCertificate.Files(
                 certificate: certificates.folder, key: files.key, authority: files.authority)
             expectObjection(to: folder, "is not a file")
         }
 
-        @Test func hasAKeyOfAnotherCertificate() throws {
+        @Test("The key of another certificate is rejected")
+        func hasAKeyOfAnotherCertificate() throws {
             let (files, others) = (try certificates.files("a"), try certificates.files("a"))
             let mixed = NodeCertificate.Files(
                 certificate: files.certificate, key: others.key, authority: files.authority)
             expectObjection(to: mixed, "\(others.key) is not the key of \(files.certificate)")
         }
 
-        @Test func isNotSignedByTheAuthority() throws {
+        @Test("A certificate that the authority did not sign is rejected")
+        func isNotSignedByTheAuthority() throws {
             let foreign = try TestCertificates()
             let (files, others) = (try certificates.files("a"), try foreign.files("a"))
             let mixed = NodeCertificate.Files(
@@ -72,23 +79,27 @@
             expectObjection(to: mixed, "does not fit the authority's, \(others.authority)")
         }
 
-        @Test func isNotValidNow() throws {
+        @Test("An expired or not yet valid certificate is rejected")
+        func isNotValidNow() throws {
             expectObjection(to: try certificates.files("a", from: -3, until: -2), "was valid until 20", "--renew")
             expectObjection(to: try certificates.files("a", from: 2, until: 3), "is valid from 20", "clock")
         }
 
-        @Test func isForAnotherNode() throws {
+        @Test("A certificate for another node or cluster is rejected")
+        func isForAnotherNode() throws {
             for other in [NodeIdentity(cluster: "shop", name: "b"), NodeIdentity(cluster: "other", name: "a")] {
                 expectObjection(to: try certificates.files("a", for: other), other.uri, node.uri)
             }
         }
 
-        @Test func isInAFolderOfTheHostUnlessItIsNamed() {
+        @Test("Credentials are in /etc/lockstep unless a folder is given")
+        func isInAFolderOfTheHostUnlessItIsNamed() {
             #expect(NodeCertificate.ofThisHost.files(of: node).certificate == "/etc/lockstep/shop/a/node.pem")
             #expect(NodeCertificate.folder("/x").files(of: node).key == "/x/node.key")
         }
 
-        @Test func endsTheJoinOfANodeThatLacksIt() async throws {
+        @Test("Joining without credentials throws `invalidConfiguration`")
+        func endsTheJoinOfANodeThatLacksIt() async throws {
             var configuration = NodeConfiguration(cluster: "shop", name: "a", expecting: 1)
             configuration.fabric = .tcp(.tls(.folder("/nowhere")))
             configuration.listen = "127.0.0.1:0"
@@ -112,17 +123,20 @@
         }
     }
 
-    @Suite("Whom a certificate is for")
+    @Suite("Node identities in certificates")
     struct NodeIdentityTests {
-        @Test func isAURI() {
+        @Test("A node identity is a URI of the cluster and the node name")
+        func isAURI() {
             let node = NodeIdentity(cluster: "shop.eu", name: "a_1-b")
             #expect(node.uri == "lockstep://shop.eu/a_1-b")
             #expect(NodeIdentity(uri: node.uri) == node)
         }
 
-        @Test(arguments: [
-            "", "lockstep://", "lockstep://shop", "lockstep:///a", "lockstep://shop/", "lockstep://shop/a/b",
-        ])
+        @Test(
+            "A malformed identity URI is rejected",
+            arguments: [
+                "", "lockstep://", "lockstep://shop", "lockstep:///a", "lockstep://shop/", "lockstep://shop/a/b",
+            ])
         func isNothingElse(uri: String) { #expect(NodeIdentity(uri: uri) == nil) }
     }
 #endif

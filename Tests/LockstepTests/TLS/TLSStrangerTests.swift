@@ -19,7 +19,8 @@
             endpoint.visitors.setOpen(true)
         }
 
-        @Test func takesNodesOfTheCluster() async throws {
+        @Test("A TLS port accepts a node of its cluster and verifies its name")
+        func takesNodesOfTheCluster() async throws {
             let socket = try call(certificates.credentials("b"), node: "a")
             let visitor = try await endpoint.takeVisitor()
             #expect(visitor.mayBe("b") && !visitor.mayBe("c"))
@@ -29,7 +30,8 @@
         }
 
         /// As without TLS: who lets go of a connection has said everything.
-        @Test func getsTheLastWords() async throws {
+        @Test("Messages sent just before a TLS connection closes still arrive")
+        func getsTheLastWords() async throws {
             let words = (1...50).map { [UInt8](repeating: UInt8($0), count: 40 * $0) }
             do {
                 let socket = try call(certificates.credentials("b"))
@@ -40,7 +42,8 @@
             #expect(await visitor.next() == nil)
         }
 
-        @Test func refusesCertificatesThatAreNotValidNow() async throws {
+        @Test("A TLS port rejects an expired or not yet valid certificate")
+        func refusesCertificatesThatAreNotValidNow() async throws {
             let late = try call(certificates.credentials("b", from: -3, until: -2))
             #expect(await late.ending().contains("not valid now"))
             try await logs("was valid until 20")
@@ -48,7 +51,8 @@
             #expect(await early.ending().contains("not valid now"))
         }
 
-        @Test func isRefusedWithACertificateThatIsNotValidNow() async throws {
+        @Test("A caller rejects a TLS port with an expired certificate")
+        func isRefusedWithACertificateThatIsNotValidNow() async throws {
             let late = try await StreamEndpoint(
                 at: "127.0.0.1:0", .test(.tls(certificates.credentials("a", from: -3, until: -2))), logger: log.logger)
             let socket = try StreamCaller.test(.tls(certificates.credentials("b"))).connect(
@@ -58,19 +62,22 @@
             try await logs("not valid now")
         }
 
-        @Test func refusesNodesOfOtherClusters() async throws {
+        @Test("A TLS port rejects a node of another cluster")
+        func refusesNodesOfOtherClusters() async throws {
             let other = NodeIdentity(cluster: "other", name: "b")
             let stranger = try call(certificates.credentials("b", for: other))
             #expect(await stranger.next() == nil)
             try await logs("lockstep://other/b, and not for a node of cluster")
         }
 
-        @Test func isRefusedByWhoeverCallsAnotherNode() async throws {
+        @Test("A caller rejects a TLS port with another node's certificate")
+        func isRefusedByWhoeverCallsAnotherNode() async throws {
             let socket = try call(certificates.credentials("b"), node: "c")
             #expect(await socket.ending().contains("and not for node \"c\""))
         }
 
-        @Test func doesNotBelieveANameThatTheCertificateLacks() async throws {
+        @Test("A node cannot join under a name that its certificate lacks")
+        func doesNotBelieveANameThatTheCertificateLacks() async throws {
             let seed = endpoint.address
             let host = RendezvousNode("a", in: "shop", expecting: 2, log: log)
             let joining = Task { try await host.join(at: endpoint, seeds: [seed]) }
@@ -86,7 +93,8 @@
 
         // MARK: - Who is no node
 
-        @Test func endsConnectionsWithGarbage() async throws {
+        @Test("A TLS port closes connections that send garbage")
+        func endsConnectionsWithGarbage() async throws {
             for bytes in [
                 [UInt8](repeating: 0xFF, count: 4096), Array("GET / HTTP/1.1\r\n\r\n".utf8), [0x16, 3, 1, 0, 1, 9],
             ] {
@@ -99,7 +107,8 @@
             #expect(socket.flaw == nil)
         }
 
-        @Test func endsConnectionsThatDoNotGetOn() async throws {
+        @Test("A TLS port closes connections that stall in the handshake")
+        func endsConnectionsThatDoNotGetOn() async throws {
             let idle = RawCaller(to: endpoint.address)
             // The head of a greeting that does not follow.
             let slow = RawCaller(to: endpoint.address)

@@ -2,7 +2,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("What was published, as it is read for clients")
+@Suite("The change feed")
 struct ChangeFeedTests {
     private let one = SessionKey(opened: 1, nonce: 1)
     private let other = SessionKey(opened: 2, nonce: 2)
@@ -27,7 +27,8 @@ struct ChangeFeedTests {
 
     private struct Unexpected: Error {}
 
-    @Test func isWhatConcernsThem() throws {
+    @Test("A session reads only the changes addressed to it or to all")
+    func isWhatConcernsThem() throws {
         let feed = ChangeFeed(kept: 10)
         var (mine, all) = (feed.end, feed.end)
         feed.append("a", size: 1, version: 1, for: [other])
@@ -42,7 +43,8 @@ struct ChangeFeedTests {
         #expect(every == ["1: a", "2: b", "3: c", "4: d", "nothing"])
     }
 
-    @Test func whoWaitsMissesNothingWhenOthersAreToldMuch() throws {
+    @Test("A waiting reader does not lag because of changes for other sessions")
+    func whoWaitsMissesNothingWhenOthersAreToldMuch() throws {
         let feed = ChangeFeed(kept: 2)
         var (position, late) = (feed.end, feed.end)
         let reply = try wait(feed, &position, for: one)
@@ -56,7 +58,8 @@ struct ChangeFeedTests {
     }
 
     /// A client goes on through a member that has not executed yet what it has read elsewhere.
-    @Test func whoKnowsMoreThanTheReplicaReadsNothingTwice() throws {
+    @Test("A reader that is ahead of the replica reads no change twice")
+    func whoKnowsMoreThanTheReplicaReadsNothingTwice() throws {
         let feed = ChangeFeed(kept: 10)
         var position = ChangeFeed.Position.version(5)
         func find() throws -> String {
@@ -72,7 +75,8 @@ struct ChangeFeedTests {
         #expect(try find() == "6: x")
     }
 
-    @Test func whoWaitsHearsOfAGapAndOfTheEnd() throws {
+    @Test("A waiting reader learns of a gap and of the feed's end")
+    func whoWaitsHearsOfAGapAndOfTheEnd() throws {
         let feed = ChangeFeed(kept: 2)
         var position = feed.end
         var reply = try wait(feed, &position, for: one)
@@ -85,7 +89,8 @@ struct ChangeFeedTests {
         #expect(throws: LockstepError.self) { try read(feed, &position, for: one) }
     }
 
-    @Test func whoReadsBeforeTheReplicaHasItsStateBeginsWithThat() throws {
+    @Test("A reader that starts before the replica has its state continues from that state")
+    func whoReadsBeforeTheReplicaHasItsStateBeginsWithThat() throws {
         let feed = ChangeFeed(kept: 2)
         var (position, behind) = (feed.end, ChangeFeed.Position.version(3))
         let (reply, early) = (try wait(feed, &position, for: one), try wait(feed, &behind, for: other))
@@ -100,7 +105,8 @@ struct ChangeFeedTests {
         #expect(try read(feed, &position, for: one) == "lagged 9")
     }
 
-    @Test func areBoundedInBytes() throws {
+    @Test("A change feed drops old changes beyond its byte limit")
+    func areBoundedInBytes() throws {
         let feed = ChangeFeed(kept: 10)
         var position = feed.end
         for version in 1...3 as ClosedRange<UInt64> {
@@ -113,7 +119,8 @@ struct ChangeFeedTests {
         #expect(try read(feed, &position, for: nil) == "4: large")
     }
 
-    @Test func whoHasGoneLeavesNothing() throws {
+    @Test("A replaced or ended wait is cancelled without affecting the next one")
+    func whoHasGoneLeavesNothing() throws {
         let feed = ChangeFeed(kept: 2)
         var position = feed.end
         let first = try wait(feed, &position, for: one)

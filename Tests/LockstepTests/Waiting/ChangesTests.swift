@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Changes that updates publish", .timeLimit(.minutes(2)))
+@Suite("Published changes", .timeLimit(.minutes(2)))
 struct ChangesTests {
     private typealias News = Publication<Beacon.Change>
 
@@ -13,7 +13,9 @@ struct ChangesTests {
         return options
     }
 
-    @Test(arguments: [GroupOptions(), onDedicatedThread()])
+    @Test(
+        "Every member receives the published changes with their versions",
+        arguments: [GroupOptions(), onDedicatedThread()])
     func comeOnEveryMemberWithTheirVersions(options: GroupOptions) async throws {
         try await withCluster(of: 3) { nodes in
             let beacons = try await hostEverywhere("beacon", on: nodes, options: options) { Beacon(actorSystem: $0) }
@@ -25,7 +27,8 @@ struct ChangesTests {
         }
     }
 
-    @Test func beginWhereTheyAreAskedFor() async throws {
+    @Test("A stream of changes starts when it is requested")
+    func beginWhereTheyAreAskedFor() async throws {
         try await withCluster(of: 1) { nodes in
             let beacon = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
             _ = try await beacon.light(1)
@@ -35,7 +38,8 @@ struct ChangesTests {
         }
     }
 
-    @Test func goOnBehindAVersionOnAnyMember() async throws {
+    @Test("A stream of changes resumes after a version on any member")
+    func goOnBehindAVersionOnAnyMember() async throws {
         try await withCluster(of: 2) { nodes in
             let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
             for level in 1...5 { _ = try await beacons[0].light(level) }
@@ -45,7 +49,8 @@ struct ChangesTests {
         }
     }
 
-    @Test func tellASlowReaderWhatItHasMissed() async throws {
+    @Test("A slow reader is told up to which version it missed changes")
+    func tellASlowReaderWhatItHasMissed() async throws {
         try await withCluster(of: 1) { nodes in
             let beacon = try await nodes[0].host("beacon", options: keeping(3)) { Beacon(actorSystem: $0) }
             let changes = beacon.group.changes
@@ -58,7 +63,8 @@ struct ChangesTests {
     }
 
     /// Of a version that is not whole any more, nothing is given.
-    @Test func leaveOutTheRestOfAVersion() async throws {
+    @Test("A partly dropped version is skipped as a whole")
+    func leaveOutTheRestOfAVersion() async throws {
         try await withCluster(of: 1) { nodes in
             let beacon = try await nodes[0].host("beacon", options: keeping(3)) { Beacon(actorSystem: $0) }
             let changes = beacon.group.changes
@@ -68,7 +74,8 @@ struct ChangesTests {
         }
     }
 
-    @Test func ofAViewAreAmongThem() async throws {
+    @Test("A view change handler can publish changes")
+    func ofAViewAreAmongThem() async throws {
         let nodes = try await TestCluster(size: 2).found()
         let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
         let changes = beacons[0].group.changes
@@ -77,7 +84,8 @@ struct ChangesTests {
         await leave(nodes)
     }
 
-    @Test func beforeANewcomerAreMissedThere() async throws {
+    @Test("A new member reports changes from before its join as missed")
+    func beforeANewcomerAreMissedThere() async throws {
         let cluster = TestCluster(size: 1)
         var nodes = try await cluster.found()
         let first = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
@@ -96,7 +104,8 @@ struct ChangesTests {
         await leave(nodes)
     }
 
-    @Test func endWithTheNode() async throws {
+    @Test("A stream of changes throws `notMember` after its node has left")
+    func endWithTheNode() async throws {
         let nodes = try await TestCluster(size: 1).found()
         let beacon = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
         let changes = beacon.group.changes
@@ -107,7 +116,8 @@ struct ChangesTests {
         #expect(await code { _ = try await reader.next() } == .notMember)
     }
 
-    @Test func canBeCancelled() async throws {
+    @Test("A wait for changes can be cancelled")
+    func canBeCancelled() async throws {
         try await withCluster(of: 1) { nodes in
             let beacon = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
             let changes = beacon.group.changes
@@ -117,7 +127,8 @@ struct ChangesTests {
         }
     }
 
-    @Test func mustBeKept() async throws {
+    @Test("A group must keep at least one change")
+    func mustBeKept() async throws {
         try await withCluster(of: 1) { nodes in
             let failure = await code {
                 _ = try await nodes[0].host("beacon", options: keeping(0)) { Beacon(actorSystem: $0) }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-@Suite("Waiting for a state", .timeLimit(.minutes(2)))
+@Suite("Waits for a state", .timeLimit(.minutes(2)))
 struct StateWaitingTests {
     private func withBeacons(
         of count: Int, options: GroupOptions = GroupOptions(), _ body: ([Beacon.Handle]) async throws -> Void
@@ -13,7 +13,8 @@ struct StateWaitingTests {
         }
     }
 
-    @Test(arguments: [GroupOptions(), onDedicatedThread()])
+    @Test(
+        "A wait ends with the update that makes its condition true", arguments: [GroupOptions(), onDedicatedThread()])
     func endsWithTheUpdateThatMakesItTrue(options: GroupOptions) async throws {
         try await withBeacons(of: 2, options: options) { beacons in
             async let waiting: Void = beacons[1].group.wait { $0.reached(3) }
@@ -23,7 +24,8 @@ struct StateWaitingTests {
         }
     }
 
-    @Test func looksAfterEachUpdate() async throws {
+    @Test("A wait's condition is checked after every update")
+    func looksAfterEachUpdate() async throws {
         try await withBeacons(of: 1) { beacons in
             // Both updates are delivered at once, and only between them the level is reached.
             for level in 1...200 {
@@ -38,7 +40,9 @@ struct StateWaitingTests {
         }
     }
 
-    @Test(arguments: [Consistency.linearizable, .leased, .local])
+    @Test(
+        "A wait returns at once if its condition is already true",
+        arguments: [Consistency.linearizable, .leased, .local])
     func endsAtOnceIfItIsTrue(consistency: Consistency) async throws {
         try await withBeacons(of: 1) { beacons in
             _ = try await beacons[0].light(5)
@@ -47,7 +51,8 @@ struct StateWaitingTests {
         }
     }
 
-    @Test func hearsOfViews() async throws {
+    @Test("A view change can end a wait for a state")
+    func hearsOfViews() async throws {
         let nodes = try await TestCluster(size: 2).found()
         let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
         async let waiting: Void = beacons[0].group.wait { $0.audience == 1 }
@@ -56,7 +61,8 @@ struct StateWaitingTests {
         await leave(nodes)
     }
 
-    @Test func waitsForTheStateOfOthersFirst() async throws {
+    @Test("A new member checks a wait's condition only after it has the state")
+    func waitsForTheStateOfOthersFirst() async throws {
         let cluster = TestCluster(size: 1)
         var nodes = try await cluster.found()
         let first = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
@@ -68,7 +74,8 @@ struct StateWaitingTests {
         await leave(nodes)
     }
 
-    @Test func throwsWhatTheConditionThrows() async throws {
+    @Test("A wait rethrows its condition's error")
+    func throwsWhatTheConditionThrows() async throws {
         try await withBeacons(of: 1) { beacons in
             let waiting = Task { try await beacons[0].group.wait { try $0.checked(2) } }
             _ = try await beacons[0].light(2)
@@ -76,7 +83,8 @@ struct StateWaitingTests {
         }
     }
 
-    @Test func hasADeadline() async throws {
+    @Test("A wait for a state throws `timedOut` at its deadline")
+    func hasADeadline() async throws {
         try await withBeacons(of: 1) { beacons in
             let failure = await code {
                 try await beacons[0].group.wait(timeout: .milliseconds(20)) { $0.reached(1) }
@@ -86,7 +94,8 @@ struct StateWaitingTests {
         }
     }
 
-    @Test func mayLastForEver() async throws {
+    @Test("A wait for a state accepts an extremely long timeout")
+    func mayLastForEver() async throws {
         try await withBeacons(of: 1) { beacons in
             let waiting = Task { try await beacons[0].group.wait(timeout: .seconds(Int64.max)) { $0.reached(1) } }
             while (try? beacons[0].group.channel.queue.waiters.isEmpty) != false { await Task.yield() }
@@ -95,7 +104,8 @@ struct StateWaitingTests {
         }
     }
 
-    @Test func canBeCancelled() async throws {
+    @Test("A wait for a state can be cancelled")
+    func canBeCancelled() async throws {
         try await withBeacons(of: 1) { beacons in
             let waiters = try beacons[0].group.channel.queue.waiters
             let task = Task { try await beacons[0].group.wait { $0.reached(1) } }
@@ -106,7 +116,8 @@ struct StateWaitingTests {
         }
     }
 
-    @Test func endsWhenTheNodeLeaves() async throws {
+    @Test("A wait for a state throws `notMember` when the node leaves")
+    func endsWhenTheNodeLeaves() async throws {
         try await withCluster(of: 1) { nodes in
             let beacon = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
             let waiting = Task { await code { try await beacon.group.wait { $0.reached(1) } } }
