@@ -1,4 +1,4 @@
-// What the programs have in common that measure the locks of others.
+// Code shared by the programs that measure the locks of other systems.
 
 #ifndef LOCKSTEP_BENCHMARKS_LOCK_H
 #define LOCKSTEP_BENCHMARKS_LOCK_H

@@ -1,8 +1,8 @@
-// Locks of etcd, over its HTTP gateway: what `lockstep perf coordination` is compared with.
+// Locks of etcd, over its HTTP gateway: a baseline for `lockstep perf coordination`.
 //
 //     lock SECONDS ADDRESS PORT PORT PORT
 //
-// One client of the first server takes a lock that nobody else wants, and gives it back, again and again. Then a client of
+// One client of the first server repeatedly takes and releases an uncontended lock. Then a client of
 // each server wants the same lock. Both are measured for so many seconds. The result is one line of JSON.
 
 #define _GNU_SOURCE

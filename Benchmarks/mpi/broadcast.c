@@ -1,7 +1,7 @@
-// MPI_Bcast from rank 0 to all others, for as long as asked: what Lockstep's one-sender rows are compared with.
+// MPI_Bcast from rank 0 to all others, for as long as asked: the baseline for Lockstep's one-sender rows.
 //
 // It does the same work for each message as `lockstep perf multicast`: the root fills every byte, every receiver reads
-// every byte. What it does not do: order messages of several senders, and tell anybody that the others hold a message.
+// every byte. It does not order messages of several senders, or tell any rank that the others hold a message.
 //
 //     mpirun -np 3 broadcast SIZE SECONDS
 
@@ -14,14 +14,14 @@
 // The first word of the message that ends the run. No sequence number comes so far.
 static const uint64_t last = UINT64_MAX;
 
-// Writes the number of the message into each of its words, and the number's first bytes into what is left.
+// Writes the number of the message into each of its words, and the number's first bytes into the remainder.
 static void fill(unsigned char *message, size_t size, uint64_t sequence) {
     size_t at = 0;
     for (; at + 8 <= size; at += 8) memcpy(message + at, &sequence, 8);
     memcpy(message + at, &sequence, size - at);
 }
 
-// The sum of the words of a message. What is left at the end counts as a word that goes on with zeros.
+// The sum of the words of a message. A partial last word is padded with zeros.
 static uint64_t sum(const unsigned char *message, size_t size) {
     uint64_t total = 0, word;
     size_t at = 0;
@@ -34,7 +34,7 @@ static uint64_t sum(const unsigned char *message, size_t size) {
     return total + word;
 }
 
-// What `sum` returns for a message that `fill` has made, without reading it.
+// Returns the `sum` of a message that `fill` has made, without reading the message.
 static uint64_t expected(size_t size, uint64_t sequence) {
     uint64_t rest = 0;
     memcpy(&rest, &sequence, size % 8);
@@ -69,7 +69,7 @@ static uint64_t receive_all(unsigned char *message, size_t size) {
     }
 }
 
-// What the root knows after a run: the sums of what it has sent, and of what all others have received.
+// The root's result of a run: the sums of the messages that it sent and that all other ranks received.
 typedef struct {
     uint64_t messages, sent, received;
     double seconds;

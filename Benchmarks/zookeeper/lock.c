@@ -1,8 +1,8 @@
-// Locks of ZooKeeper, as its recipes have them: what `lockstep perf coordination` is compared with.
+// Locks of ZooKeeper, as its recipes have them: a baseline for `lockstep perf coordination`.
 //
 //     lock SECONDS ADDRESS PORT PORT PORT
 //
-// One client of the first server takes a lock that nobody else wants, and gives it back, again and again. Then a client of
+// One client of the first server repeatedly takes and releases an uncontended lock. Then a client of
 // each server wants the same lock, and then all three meet at a barrier. Each is measured for so many seconds. The result is
 // one line of JSON.
 
@@ -25,7 +25,7 @@ static void fail(const char *what) {
     exit(1);
 }
 
-// Somebody who waits until a watch tells something.
+// A client, which can wait until a watch fires.
 struct client {
     zhandle_t *session;
     pthread_mutex_t mutex;

@@ -1,6 +1,6 @@
 // The libFuzzer target; `scripts/fuzz` compiles it together with Sources/Lockstep/Encoding.
 
-/// Reads the bytes as several types. Whatever they are, nothing may crash, and what is read must survive.
+/// Reads the bytes as several types. No input may crash, and a decoded value must survive a round trip.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzOneInput(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let bytes = UnsafeRawBufferPointer(start: start, count: count)

@@ -118,7 +118,7 @@ struct DemoPictureTests {
         #expect(DemoPicture.sparks([0, 4, 8], scale: 8, 4) == "▁▅█ ")
     }
 
-    /// Without what colours it.
+    /// Returns the length of a line without its colour codes.
     private func visibleLength(_ line: String) -> Int {
         var isVisible = true
         return line.reduce(0) { count, character in

@@ -64,7 +64,7 @@ struct ClientTests {
             let client = try await connect(to: nodes[0])
             func acquire() async throws { _ = try await client.coordination().lock("x").acquire() }
             try await acquire()
-            // The session of what was dropped has ended.
+            // The session of the dropped coordination has ended.
             try await members[0].lock("x").withLock { _ in }
             await client.close()
         }

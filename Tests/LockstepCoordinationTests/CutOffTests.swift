@@ -17,7 +17,7 @@ struct CutOffTests {
                     try await scopes.run(ticket, of: "x") { try await Task.sleep(for: .seconds(3600)) }
                 }
             }
-            // A node that has left is out of touch from then on.
+            // A node's lease expires when the node leaves.
             await nodes[0].leave()
             #expect(await running.value == .lost)
             #expect(nodes[0].timeSinceLeaseExpired >= .milliseconds(50))
@@ -37,7 +37,7 @@ struct CutOffTests {
         #expect(failure == .lost)
     }
 
-    /// The members of a view without these, who held something.
+    /// Returns a view from which these former replicas are gone.
     private func view(without gone: [View.Member], areSilent: Bool) -> GroupView? {
         let change = View.Change(
             time: Timestamp(nanoseconds: 0), joined: [], left: [], failed: areSilent ? [] : gone,

@@ -44,7 +44,7 @@ struct ElectionTests {
         }
     }
 
-    /// The present leader, and then only what came after.
+    /// The stream gives the current leader, and then only later leaders.
     @Test("A stream of leaders starts with the current leader")
     func tellNothingOfThePast() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in

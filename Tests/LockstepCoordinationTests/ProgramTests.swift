@@ -153,7 +153,7 @@ struct ProgramTests {
 
     // MARK: - Callers with deadlines
 
-    /// Each call ends while a member is stopped, and what became of it can be found out.
+    /// Each call ends while a member is stopped, and its outcome can be looked up.
     @Test("Calls end while a member is stopped, and their outcome can be checked")
     func callersWithDeadlines() async throws {
         let cluster = "callers-\(getpid())"

@@ -245,7 +245,7 @@ struct ShareTests {
         let after = owners(among: ["a", "c"])
         #expect(before.count == items.count && after.count == items.count)
         for name in ["a", "b", "c"] { #expect(before.values.count { $0 == name } > 60) }
-        // Only those of the one who has gone have moved.
+        // Only the departed member's items have moved.
         #expect(items.allSatisfy { before[$0] == "b" || before[$0] == after[$0] })
         #expect(Shares.owner(of: "x", among: []) == nil)
     }

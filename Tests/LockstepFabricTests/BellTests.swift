@@ -68,7 +68,7 @@ struct BellTests {
         #expect(isInOrder)
     }
 
-    /// Takes bells until the last one, or one that stands for it; false if one came before what it vouches for.
+    /// Takes doorbells up to the last one, or one that stands for it. Returns false if one arrived before its data.
     private static func takeAll(below last: UInt64, by taker: NodeFabric, at offset: Int) -> Bool {
         let mirror = taker.mirror(of: Peer(1))
         var (highest, isInOrder) = (0 as UInt64, true)

@@ -43,7 +43,7 @@ enum FabricKind: CaseIterable, Sendable {
         #endif
     }
 
-    /// True if others see what was pushed, and not what was written since.
+    /// True if peers see the values at the time of the push, and no later writes.
     var carriesValues: Bool { self != .sharedMemory }
 
     /// The memory of each of two nodes, as the other sees it.
@@ -65,7 +65,7 @@ enum FabricKind: CaseIterable, Sendable {
     }
 }
 
-/// A peer's memory, into which the peer's own thread copies what it pushes when it flushes.
+/// A peer's memory, into which the peer's own thread copies the pushed bytes when it flushes.
 final class CopiedMemory: RemoteMemory {
     private let memory: MirrorMemory
     private let owner: SharedMemoryRegion

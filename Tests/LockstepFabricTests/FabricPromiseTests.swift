@@ -197,7 +197,7 @@ private func awaitAnswer(on fabric: NodeFabric, at offset: Int) {
     while mirror.loadAcquiring(offset) == 0 { fabric.park(until: nil) { mirror.loadAcquiring(offset) != 0 } }
 }
 
-/// The next bells, at least so many.
+/// Returns the next doorbells, at least `count` of them.
 private func taken(_ count: Int, by fabric: NodeFabric) -> [Int] {
     var bells: [Int] = []
     while bells.count < count { fabric.takeBells { bells.append($0) } }

@@ -39,7 +39,7 @@ struct PollerPartitionTests {
             return heard
         }
         await pushing
-        // A bell goes to the thread that has its partition. Another one may hear it too, if one of mine is for several of theirs.
+        // A doorbell reaches its partition's thread. If the sender has fewer pollers, other threads may receive it too.
         for partition in offsets.indices { #expect(heard[partition % counts.1].contains(partition)) }
         if counts.0 >= counts.1 {
             for (poller, bells) in heard.enumerated() { #expect(bells.allSatisfy { $0 % counts.1 == poller }) }

@@ -15,7 +15,7 @@ struct Compiler {
 
     /// Returns the compiler's report from comparing its diagnostics with the `expected-` comments in `files`.
     func verify(_ files: [URL]) throws -> Report {
-        // The compiler's own error for a variadic parameter has a companion in no file.
+        // The compiler's own error for a variadic parameter comes with a second diagnostic that has no file.
         try check(files, ["-verify", "-verify-ignore-unknown"])
     }
 

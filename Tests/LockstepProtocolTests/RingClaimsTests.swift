@@ -164,7 +164,7 @@ struct RingClaimsTests {
 
     // MARK: - Helpers
 
-    /// Claims records, settles them and frees what they took.
+    /// Claims records, settles them and frees their space.
     private func claimAndFree(_ count: Int, of payloadSize: Int, _ ring: TestRing) {
         for _ in 0..<count {
             guard let claim = ring.claim(payloadSize) else { return }

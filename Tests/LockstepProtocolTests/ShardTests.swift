@@ -207,7 +207,7 @@ struct ShardTests {
         #expect(shard[0].post(200, size: 240))
     }
 
-    // MARK: - Who has to be woken
+    // MARK: - Wake-ups
 
     @Test("The last member to receive a message wakes the others once")
     func completesStability() throws {

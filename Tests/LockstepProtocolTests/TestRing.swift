@@ -33,7 +33,7 @@ final class TestRing {
         claims.claim(payloadSize: payloadSize, upTo: count)
     }
 
-    /// Commits a claim, whatever is in it; returns the number of its first message.
+    /// Commits a claim without filling it; returns the number of its first message.
     func commit(_ claim: Claim) -> UInt64 { claims.commit(claim) }
 
     /// Writes the payloads of a claim as those of the rounds from one on.
@@ -51,7 +51,7 @@ final class TestRing {
         claims.commit(claim)
     }
 
-    /// Gives rounds to what was committed; returns the round after them.
+    /// Gives rounds to the committed messages; returns the round after them.
     @discardableResult
     func send(from first: UInt64) -> UInt64 {
         var (commits, round): ([Commit], UInt64) = ([], first)

@@ -11,7 +11,7 @@ struct Delivered: Hashable {
     let bytes: [UInt8]
 }
 
-/// One member of a shard, with the claims of its ring and what it has delivered.
+/// One member of a shard, with the claims of its ring and its delivered messages.
 final class TestMember {
     let memory: SimulatedMemory
     let ring: Range<Int>
@@ -31,7 +31,7 @@ final class TestMember {
         claims = RingClaims(ringSize: ring.count)
     }
 
-    /// The bytes of what was delivered, each message by its first.
+    /// The first byte of each delivered message.
     var firstBytes: [UInt8] { delivered.compactMap(\.bytes.first) }
 
     // MARK: - The program
@@ -58,7 +58,7 @@ final class TestMember {
 
     // MARK: - The poller
 
-    /// Gives rounds to what was committed.
+    /// Gives rounds to the committed messages.
     func send() {
         _ = takeProgress()
         var commits: [Commit] = []
@@ -68,7 +68,7 @@ final class TestMember {
         }
     }
 
-    /// Looks at what the others have done, and shows them what is new here; false if nothing is.
+    /// Reads the other members' counters and publishes this member's. Returns false if nothing changed.
     @discardableResult
     func publish() -> Bool {
         core.observe()
@@ -78,14 +78,14 @@ final class TestMember {
 
     func completesStability() -> Bool { core.completesStability() }
 
-    /// Tells those who claim what became of the ring.
+    /// Passes the ring's progress to its claims, and returns it.
     func takeProgress() -> RingProgress {
         let progress = core.takeProgress()
         claims.settle(progress)
         return progress
     }
 
-    /// Delivers what there is; false if there is nothing.
+    /// Delivers all ready messages. Returns false if there are none.
     @discardableResult
     func deliver() throws -> Bool {
         let before = delivered.count

@@ -178,7 +178,7 @@ struct AskAllTests {
         try await withOracles(options: options) { nodes, oracles in
             let asked = Task { try await oracles[0].all.wait(at: #function) }
             await Latch.named(#function).waitForArrivals(1)
-            // The other two have delivered it too, when they have delivered what comes after it.
+            // A later query shows that the other two members have delivered the call too.
             for oracle in oracles.prefix(2) { _ = try await oracle.total() }
             await nodes[2].leave()
             let error = await #expect(throws: LockstepError.self) { try await asked.value[2].value }
@@ -187,7 +187,7 @@ struct AskAllTests {
         }
     }
 
-    /// Else an answer would be taken for that of who had its rank in the view before.
+    /// Otherwise an answer would be attributed to the member that had the same rank in the previous view.
     @Test("Answers are matched to the members of the view in which the call was sent")
     func goesToTheMembersOfTheViewThatItIsSentIn() throws {
         let members = ["a", "b", "c"].enumerated().map { rank, name in

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lockstep
 
-/// Its state is all there is, but for what one switch makes of it.
+/// An actor that depends only on its replicated state, except in `leak()`.
 @Replicated
 distributed actor Memory {
     private var values: [String: [Int]] = [:]

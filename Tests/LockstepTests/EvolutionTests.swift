@@ -88,7 +88,7 @@ struct EvolutionTests {
         }
     }
 
-    /// A call that was made before it was known what all have.
+    /// The call is made before the members' common methods are known.
     @Test("A call that waited for its group throws `methodUnavailable` if a member lacks the method")
     func hearItAlsoIfTheyHadToWait() async throws {
         try await withCluster(of: 2) { nodes in

@@ -118,7 +118,7 @@ struct HelpTests {
         }
     }
 
-    /// A task that never has to wait must not keep the loop from what is late.
+    /// A task that never suspends must not keep the loop from expiring overdue calls.
     @Test("A busy task on the poller does not block other calls' deadlines")
     func leavesTimeForTheDeadlinesOfOthers() async throws {
         try await withCluster(of: 2, configure: { $0.callTimeout = .milliseconds(200) }) { nodes in

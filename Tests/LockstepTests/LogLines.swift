@@ -1,7 +1,7 @@
 import Logging
 import Synchronization
 
-/// Keeps what is logged.
+/// A recorder of log lines.
 final class LogLines: Sendable {
     fileprivate let kept = Mutex<[String]>([])
     fileprivate let latch: Latch?
@@ -11,7 +11,7 @@ final class LogLines: Sendable {
 
     var lines: [String] { kept.withLock { $0 } }
 
-    /// Waits for a line with all of these words: it may come behind what it tells of.
+    /// Waits for a line with all of these words. A line may be logged after the event that it reports.
     func wait(for words: String...) async throws {
         while !lines.contains(where: { line in words.allSatisfy { line.contains($0) } }) {
             try await Task.sleep(for: .milliseconds(1))

@@ -322,7 +322,7 @@ struct OneMemberTests {
         }
     #endif
 
-    // MARK: - What waits here
+    // MARK: - Unsent calls
 
     /// Nothing leaves a node that has no mesh, so these calls wait for their turn.
     @Test("A call that never left its node reports that it was not sent")

@@ -17,7 +17,7 @@ struct LagWatchTests {
             // A member that makes no progress has lagged since the same time, however much more arrives.
             ([9, 9, 0], 50, [[2, 9, 30]]),
             ([9, 9, 4], 60, [[2, 5, 40]]),
-            // It has what it lacked first, and lacks more: from now on.
+            // The member has closed its first gap and has a new one, so its lag starts again.
             ([12, 12, 5], 70, [[2, 7, 0]]),
             ([12, 12, 5], 75, [[2, 7, 5]]),
             ([12, 12, 12], 80, []),

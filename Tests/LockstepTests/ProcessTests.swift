@@ -1,7 +1,7 @@
 import LockstepTesting
 import Testing
 
-/// Tests with processes of their own: the children of exit tests, who find the cluster by the number of their parent.
+/// Tests with processes of their own: the children of exit tests, which find the cluster by their parent's process ID.
 @Suite("Processes", .onOwnThreads, .timeLimit(.minutes(2)))
 enum ProcessTests {}
 

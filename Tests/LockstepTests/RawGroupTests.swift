@@ -115,7 +115,7 @@ struct RawGroupTests {
     func aClosureThatThrowsWithdrawsItsMessageAlone() async throws {
         struct Regret: Error {}
         try await withTapes(ringBytes: 4096) { _, tapes in
-            // Often enough to go round the ring, so that what was withdrawn is free again.
+            // The loop wraps the ring, so withdrawn space must be reused.
             for number in 0..<200 {
                 await #expect(throws: Regret.self) {
                     try await tapes[0].post(byteCount: 500) { _ in throw Regret() }

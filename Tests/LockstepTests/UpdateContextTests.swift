@@ -2,7 +2,7 @@ import Lockstep
 import LockstepTesting
 import Testing
 
-/// Rolls dice, and notes what its context says.
+/// Rolls dice, and records the values of its context.
 @Replicated
 distributed actor Dice {
     struct Note: Codable, Sendable, Hashable {

@@ -4,7 +4,7 @@ import CAllocations
 enum AllocationCount {
     static var now: UInt64 { lockstep_allocation_count() }
 
-    /// Whether what Swift allocates is counted at all: an instance of a class, and the growth of an array.
+    /// Whether Swift's allocations are counted at all: an instance of a class, and the growth of an array.
     static var isComplete: Bool {
         let start = now
         let instance = Instance()

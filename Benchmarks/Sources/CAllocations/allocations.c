@@ -1,5 +1,5 @@
 // The C library's allocation functions, defined again: the dynamic linker takes the executable's definition before
-// the library's, so that whoever allocates in this process comes through here.
+// the library's, so that every allocation in this process comes through here.
 
 #include "allocations.h"
 
@@ -45,7 +45,7 @@ void *aligned_alloc(size_t alignment, size_t size) { return memalign(alignment, 
 
 int posix_memalign(void **memory, size_t alignment, size_t size) {
     if (alignment % sizeof(void *) != 0 || alignment == 0 || (alignment & (alignment - 1)) != 0) return EINVAL;
-    // It says by its result what went wrong, and leaves errno alone.
+    // This function returns its error code and leaves errno unchanged.
     int before = errno;
     void *result = memalign(alignment, size);
     errno = before;

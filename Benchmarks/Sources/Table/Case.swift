@@ -1,4 +1,4 @@
-/// One row of the table: how many members, who sends, and how much.
+/// One row of the table: the number of members, the senders and the message size.
 struct Case: Hashable {
     enum Senders: String, CaseIterable {
         case one, all
@@ -11,7 +11,7 @@ struct Case: Hashable {
     /// The name that `--only` matches.
     var name: String { "\(members)/\(senders)/\(size)" }
 
-    /// One word, a usual update, and then up to what fills a good part of a ring.
+    /// Message sizes: one word, a usual update, and larger ones up to a good part of a ring.
     static let sizes = [8, 100, 1024, 10240, 65536, 262_144]
 
     static let all = cases(members: 2...4, sizes: sizes)

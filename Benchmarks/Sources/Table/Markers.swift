@@ -1,6 +1,6 @@
 import Foundation
 
-/// The part of the document that is generated: what stands around it is written by people.
+/// The markers around the generated part of the document. The rest is written by hand.
 enum Markers {
     private static let begin = "<!-- The table begins: Benchmarks/run writes what follows. -->"
     private static let end = "<!-- The table ends. -->"

@@ -9,7 +9,7 @@ struct Plot {
 
 /// One line of a chart.
 struct Series {
-    /// The colour, which belongs to what is measured. Dashes tell its two kinds apart.
+    /// The colour of a measured series. Dashes tell its two kinds apart.
     enum Style: String {
         case first, second, third, limit
     }
@@ -20,7 +20,7 @@ struct Series {
     let points: [(x: Double, y: Double)]
 }
 
-/// An axis, from what is measured to a place between 0 and 1.
+/// An axis, which maps a measured value to a position between 0 and 1.
 struct Axis {
     let label: String
     let ticks: [(value: Double, text: String)]
@@ -38,7 +38,7 @@ struct Axis {
         )
     }
 
-    /// Where a value lies; what cannot be drawn lies nowhere.
+    /// Returns a value's position on the axis, or nil if the value cannot be drawn.
     func place(_ value: Double) -> Double? {
         guard isLogarithmic else { return (value - range.lowerBound) / (range.upperBound - range.lowerBound) }
         guard value > 0 else { return nil }

@@ -1,4 +1,4 @@
-/// The table with what has to be known to read it, as Markdown.
+/// The table and its explanatory notes, as Markdown.
 struct Report {
     let rows: [Row]
     let runner: Runner

@@ -3,7 +3,7 @@ import Foundation
 
 /// Measures every case, with MPI beside it, and writes the table and the plots.
 ///
-/// `Benchmarks/run` builds what this starts.
+/// `Benchmarks/run` builds the programs that this command starts.
 @main
 struct TableCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

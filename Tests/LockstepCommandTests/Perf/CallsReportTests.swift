@@ -53,7 +53,7 @@ struct CallsReportTests {
         #expect(lines[4] == "raw latency    p50 10 ns   p99 20 ns")
     }
 
-    /// The sentence about what one member says otherwise.
+    /// Returns the error text for a report in which one member's figures are changed.
     private func failure(_ change: (inout RoundFigures) -> Void) throws -> String {
         var reports = reports()
         guard case .round(var figures) = reports[1][2] else { return "" }

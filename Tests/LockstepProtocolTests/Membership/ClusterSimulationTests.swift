@@ -3,7 +3,7 @@ import LockstepSimulation
 import LockstepTesting
 import Testing
 
-/// Whole nodes with the engine that ships, and callers whose every answer is compared with what all others were told.
+/// Whole nodes with the engine that ships, and callers whose answers are all compared with each other.
 @Suite("Clusters in simulation")
 struct ClusterSimulationTests {
     @Test("Simulated clusters keep their guarantees under all faults", arguments: 0..<4)

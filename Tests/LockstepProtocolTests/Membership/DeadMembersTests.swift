@@ -10,7 +10,7 @@ struct DeadMembersTests {
     /// The rules that are tested here, and not by a seed.
     static let rules = ["adopt", "dead-promise", "dead-value", "half-written", "ahead", "holder"]
 
-    /// The survivor, and the rows of others, of whom some are about to die.
+    /// The survivor, and the rows of the other members, some of which are about to die.
     private struct Cluster: ~Copyable {
         private let layout = MembershipLayout(start: 0, capacity: 256)
         private let memories: [SimulatedMemory]
@@ -70,7 +70,7 @@ struct DeadMembersTests {
             rows[place - 1].write(ballot, at: \.accepted, of: 1)
         }
 
-        /// Two of the others die. Returns what the survivor goes on with; nil if it does not.
+        /// Kills two other members. Returns the survivor's decision, or nil if it cannot continue.
         mutating func end() -> Decision? {
             for member in others[..<2] { machine.noteDead(member.peer, incarnation: member.incarnation) }
             for _ in 0..<10 {

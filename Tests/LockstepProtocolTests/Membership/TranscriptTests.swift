@@ -5,7 +5,7 @@ import Testing
 
 /// How views change, scenario by scenario, in words: the files in `Transcripts/`.
 ///
-/// `LOCKSTEP_RECORD=1` writes them again; look at what has changed before you commit it.
+/// `LOCKSTEP_RECORD=1` records the transcripts again; review the changes before you commit them.
 @Suite("View change transcripts")
 struct TranscriptTests {
     private typealias Timed = ClusterScenario.Timed

@@ -121,7 +121,7 @@ struct ClientAskAllTests {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             #expect(await code { _ = try await panel.all.add(1) } == .unsupported)
-            // Nor can who does not ask its own handle first.
+            // The member also refuses a client that bypasses the handle's check.
             let raw = try await RawClient(to: ClientAddress(cluster: cluster.name, node: "a"), in: cluster.name)
             var call = CallArguments()
             call.begin(ActorSchema.number(of: "add(_:)"), as: .askedQuery, question: 1, baggage: nil)
@@ -168,7 +168,7 @@ struct ClientAskAllTests {
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { try await panel.all.wait(at: #function) }
             await Latch.named(#function).waitForArrivals(1)
-            // The other two have delivered it too, when they have delivered what comes after it.
+            // A later query shows that the other two members have delivered the call too.
             for panel in panels.prefix(2) { _ = try await panel.total() }
             await nodes[2].leave()
             #expect(await code { _ = try await asked.value[2].value } == .noAnswer)

@@ -59,7 +59,7 @@ struct ClientMessageTests {
         #expect(try ClientMessage(decoding: message.encoded()) == message)
     }
 
-    /// Whatever is cut off, a message is refused, or is shorter where it has bytes at its end.
+    /// A truncated message is refused, or is read with a shorter trailing payload.
     @Test("A truncated client message is never read as the original", arguments: clientMessages)
     func maybeCutAnywhere(_ message: ClientMessage) {
         let bytes = message.encoded()

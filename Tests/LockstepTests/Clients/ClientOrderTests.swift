@@ -5,10 +5,10 @@ import Testing
 
 @testable import Lockstep
 
-/// Clients whose members do only what a test says.
+/// Clients whose members are scripted by the test.
 @Suite("The order of a client's updates")
 struct ClientOrderTests {
-    /// A query may be what has ended its member, so the client waits for that connection to end. Its updates must not wait there.
+    /// A query may have crashed its member, so the client waits for that connection to end. Its updates must not wait there.
     @Test("A client's updates keep their order when a member with a pending query is removed")
     func isKeptWhenAMemberIsLeftOutThatHasAQuery() {
         let sequences = SimulatedProcess.runAlone {
@@ -41,7 +41,7 @@ struct ClientOrderTests {
     }
 }
 
-/// A client, and members that hear what it asks for.
+/// A client, and members that record its requests.
 ///
 /// `@unchecked Sendable`: one thread steps all of it.
 private final class Stage: @unchecked Sendable {

@@ -279,7 +279,7 @@ struct ClientTests {
         let client = try await Client.connect(configuration)
         let ledger = try await client.group(Ledger.self, "ledger")
         let before = try await ledgers[1].group.status().updates
-        // Each time after a third of what the session lasts.
+        // The client renews its session after each third of the timeout.
         while try await ledgers[1].group.status().updates < before + 4 { try await Task.sleep(for: .milliseconds(50)) }
         #expect(try await ledger.deposit(1, to: "x") == 1)
         #expect(try await sessions(ledgers[1]) == 1)
@@ -329,14 +329,14 @@ struct ClientTests {
     }
 
     private func sessions(_ ledger: Ledger.Handle) async throws -> Int {
-        // So that it has executed what others have.
+        // The query makes this replica catch up with the others.
         _ = try await ledger.balance(of: "")
         return try await ledger.group.channel.onReplica { replica in
             (replica as? ActorReplica<Ledger>)?.system.withEffects(\.sessions.count) ?? -1
         }
     }
 
-    // MARK: - Who is turned away
+    // MARK: - Rejected clients
 
     @Test("Connecting fails without a cluster or with an invalid configuration")
     func findNobody() async throws {

@@ -1,12 +1,12 @@
 @testable import Lockstep
 
-/// A client that does only what a test says.
+/// A client that is scripted by the test.
 final class RawClient {
     let connection: ClientConnection
     private(set) var key = SessionKey(opened: 0, nonce: 1)
     private var asked: UInt64 = 0
 
-    /// Connects with a member, and says who it is if it is to.
+    /// Connects to a member, and identifies itself if `greets` is true.
     init(to address: ClientAddress, in cluster: String, greets: Bool = true) async throws {
         let socket = try LocalSocket.connect(to: address.text).get()
         connection = ClientConnection(

@@ -47,7 +47,7 @@ struct Damage {
         }
     }
 
-    /// Checks that whatever a parser takes for a message is one: written, it reads as itself.
+    /// Checks that every message that a parser accepts survives being written and read again.
     ///
     /// - Parameters:
     ///   - messages: Messages that are as they should be, encoded.

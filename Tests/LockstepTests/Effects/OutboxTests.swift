@@ -17,7 +17,7 @@ private func withTills(
         let tills = try await hostEverywhere("till", on: nodes, options: options, performing: perform) {
             Till(actorSystem: $0)
         }
-        // The group begins on all of them, and who does what updates leave is settled.
+        // A query on each member waits until the group is active and one member is chosen to run effects.
         for till in tills { _ = try await till.allFailures() }
         let books = hasBooks ? try await hostEverywhere("books", on: nodes) { Books(actorSystem: $0) } : []
         try await body(nodes, tills, books)
@@ -81,7 +81,7 @@ struct ForwardedCallTests {
             try await tills[1].group.setRunsEffects(true)
             for number in 0..<50 { try await tills[2].sell(number) }
             for till in tills { try await till.emptyOutbox() }
-            // Whatever comes twice comes before what the slower of the two members makes last.
+            // Any duplicate is ordered before the last call that the slower of the two members forwards.
             try await tills[0].group.setRunsEffects(false)
             try await tills[2].sell(50)
             #expect(try await books[0].posted(atLeast: 51) == Array(0...50))

@@ -6,7 +6,7 @@ import Testing
 private func withLocks(_ body: ([Locks.Handle]) async throws -> Void) async throws {
     try await withCluster(of: 3) { nodes in
         let locks = try await hostEverywhere("locks", on: nodes) { Locks(actorSystem: $0) }
-        // The group begins on all of them, and who does what updates leave is settled.
+        // A query on each member waits until the group is active and one member is chosen to propose timers.
         for handle in locks { _ = try await handle.allExpired() }
         try await body(locks)
     }

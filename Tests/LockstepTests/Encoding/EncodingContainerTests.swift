@@ -3,7 +3,7 @@ import Testing
 @testable import Lockstep
 
 extension EncodingTests {
-    /// Writes what a closure says.
+    /// A value that a closure encodes.
     struct Custom: Encodable {
         let body: (any Encoder) throws -> Void
 

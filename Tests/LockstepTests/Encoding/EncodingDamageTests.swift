@@ -69,7 +69,7 @@ extension EncodingTests {
             var generator = SeededRandom(seed: 42)
             for _ in 0..<20_000 {
                 let count = Int.random(in: 0..<48, using: &generator)
-                // Most bytes are integers; the heads are what is worth hitting.
+                // Most byte values are integers, so tag bytes are drawn more often.
                 let bytes = (0..<count).map { _ in
                     Bool.random(using: &generator)
                         ? UInt8.random(in: 0xC0...0xCF, using: &generator)

@@ -26,7 +26,7 @@ extension EncodingTests {
 
     @Suite("The encoding document")
     struct DocumentTests {
-        /// The values of the document's examples, and what checks them.
+        /// The values of the document's examples, each with its check.
         static let examples: [Example] = [
             example("0", 0), example("127", 127), example("128", 128), example("-1", -1), example("-129", -129),
             example("Int.max", Int.max), example("Int.min", Int.min), example("UInt64.max", UInt64.max),

@@ -2,7 +2,7 @@ import Foundation
 
 @testable import Lockstep
 
-/// Holds the tests of the encoding and what they share.
+/// The namespace of the encoding tests and their helpers.
 enum EncodingTests {}
 
 extension EncodingTests {

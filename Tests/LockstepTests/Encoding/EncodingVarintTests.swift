@@ -5,7 +5,7 @@ import Testing
 extension EncodingTests {
     @Suite("Varints")
     struct VarintTests {
-        /// Both ends of each length, and what lies between.
+        /// Both ends of each length, and values in between.
         static let values: [UInt64] = {
             var values: [UInt64] = [0, .max, .max - 1]
             for bits in 0..<64 {

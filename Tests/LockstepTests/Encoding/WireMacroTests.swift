@@ -18,7 +18,7 @@ extension EncodingTests {
             }
         }
 
-        /// Whatever the bytes are, both ways give the same value, or none.
+        /// Checks that both decoders give the same value for damaged bytes, or both fail.
         func checkDamage<T: WireCodable & Sendable>(_ bytes: [UInt8], of type: T.Type, place: SourceLocation) throws {
             for bit in 0..<bytes.count * 8 {
                 var damaged = bytes

@@ -99,7 +99,7 @@ struct LinearizabilityTests {
         #expect(isLinearizable(Array(operations.prefix(2))))
     }
 
-    /// Without memory of what led nowhere this would take as many steps as there are orders.
+    /// Without a cache of failed states, the search would try every order.
     @Test("The checker handles 16 concurrent writes")
     func isQuickWithManyAtOnce() {
         let writes = (1...16).map { HistoryOperation(RegisterModel.Input.write("x", $0 % 2), 0, at: 1...100) }

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Forgotten members", .timeLimit(.minutes(2)))
 struct ForgottenMembersTests {
-    /// Nodes that know each other by TCP alone, so that the kernel does not say who is dead.
+    /// Nodes that know each other by TCP alone, so that the kernel does not report their deaths.
     private func cluster(of size: Int) -> TestCluster {
         TestCluster(size: size, seeds: NodeAddress.free(1), failureTimeout: .seconds(3))
     }

@@ -49,7 +49,7 @@ struct TCPClusterTests {
         await leave(nodes)
     }
 
-    /// True when the other side has ended a connection, whatever it said before.
+    /// Returns true when the peer has closed the connection, ignoring earlier messages.
     private func isCutOff(_ socket: any StreamSocket) async -> Bool {
         while true {
             switch socket.receive() {

@@ -37,7 +37,7 @@ struct UnreachedMemberTests {
         await withCheckedContinuation { answer in poller.run { answer.resume(returning: $0.isWedged && $0.view.number == view) } }
     }
 
-    /// The other member of a view has published what was decided.
+    /// Publishes a decision as the other member of a view.
     private func decide(
         to view: MembershipView, add newcomer: MemberRecord, in region: SharedMemoryRegion, _ layout: MembershipLayout
     ) {

@@ -202,7 +202,7 @@ struct Rig {
         try await join(configuration(node, on: host))
     }
 
-    /// Joins, and prints what the node logs: who was silent in an emulated guest, and why, is hard to see a second time.
+    /// Joins, and prints the node's log: a member's silence in an emulated guest is hard to reproduce.
     func join(_ configuration: NodeConfiguration) async throws -> Node {
         let logger = Logger(label: configuration.name) { StreamLogHandler.standardError(label: $0) }
         return try await Node.join(configuration, logger: logger)

@@ -5,7 +5,7 @@ import Testing
 @testable import Lockstep
 
 extension ProcessTests {
-    /// The shortest way through all that becomes of a cluster over the RDMA devices of the test rig: what CI has time for.
+    /// One cluster that meets each fault in turn on the RDMA devices of the test rig. It is short enough for CI.
     @Suite("Successive faults in one RDMA cluster", .enabled(if: Rig.isHere))
     struct VerbsOneClusterTests {
         @Test("An RDMA cluster survives a kill, a join and a temporary partition")
@@ -28,7 +28,7 @@ extension ProcessTests {
             for ledger in ledgers { #expect(try await ledger.balance(of: "x") == 20) }
             while try await ledgers[0].balance(of: "c") < 10 { await Task.yield() }
 
-            // One is killed in the middle of it: the others agree on what it has done, and go on.
+            // One member is killed meanwhile: the others agree on its updates, and continue.
             let child = try #require(nodes[0].membership.view.members.first { $0.name == "c" })
             #expect(kill(child.processID, SIGKILL) == 0)
             for node in nodes {
@@ -46,13 +46,13 @@ extension ProcessTests {
             #expect(try await ledger.deposit(1, to: "x") == 21)
             #expect(try await late.status.members.map(\.link) == [.verbs, .verbs, nil])
 
-            // A cable is pulled: the others go on, and who is cut off does not.
+            // A cable is pulled: the isolated member stops, and the others continue.
             try rig.run("cut_off 2")
             let left = try await nodes[0].view { nodes[0].names(in: $0) == ["a", "late"] }
             #expect(try await ledgers[0].deposit(1, to: "x") == 22)
             await #expect(throws: LockstepError.self) { _ = try await ledgers[1].deposit(1, to: "y") }
 
-            // It is plugged in again: who was cut off finds out, comes back, and is given what it has missed.
+            // The cable is plugged in again: the isolated member learns of its exclusion, rejoins and gets the state.
             try rig.run("heal 2")
             let healed = try await nodes[0].view { $0.number > left.number && $0.members.count == 3 }
             #expect(nodes[0].names(in: healed) == ["a", "late", "b"])

@@ -7,7 +7,7 @@ import Testing
 /// Deliveries after one view has ended and before the next has begun.
 @Suite("A wedged view", .timeLimit(.minutes(2)))
 struct WedgedViewTests {
-    /// Members that are held up must not look dead; those who go say so.
+    /// Blocked members must not look dead; a departing member is noticed without the timeout.
     private let cluster = TestCluster(size: 3, failureTimeout: .seconds(60))
 
     @Test("A group that becomes complete in a wedged view starts in the next view")

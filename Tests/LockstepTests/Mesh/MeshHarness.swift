@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lockstep
 
-/// A mesh, and what it tells.
+/// A mesh and the journal of its events.
 struct MeshMember {
     let mesh: Mesh
     let journal = RendezvousJournal()

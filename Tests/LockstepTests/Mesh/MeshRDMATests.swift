@@ -6,7 +6,7 @@ import Testing
 @testable import Lockstep
 @testable import LockstepNetwork
 
-/// How two nodes agree on what moves their bytes, with a device that cannot be opened. `VerbsClusterTests` have devices that can.
+/// How two nodes agree on a transport when the device cannot be opened. `VerbsClusterTests` use working devices.
 @Suite("The mesh's choice between RDMA and TCP", .timeLimit(.minutes(1)))
 struct MeshRDMATests {
     private let log = LogLines()
@@ -31,7 +31,7 @@ struct MeshRDMATests {
         for member in pair { #expect(try await member.connection().contains("RoCE over IPv6")) }
     }
 
-    /// As those do who hear no majority while they connect anew.
+    /// Members without a majority send such messages while they reconnect.
     @Test("Messages sent before a connection is ready do not break it")
     func messagesBeforeTheyAreConnectedDisturbNobody() async throws {
         let pair = try await members { .preferred($0) }
@@ -104,7 +104,7 @@ struct MeshRDMATests {
         return try RDMAChoice(among: RDMAPort.all(in: root.path))
     }
 
-    /// A mesh, and what has become of its connection.
+    /// A mesh and the outcome of its connection attempt.
     private final class Member: Sendable {
         let mesh: Mesh
         private let outcome: Outcome

@@ -97,7 +97,7 @@ struct PlacementTests {
         #expect(try await ledgers[1].balance(of: "x") == 5)
         await #expect(throws: LockstepError.self) { try await ledgers[0].deposit(1, to: "x") }
 
-        // One of the replicas moves: the newcomer gets the state, and who had it is a spare.
+        // One of the replicas moves: the new member gets the state, and the former replica becomes a spare.
         let late = try await cluster.join("late")
         let ledger = try await late.host("ledger", placement: placement) { Ledger(actorSystem: $0) }
         while try await ledger.group.status().placement.replicas != ["c", "late"] {

@@ -5,7 +5,7 @@ import Testing
 @testable import Lockstep
 @testable import LockstepProtocol
 
-/// The memory of a node and of one peer that does what the test says, whenever the node is about to sleep.
+/// The memory of a node and of one scripted peer, which acts whenever the node is about to sleep.
 private final class ScriptedFabric: Fabric {
     private let own: SharedMemoryRegion
     private let peer: SharedMemoryRegion

@@ -26,7 +26,7 @@ struct LeaseTests {
         #expect(lease.age >= 5_000_000_000)
     }
 
-    /// The others may go on without a member that has wedged its view, whatever they have promised before.
+    /// The others may continue without a member that has wedged its view, despite their earlier promises.
     @Test("A lease that is given up ages from that moment")
     func agesFromWhenItIsGivenUp() {
         let lease = Lease()

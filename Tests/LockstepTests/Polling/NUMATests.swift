@@ -26,7 +26,7 @@ struct NUMATests {
         }
     }
 
-    /// Its cores, the rings that it writes, and what it allocates.
+    /// Checks the NUMA node of a poller's cores, rings and allocations.
     private func check(_ poller: Int, _ place: Int, on node: Node) async throws {
         let registry = node.lifecycle.incarnation.registry
         let (cores, ring, heap) = try await registry.on(registry.pollers.all[poller]) { loop in

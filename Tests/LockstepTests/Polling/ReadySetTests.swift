@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Ready sets")
 struct ReadySetTests {
-    /// A pipe and what one waits for at its end.
+    /// A pipe and the events to watch at its reading end.
     private final class Pipe {
         let wake: PollWake
         let watched: ReadySet.Watched?
@@ -18,7 +18,7 @@ struct ReadySetTests {
         deinit { wake.close() }
     }
 
-    /// A moment that has passed: who waits until then only looks.
+    /// A deadline in the past, so that a wait only polls.
     private let now: Int64 = 0
 
     @Test("A ready set returns the descriptors that are readable")

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-/// Whether it may spin here depends on the host, and on who has its cores: the tests ask for what is true anyway.
+/// Spinning depends on the host and on other claims to its cores. These tests check properties that hold either way.
 @Suite("Spinners")
 struct SpinnerTests {
     @Test("A spinner without work parks and owns no core")

@@ -19,7 +19,7 @@ private let otherVersion = ControlLimit.wireVersion + 1
 
 @Suite("Rendezvous errors", .timeLimit(.minutes(2)))
 struct RendezvousErrorTests {
-    /// One node that waits for one more, and what another gets to hear.
+    /// Returns the error that another node gets from a founder that waits for one more node.
     private func refusal(of other: (String) -> RendezvousNode) async throws -> RendezvousError? {
         let first = RendezvousNode("a", in: freshCluster(), expecting: 2)
         let waiting = Task { try await first.join() }

@@ -108,7 +108,7 @@ extension Rendezvous {
     }
 }
 
-/// A connection that says whatever the test wants.
+/// A connection that is scripted by the test.
 struct RawPeer {
     let socket: LocalSocket
 
@@ -178,7 +178,7 @@ struct RawPeer {
         try await nextBytes().map { try RendezvousMessage(decoding: $0) }
     }
 
-    /// Skips what comes before a message that fits.
+    /// Returns the next message that fits, and skips earlier ones.
     func next(where fits: (RendezvousMessage) -> Bool) async throws -> RendezvousMessage? {
         while let message = try await next() {
             if fits(message) { return message }
@@ -187,7 +187,7 @@ struct RawPeer {
     }
 }
 
-/// A registrar that says whatever the test wants.
+/// A registrar that is scripted by the test.
 struct RawRegistrar {
     let address: Descriptor
     private let place: String

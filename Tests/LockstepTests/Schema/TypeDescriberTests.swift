@@ -3,7 +3,7 @@ import Testing
 
 @testable import Lockstep
 
-/// Types that are described by what they decode.
+/// Types that are described by running their decoders.
 private enum Plain {
     struct Order: Codable {
         var lines: [Line]
@@ -30,7 +30,7 @@ private enum Plain {
         private enum CodingKeys: String, CodingKey { case more, none = "n" }
     }
 
-    /// Reads what a later release adds.
+    /// An enum that accepts the cases of later releases.
     enum Tolerant: Int, Codable {
         case one = 1
         case other

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("State requests over broken connections")
 struct StateExchangeTests {
-    /// A mesh that keeps what is sent.
+    /// A mesh that records sent messages.
     private final class Mesh: MeshPort {
         let own = MeshNode(name: "me", incarnation: 1, process: 1, regionSize: 4096)
         let sent = Mutex<[(message: ClusterMessage, node: UInt64)]>([])

@@ -216,7 +216,7 @@ struct StateStreamTests {
                     progress: chunk.progress))
         }
         incoming.end(because: .isGone)
-        // Whatever comes is a value or an error.
+        // Each read must return a value or throw, and never crash.
         _ = try? StateReader(StateStream(incoming)).read("numbers", or: [Int]())
         _ = try? StateReader(StateStream(incoming)).read("map", or: [String: Int]())
     }

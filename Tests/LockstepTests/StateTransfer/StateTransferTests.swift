@@ -117,7 +117,7 @@ struct StateTransferTests {
         let transfer = try #require(try await depot.group.status().transfer)
         #expect(["a", "b"].contains(transfer.source))
         #expect(try await depots[0].group.status().placement.restoring == ["late"])
-        // Several times what the ring holds, while the newcomer is busy with the state.
+        // The updates fill the ring several times while the new member is busy with the state.
         let padding = [UInt8](repeating: 1, count: 8_000)
         for box in 1...40 { #expect(try await depots[0].add(box, padding) == box) }
         let another = try await cluster.join("another")

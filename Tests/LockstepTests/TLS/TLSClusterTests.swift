@@ -44,7 +44,7 @@
             await leave([nodes[0], nodes[1], late])
         }
 
-        // MARK: - Who is turned away
+        // MARK: - Rejected nodes
 
         @Test("A node of another certificate authority is rejected")
         func aNodeOfAnotherAuthorityIsTurnedAway() async throws {

@@ -29,7 +29,7 @@
             #expect(socket.mayBe("a") && !socket.mayBe("b"))
         }
 
-        /// As without TLS: who lets go of a connection has said everything.
+        /// As without TLS, a released connection still sends its queued messages.
         @Test("Messages sent just before a TLS connection closes still arrive")
         func getsTheLastWords() async throws {
             let words = (1...50).map { [UInt8](repeating: UInt8($0), count: 40 * $0) }
@@ -91,7 +91,7 @@
             _ = try? await joining.value
         }
 
-        // MARK: - Who is no node
+        // MARK: - Callers that are not nodes
 
         @Test("A TLS port closes connections that send garbage")
         func endsConnectionsWithGarbage() async throws {
@@ -169,7 +169,7 @@
 
         func send(_ bytes: [UInt8]) { _ = Glibc.send(number, bytes, bytes.count, Int32(MSG_NOSIGNAL)) }
 
-        /// Returns when the other side has ended the connection, whatever it said before.
+        /// Returns when the peer has closed the connection, ignoring earlier bytes.
         func waitForTheEnd() async {
             var bytes = [UInt8](repeating: 0, count: 4096)
             while true {

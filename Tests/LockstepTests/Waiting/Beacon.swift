@@ -1,6 +1,6 @@
 import Lockstep
 
-/// An actor that tells what happens to it, and that can be waited for.
+/// An actor that publishes its changes, and whose state can be waited for.
 @Replicated
 distributed actor Beacon: ViewAware {
     enum Change: Codable, Sendable, Equatable {

@@ -57,7 +57,7 @@ struct ChangeFeedTests {
         #expect(try read(feed, &late, for: one) == "lagged 4")
     }
 
-    /// A client goes on through a member that has not executed yet what it has read elsewhere.
+    /// A client fails over to a member that has not yet run the updates that the client has seen.
     @Test("A reader that is ahead of the replica reads no change twice")
     func whoKnowsMoreThanTheReplicaReadsNothingTwice() throws {
         let feed = ChangeFeed(kept: 10)

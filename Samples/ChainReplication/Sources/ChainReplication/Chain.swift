@@ -32,10 +32,10 @@ enum ChainError: Error {
 
 /// Chain replication, after van Renesse and Schneider (OSDI 2004).
 ///
-/// The head takes writes and gives them an order. Each member passes them to the next, and the tail, which has what all
+/// The head takes writes and orders them. Each member passes them to the next, and the tail, whose writes all members
 /// have, answers the clients and the reads. That it has them travels back to the head.
 ///
-/// In the paper a master says who is in the chain. Here the views do: they are all that goes through the order of the group.
+/// In the paper a master chooses the chain's members. Here the views do: only they go through the order of the group.
 @Replicated
 distributed actor Chain: ViewAware {
     /// The incarnations of the members, head first.
@@ -55,9 +55,9 @@ distributed actor Chain: ViewAware {
         self.actorSystem = actorSystem
     }
 
-    // MARK: - Who is in the chain
+    // MARK: - Members of the chain
 
-    /// Begins with these members. All of them say so, and the first counts: who says so later hears who is there.
+    /// Forms the chain from these members. Every member calls this; the first call counts, and later ones learn the chain.
     distributed func form(_ members: [UInt64]) {
         if self.members.isEmpty { (self.members, hasData) = (members, true) }
         link.follow(self.members)
@@ -68,7 +68,7 @@ distributed actor Chain: ViewAware {
         guard !members.isEmpty else { return }
         let gone = Set(view.gone.map(\.incarnation))
         members.removeAll { gone.contains($0) }
-        // The last of them has what all have. Some of these clients may have been told before.
+        // Every member has the tail's writes. Some of these clients may have been answered before.
         if isTail { settle(upTo: applied) } else { link.settled.replace([settled]) }
         members += view.joined.map(\.incarnation)
         link.follow(members)
@@ -96,7 +96,7 @@ distributed actor Chain: ViewAware {
         return Copy(values: values, applied: applied, pending: pending)
     }
 
-    /// Takes what the member before this one has had, unless it is there already.
+    /// Applies the predecessor's writes, except those that this member already has.
     @Direct
     distributed func begin(with copy: Copy) {
         guard !hasData else { return }
@@ -140,7 +140,7 @@ distributed actor Chain: ViewAware {
         settle(upTo: position)
     }
 
-    /// All members behind this one have what comes before.
+    /// Records that all successors have the writes before `position`.
     private func settle(upTo position: UInt64) {
         let done = pending.prefix { $0.position <= position }
         if isTail { link.replies.put(Array(done)) }

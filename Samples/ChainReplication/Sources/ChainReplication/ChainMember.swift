@@ -37,7 +37,7 @@ struct ChainMember: Store {
 
     // MARK: - Sending
 
-    /// Sends what the replica leaves.
+    /// Sends the messages that the replica has queued.
     private func run() async {
         await withDiscardingTaskGroup { group in
             group.addTask {

@@ -58,7 +58,7 @@ enum Comparison {
 
     // MARK: - In the parent
 
-    /// Starts the members, and prints what they say side by side.
+    /// Starts the members, and prints their results side by side.
     static func run() async throws {
         var lines: [[Substring]] = []
         for member in try members.map({ try ChildProcess.member("measure", $0, of: members.count) }) {

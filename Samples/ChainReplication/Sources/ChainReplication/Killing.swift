@@ -3,7 +3,7 @@ import Lockstep
 import LockstepTesting
 import Synchronization
 
-/// Clients write and read while members of the chain are killed, and what they saw is checked.
+/// Clients write and read while members of the chain are killed, and their history is checked.
 enum Killing {
     private static let members = ["a", "b", "c", "d", "e"]
     private static let keys = 4

@@ -96,7 +96,7 @@ final class Outbox<Item: Sendable>: Sendable {
         signal.yield()
     }
 
-    /// Sends what comes, until the task is cancelled.
+    /// Sends queued items until the task is cancelled.
     func drain(_ send: ([Item]) async -> Void) async {
         for await _ in signals {
             while let next = take() { await send(next) }

@@ -3,7 +3,7 @@ import LockstepCoordination
 
 /// A storage outside of the cluster: a file of lines, each with the token under which it was written.
 ///
-/// It knows nothing of the cluster, and refuses what is older than the newest that it has seen.
+/// The file knows nothing of the cluster, and refuses a token older than the newest that it has seen.
 struct FencedFile {
     /// A write under a token that is not the newest any more.
     struct Refusal: Error, CustomStringConvertible {
