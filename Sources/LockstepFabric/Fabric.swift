@@ -17,22 +17,22 @@ package protocol Fabric: AnyObject {
     /// order.
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int)
 
-    /// Rings a bell at peers, after what was pushed before on the partition: `bell` says what has changed, so that a turn there looks
+    /// Rings a doorbell at peers, after what was pushed before on the partition: `doorbell` says what has changed, so that a turn there looks
     /// at that alone. Peers that sleep are woken; where pushes are visible at once, only if `isNeeded` says so, which
     /// is called after a full fence and may be skipped if no peer sleeps.
     ///
-    /// Where it costs a push, a bell does not ring for what was pushed if it was the last that rang there: the peer goes on
-    /// looking (``standingBells``).
-    func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool)
+    /// Where it costs a push, a doorbell does not ring for what was pushed if it was the last that rang there: the peer goes on
+    /// looking (``watchedDoorbells``).
+    func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool)
 
     /// Sends pending pushes without waking the peers: for peers that are known to poll.
     func flush(_ peers: PeerSet)
 
-    /// Takes the bells that have rung since the last call, each at least once.
-    func takeBells(_ body: (Int) -> Void)
+    /// Takes the doorbells that have rung since the last call, each at least once.
+    func takeDoorbells(_ body: (Int) -> Void)
 
-    /// The bells whose data may change without another ring: the last bell of each peer whose bells cost a push.
-    var standingBells: [Int] { get }
+    /// The doorbells whose data may change without another ring: the last doorbell of each peer whose doorbells cost a push.
+    var watchedDoorbells: [Int] { get }
 
     /// Says that this thread wants the core that it runs on for itself, and returns those that threads of peers on its host
     /// have or want while they are awake.
@@ -51,7 +51,7 @@ extension Fabric {
     /// Nothing is kept back.
     package func flush(_ peers: PeerSet) {}
 
-    package var standingBells: [Int] { [] }
+    package var watchedDoorbells: [Int] { [] }
 
     package var isWithinHost: Bool { false }
 
@@ -60,13 +60,13 @@ extension Fabric {
     /// For who has one partition.
     package func push(_ range: Range<Int>, to peers: PeerSet) { push(range, to: peers, on: 0) }
 
-    package func notify(_ peers: PeerSet, of bell: Int, wakingWhen isNeeded: () -> Bool) {
-        notify(peers, of: bell, on: 0, wakingWhen: isNeeded)
+    package func notify(_ peers: PeerSet, of doorbell: Int, wakingWhen isNeeded: () -> Bool) {
+        notify(peers, of: doorbell, on: 0, wakingWhen: isNeeded)
     }
 }
 
-/// A number below ``Bell/all``, agreed between the nodes, that identifies the data that has changed.
-package enum Bell {
+/// A number below ``Doorbell/all``, agreed between the nodes, that identifies the data that has changed.
+package enum Doorbell {
     /// Everything may have changed: look at all of it.
     package static let all = 1 << 16 - 1
 }

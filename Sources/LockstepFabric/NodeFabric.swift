@@ -18,8 +18,8 @@ package final class NodeFabric: Fabric {
     private let parked: FutexWord
     // One thread looks at these, in every turn: the language need not check at run time that accesses do not overlap.
     @exclusivity(unchecked) private var waitSet = WaitSet([] as [WatchedWord])
-    @exclusivity(unchecked) private var rings: [BellRing] = []
-    @exclusivity(unchecked) package private(set) var standingBells: [Int] = []
+    @exclusivity(unchecked) private var rings: [DoorbellRing] = []
+    @exclusivity(unchecked) package private(set) var watchedDoorbells: [Int] = []
     private let links = ThreadBound<[SharedMemoryLink]>([])
     private let remotes = ThreadBound<[RemotePeer]>([])
     /// How often in a row this thread could have slept, but for a peer that had not heard of it.
@@ -27,8 +27,8 @@ package final class NodeFabric: Fabric {
     /// The memory of each peer, by its index.
     private var memories = [(any PeerMemory)?](repeating: nil, count: Peer.countMax)
 
-    /// The bells that this thread rings for peers on its host, in my region.
-    private struct BellRing {
+    /// The doorbells that this thread rings for peers on its host, in my region.
+    private struct DoorbellRing {
         let channel: FabricChannel
         /// For whom it rings: those of different numbers of pollers share partitions in different ways.
         var shares: [PartitionShare] = []
@@ -99,17 +99,17 @@ package final class NodeFabric: Fabric {
         memory.channels(from: own).filter { $0.thread(pollers: own.pollers) == channel }
     }
 
-    /// Finds the words to sleep on and the bells to ring again, after the links have changed.
+    /// Finds the words to sleep on and the doorbells to ring again, after the links have changed.
     private func follow() {
         let words = memories.compactMap { ($0 as? SharedMemoryMirror)?.mirror }
             .flatMap { SharedMemoryLink.wordsToWatch(in: $0, for: me, on: channel) }
         for place in rings.indices { rings[place].shares = [] }
         for link in links.value {
             let place = rings.firstIndex { $0.channel == link.channel } ?? rings.endIndex
-            if place == rings.endIndex { rings.append(BellRing(channel: link.channel)) }
+            if place == rings.endIndex { rings.append(DoorbellRing(channel: link.channel)) }
             if !rings[place].shares.contains(link.partitions) { rings[place].shares.append(link.partitions) }
         }
-        followStanding()
+        updateWatched()
         waitSet = WaitSet(words + [own.region.mirror.watchedWord(channel.ownWakeOffset)])
     }
 
@@ -159,15 +159,15 @@ package final class NodeFabric: Fabric {
         }
     }
 
-    package func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
+    package func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
         // First those to whom the way is longer.
         for place in remotes.value.indices where remotes.value[place].isReached(among: peers, on: partition) {
-            remotes.value[place].ring(bell)
+            remotes.value[place].ring(doorbell)
         }
         for place in rings.indices where rings[place].carries(partition) {
             rings[place].count += 1
             let count = rings[place].count
-            region.storeReleasing(Bell.pack(count, bell), at: rings[place].channel.bellOffset(count))
+            region.storeReleasing(Doorbell.pack(count, doorbell), at: rings[place].channel.doorbellOffset(count))
         }
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         var mustWake: Bool?
@@ -179,28 +179,28 @@ package final class NodeFabric: Fabric {
         }
     }
 
-    package func takeBells(_ body: (Int) -> Void) {
+    package func takeDoorbells(_ body: (Int) -> Void) {
         for place in links.value.indices {
-            while let bell = links.value[place].takeBell() { body(bell) }
+            while let doorbell = links.value[place].takeDoorbell() { body(doorbell) }
         }
         for place in remotes.value.indices {
             remotes.value[place].link.poll()
-            let former = remotes.value[place].standingBell
-            var standing = former
-            while let bell = remotes.value[place].takeBell() {
-                if let last = standing, remotes.value[place].standingBell != last {
-                    // The peer may have pushed for it without a bell until just before it rang another.
+            let former = remotes.value[place].watchedDoorbell
+            var watched = former
+            while let doorbell = remotes.value[place].takeDoorbell() {
+                if let last = watched, remotes.value[place].watchedDoorbell != last {
+                    // The peer may have pushed for it without a doorbell until just before it rang another.
                     body(last)
-                    standing = nil
+                    watched = nil
                 }
-                body(bell)
+                body(doorbell)
             }
-            if remotes.value[place].standingBell != former { followStanding() }
+            if remotes.value[place].watchedDoorbell != former { updateWatched() }
         }
     }
 
-    private func followStanding() {
-        standingBells = Array(Set(remotes.value.compactMap(\.standingBell))).filter { $0 != Bell.all }
+    private func updateWatched() {
+        watchedDoorbells = Array(Set(remotes.value.compactMap(\.watchedDoorbell))).filter { $0 != Doorbell.all }
     }
 
     package var isWithinHost: Bool { remotes.value.isEmpty }

@@ -49,7 +49,7 @@ package enum CounterRow {
     /// The prefix whose ring bytes it no longer needs.
     static let released = 24
     /// The round after its last message: a hint that tells messages from nulls without reading the ring.
-    static let spoken = 32
+    static let messagesBelow = 32
     /// The ``CanaryStep`` of the canary; at another member, the last step of an announcing canary that it has seen.
     static let canaryStep = 40
     /// One more than the position that the canary runs, 0 between two batches. It is written for each message, and read when a

@@ -131,7 +131,7 @@ extension OrderedMulticast {
 
     /// Marks this member as wedged. Returns how far the canary had got behind that mark, and whether it may be in the middle of the
     /// next message.
-    mutating func findCanary() -> (position: UInt64, canary: ShardFinal.Canary) {
+    mutating func findCanary() -> (position: UInt64, canary: ReceivedAtWedge.Canary) {
         region.storeReleasing(Counter.pack(1, tag), at: layout.members[layout.me].line + CounterRow.wedged)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         cleared = cursor

@@ -15,11 +15,11 @@ extension OrderedMulticast {
     /// returns how far that one got.
     ///
     /// The host publishes once more, and delivers what becomes stable until it learns the trim; with a canary it waits for the trim.
-    package mutating func wedge() -> (position: UInt64, canary: ShardFinal.Canary) {
-        if let final { return final }
+    package mutating func wedge() -> (position: UInt64, canary: ReceivedAtWedge.Canary) {
+        if let atWedge { return atWedge }
         if stage == .running { stage = .wedged }
         let found = canary == nil ? (line.received, .none) : findCanary()
-        final = found
+        atWedge = found
         return found
     }
 
@@ -81,7 +81,7 @@ extension OrderedMulticast {
     package var delivered: UInt64 { cursor }
 
     /// False if the trim may lie before a position of another member: the final of a shard with a canary does not cover it.
-    package func maySkip(to position: UInt64) -> Bool { canary == nil || position <= final?.position ?? .max }
+    package func maySkip(to position: UInt64) -> Bool { canary == nil || position <= atWedge?.position ?? .max }
 
     /// Passes over what another member has delivered already, whose state this one has been given. By then every member
     /// has received it.

@@ -46,7 +46,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// No position from here on is received yet: `.max` unless this member screens messages.
     var screened = UInt64.max
     var screening = Screening()
-    private var hasSpokenThisTurn = false
+    private var hasSentThisTurn = false
     private var releasedBytes = 0
     private let releasedBytesMax: Int
     /// Nothing from here on has been delivered, and in the total order everything below has.
@@ -58,7 +58,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// How much of the epoch is over.
     var stage = EpochStage.running
     /// The position that this member reported as it wedged, and how it found the canary; nil before that.
-    var final: (position: UInt64, canary: ShardFinal.Canary)?
+    var atWedge: (position: UInt64, canary: ReceivedAtWedge.Canary)?
     /// The stability that others have been woken for.
     private var announced: UInt64 = 0
     /// Nil if messages are read in the memory of their senders.
@@ -87,7 +87,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         let place: Int?
         var sent: UInt64 = 0
         var received: UInt64 = 0
-        var spoken: UInt64 = 0
+        var messagesBelow: UInt64 = 0
         var canaryStep: UInt64 = 0
         /// True once its counters have shown the tag of this view.
         private(set) var hasBegun = false
@@ -97,7 +97,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
         /// True if it has said more since.
         var hasNews: Bool {
-            (load(CounterRow.received) ^ received) | (load(CounterRow.sent) ^ sent) | (load(CounterRow.spoken) ^ spoken)
+            (load(CounterRow.received) ^ received) | (load(CounterRow.sent) ^ sent)
+                | (load(CounterRow.messagesBelow) ^ messagesBelow)
                 | (load(CounterRow.canaryStep) ^ canaryStep) != 0
         }
 
@@ -105,7 +106,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             received = load(CounterRow.received)
             hasBegun = hasBegun || Counter.unpack(received, tag) != nil
             sent = load(CounterRow.sent)
-            spoken = load(CounterRow.spoken)
+            messagesBelow = load(CounterRow.messagesBelow)
             canaryStep = load(CounterRow.canaryStep)
         }
 
@@ -116,7 +117,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var sent: UInt64 = 0
         var received: UInt64 = 0
         var released: UInt64 = 0
-        var spoken: UInt64 = 0
+        var messagesBelow: UInt64 = 0
         var canaryStep: UInt64 = 0
 
         @inline(__always)
@@ -125,7 +126,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             if canaryStep > 0 {
                 region.storeReleasing(Counter.pack(canaryStep, tag), at: start + CounterRow.canaryStep)
             }
-            region.storeReleasing(Counter.pack(spoken, tag), at: start + CounterRow.spoken)
+            region.storeReleasing(Counter.pack(messagesBelow, tag), at: start + CounterRow.messagesBelow)
             region.storeReleasing(Counter.pack(released, tag), at: start + CounterRow.released)
             region.storeReleasing(Counter.pack(sent, tag), at: start + CounterRow.sent)
             region.storeReleasing(Counter.pack(received, tag), at: start + CounterRow.received)
@@ -242,8 +243,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     private mutating func speak(_ count: Int) {
         line.sent += UInt64(count)
-        line.spoken = line.sent
-        hasSpokenThisTurn = true
+        line.messagesBelow = line.sent
+        hasSentThisTurn = true
     }
 
     /// Returns the progress to report to ``RingClaims``: the space that is free again.
@@ -293,9 +294,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// Reads what the others have pushed: fills rounds for those who speak, and raises what is received and stable.
     package mutating func observe() {
         guard stage != .trimmed else { return }
-        let (spoken, received) = readLines()
+        let (messagesBelow, received) = readLines()
         if stage == .running || !rules.contains(.wedge) {
-            fillNulls(upTo: spoken)
+            fillNulls(upTo: messagesBelow)
             line.received = min(filledPrefix, screened)
             echoCanary()
         }
@@ -312,7 +313,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// True if this node has sent something that was not stable at the last look: it is likely to send more.
     private var isInFlight: Bool {
-        sendingPlace.map { line.spoken > 0 && position(line.spoken - 1, $0) >= stable } ?? false
+        sendingPlace.map { line.messagesBelow > 0 && position(line.messagesBelow - 1, $0) >= stable } ?? false
     }
 
     /// Takes the next messages, as many as there are and fit; 0 when there is none. They count as executed with the next
@@ -551,9 +552,11 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     package mutating func publish(_ push: (Range<Int>) -> Void) -> Publication {
         markRing()
         noteReleased()
-        let isNews = line.sent != published.sent || line.spoken != published.spoken || owesRelease || owesCanaryStep
+        let isNews =
+            line.sent != published.sent || line.messagesBelow != published.messagesBelow || owesRelease
+            || owesCanaryStep
         guard isNews || line.received != published.received else { return .nothing }
-        hasSpokenThisTurn = false
+        hasSentThisTurn = false
         if isSender { writer.publish(push) }
         let start = layout.members[layout.me].line
         line.write(to: region, at: start, layout.tag)
@@ -587,17 +590,17 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// Reads the line of each other member; returns the last round in use, and what all of them have received.
     @inline(__always)
-    private mutating func readLines() -> (spoken: UInt64, received: UInt64) {
-        var (spoken, received) = (UInt64(0), UInt64.max)
+    private mutating func readLines() -> (messagesBelow: UInt64, received: UInt64) {
+        var (messagesBelow, received) = (UInt64(0), UInt64.max)
         for index in others.indices {
             others[index].look(tag)
             received = min(received, count(others[index].received))
             guard let place = others[index].place else { continue }
             noteFilled(count(others[index].sent), at: place)
-            spoken = max(spoken, count(others[index].spoken))
+            messagesBelow = max(messagesBelow, count(others[index].messagesBelow))
         }
         if let sendingPlace { noteFilled(line.sent, at: sendingPlace) }
-        return (spoken, received)
+        return (messagesBelow, received)
     }
 
     @inline(__always)
@@ -611,7 +614,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     @inline(__always)
     private mutating func fillNulls(upTo inUse: UInt64) {
         guard let sendingPlace, rules.contains(.null) else { return }
-        let ahead = hasSpokenThisTurn ? 0 : nullWindow
+        let ahead = hasSentThisTurn ? 0 : nullWindow
         guard inUse > 0, line.sent < inUse + ahead / 2 else { return }
         line.sent = inUse + ahead
         noteFilled(line.sent, at: sendingPlace)
@@ -622,12 +625,12 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     @inline(__always)
     private mutating func markRing() {
         guard isSender else { return }
-        if hasSpokenThisTurn { writer.mark(line.spoken - 1) }
+        if hasSentThisTurn { writer.mark(line.messagesBelow - 1) }
         if writer.trailingPadding >= layout.members[layout.me].ring.count / 16 {
             // The others have to fill that round too.
             let end = writer.vouchForPadding()
             line.sent = max(line.sent, end)
-            line.spoken = max(line.spoken, end)
+            line.messagesBelow = max(line.messagesBelow, end)
         }
     }
 

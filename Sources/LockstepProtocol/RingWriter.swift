@@ -15,7 +15,7 @@ struct RingWriter {
     private var written: UInt64 = 0
     private var published: UInt64 = 0
     /// Up to here there is no padding that a message behind it does not vouch for.
-    private var spokenBelow: UInt64 = 0
+    private var vouchedBelow: UInt64 = 0
     /// False until the word that says that the ring is empty has been published, over whatever lay there before.
     private var isStartPublished = false
     /// Late payloads that have not been published.
@@ -60,13 +60,13 @@ struct RingWriter {
         guard claim.start >= written else { return false }
         pass(to: claim.start, round: first)
         // Readers count the padding before a record with its first message, and may say nothing more when they have the rest.
-        spokenBelow = claim.start
+        vouchedBelow = claim.start
         markMuch(first)
         let description = Record.describe(.messages, claim.payloadSize, number: claim.count)
         writeHeader(description, first, at: ring.lowerBound + place(written))
         if claim.count > 1 { markParts(of: claim, round: first) }
         written = claim.end
-        spokenBelow = written
+        vouchedBelow = written
         markMuch(first + UInt64(claim.count - 1))
         settledMessages += claim.count
         return true
@@ -75,14 +75,14 @@ struct RingWriter {
     /// Calls ``mark(_:)``, unless so few bytes are unmarked that they can wait for the next mark.
     @inline(__always)
     private mutating func markMuch(_ round: UInt64) {
-        if spokenBelow - markedBelow >= UInt64(ring.count / 64) { mark(round) }
+        if vouchedBelow - markedBelow >= UInt64(ring.count / 64) { mark(round) }
     }
 
     /// A large record is freed part by part.
     private mutating func markParts(of claim: Claim, round first: UInt64) {
         let part = max(1, ring.count / 64 / max(1, claim.stride))
         for index in stride(from: part, to: claim.count, by: part) {
-            spokenBelow = claim.start + UInt64((Record.headerSize + index * claim.stride) & ~15)
+            vouchedBelow = claim.start + UInt64((Record.headerSize + index * claim.stride) & ~15)
             mark(first + UInt64(index - 1))
         }
     }
@@ -97,7 +97,7 @@ struct RingWriter {
             writeHeader(
                 Record.describe(.late, claim.payloadSize, number: start), round, at: ring.lowerBound + place(written))
             written += UInt64(Record.headerSize)
-            spokenBelow = written
+            vouchedBelow = written
             // Readers count all bytes before a late header with its message.
             mark(round)
             // Whole words travel.
@@ -152,18 +152,18 @@ struct RingWriter {
     // MARK: - Publishing
 
     /// Padding that no message vouches for yet: it is not released before one does, or a null.
-    var trailingPadding: Int { Int(written - spokenBelow) }
+    var trailingPadding: Int { Int(written - vouchedBelow) }
 
     /// The ring is free up to the last message once this round, the message's own or a later one, is released.
     mutating func mark(_ round: UInt64) {
-        guard spokenBelow > markedBelow else { return }
-        marks.append(Mark(end: spokenBelow, round: round))
-        markedBelow = spokenBelow
+        guard vouchedBelow > markedBelow else { return }
+        marks.append(Mark(end: vouchedBelow, round: round))
+        markedBelow = vouchedBelow
     }
 
     /// The padding behind the last message gets a round of its own, filled with nothing. Returns the round after it.
     mutating func vouchForPadding() -> UInt64 {
-        spokenBelow = written
+        vouchedBelow = written
         mark(lastPaddingRound)
         return lastPaddingRound + 1
     }

@@ -15,7 +15,7 @@ package final class SimulatedFabric: Fabric {
     /// True while this node sleeps, or is about to.
     private(set) package var isParked = false
     private var parkCount = 0
-    private var bells: [Int] = []
+    private var doorbells: [Int] = []
     private var posted: [Int]
     private var arrived: [Int]
 
@@ -44,14 +44,14 @@ package final class SimulatedFabric: Fabric {
         }
     }
 
-    package func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
+    package func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
         let wakes = network.isCoherent ? isNeeded() : true
-        for peer in peers where peer != me { network.ring(bell, from: me, at: peer, waking: wakes) }
+        for peer in peers where peer != me { network.ring(doorbell, from: me, at: peer, waking: wakes) }
     }
 
-    package func takeBells(_ body: (Int) -> Void) {
-        for bell in bells { body(bell) }
-        bells.removeAll()
+    package func takeDoorbells(_ body: (Int) -> Void) {
+        for doorbell in doorbells { body(doorbell) }
+        doorbells.removeAll()
     }
 
     package func park(until deadline: @autoclosure () -> Int64?, unless hasWork: () -> Bool) {
@@ -91,8 +91,8 @@ package final class SimulatedFabric: Fabric {
         arrived[sender.index] += 1
     }
 
-    func ring(_ bell: Int, waking: Bool) {
-        bells.append(bell)
+    func ring(_ doorbell: Int, waking: Bool) {
+        doorbells.append(doorbell)
         if waking { wake() }
     }
 

@@ -54,13 +54,13 @@ package final class SimulatedNetwork {
         lastArrivals[sender.index][receiver.index] = time
     }
 
-    /// Rings a bell behind everything that was pushed before.
-    func ring(_ bell: Int, from sender: Peer, at receiver: Peer, waking: Bool) {
+    /// Rings a doorbell behind everything that was pushed before.
+    func ring(_ doorbell: Int, from sender: Peer, at receiver: Peer, waking: Bool) {
         let target = fabrics[receiver.index]
         let wakes = waking && !losesWakes
-        guard !isCoherent else { return target.ring(bell, waking: wakes) }
+        guard !isCoherent else { return target.ring(doorbell, waking: wakes) }
         let time = max(clock.now, lastArrivals[sender.index][receiver.index])
-        clock.schedule(at: time) { target.ring(bell, waking: wakes) }
+        clock.schedule(at: time) { target.ring(doorbell, waking: wakes) }
     }
 }
 

@@ -76,7 +76,7 @@ package final class SimulatedNode {
     }
 
     private func beginTurn() {
-        fabric.takeBells { changed.insert($0) }
+        fabric.takeDoorbells { changed.insert($0) }
         steps = shards.filter { changed.contains($0.group.number) }
             .flatMap { shard in SimulatedShard.Step.allCases.map { (shard, $0) } }
         changed.removeAll()

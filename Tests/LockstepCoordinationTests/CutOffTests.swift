@@ -56,7 +56,7 @@ struct CutOffTests {
             let change = try #require(view(without: nodes[0].membership.view.members, areSilent: isSilent))
             let holders = try await group.channel.onReplica { replica in
                 replica.note(change)
-                return (replica as? ActorReplica<Coordinator>)?.actor.inIsolation { $0.standing(at: "lock/x").holders }
+                return (replica as? ActorReplica<Coordinator>)?.actor.inIsolation { $0.occupancy(at: "lock/x").holders }
             }
             #expect(holders == (isSilent ? 1 : 0))
             try await nothingIsLeft(coordinations)

@@ -82,12 +82,12 @@ func expectTurns(of tasks: [Coordination], each count: Int) async throws {
 
 /// Waits until so many wait at a gate.
 func waiters(at key: String, _ coordination: Coordination, are count: Int) async throws {
-    try await coordination.coordinator.group.wait { $0.standing(at: key).waiting == count }
+    try await coordination.coordinator.group.wait { $0.occupancy(at: key).waiting == count }
 }
 
 /// Waits until so many hold a gate.
 func holders(of key: String, _ coordination: Coordination, are count: Int) async throws {
-    try await coordination.coordinator.group.wait { $0.standing(at: key).holders == count }
+    try await coordination.coordinator.group.wait { $0.occupancy(at: key).holders == count }
 }
 
 /// Waits until nothing is held or awaited, and expects the same state everywhere.

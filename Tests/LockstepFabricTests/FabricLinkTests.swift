@@ -11,7 +11,7 @@ struct FabricLinkTests {
         let other = pair.fabric(1)
         pair.raise(to: 1, on: other, of: 1)
         fabric.connect(Peer(1), pair.memories[1])
-        #expect(bells(of: fabric) == [0])
+        #expect(doorbells(of: fabric) == [0])
         let former = fabric.disconnect(Peer(1))
         #expect(former === pair.memories[1])
         let next = try Pair(name: "next")
@@ -19,7 +19,7 @@ struct FabricLinkTests {
         for value in 1...2 as ClosedRange<UInt64> { next.raise(to: value, on: later, of: 1) }
         fabric.connect(Peer(1), next.memories[1])
         #expect(fabric.mirror(of: Peer(1)).loadAcquiring(next.offset) == 2)
-        #expect(bells(of: fabric) == [0, 0])
+        #expect(doorbells(of: fabric) == [0, 0])
     }
 
     @Test("Disconnecting a peer leaves the other links in place")
@@ -45,40 +45,40 @@ struct FabricLinkTests {
         await onThread { pair.raise(to: 1, on: pair.fabric(1, .membership), of: 1) }
         await woken
         #expect(pollerWord.value == 0)
-        #expect(bells(of: poller).isEmpty)
+        #expect(doorbells(of: poller).isEmpty)
     }
 
     @Test("A repeated doorbell is omitted while the peer keeps polling that shard")
-    func standingBells() throws {
+    func watchedDoorbells() throws {
         let pair = try Pair(name: "standing", .copied)
         let (pusher, looker) = (pair.fabric(0), pair.fabric(1))
-        func push(_ bell: Int) {
+        func push(_ doorbell: Int) {
             pusher.push(pair.offset..<pair.offset + 8, to: PeerSet([Peer(1)]))
-            pusher.notify(PeerSet([Peer(1)]), of: bell) { true }
+            pusher.notify(PeerSet([Peer(1)]), of: doorbell) { true }
         }
         push(3)
-        #expect(bells(of: looker) == [3] && looker.standingBells == [3])
+        #expect(doorbells(of: looker) == [3] && looker.watchedDoorbells == [3])
         push(3)
-        #expect(bells(of: looker).isEmpty && looker.standingBells == [3])
+        #expect(doorbells(of: looker).isEmpty && looker.watchedDoorbells == [3])
         push(4)
         push(3)
-        #expect(bells(of: looker) == [3, 4, 3] && looker.standingBells == [3])
+        #expect(doorbells(of: looker) == [3, 4, 3] && looker.watchedDoorbells == [3])
         // A push without a doorbell, just before another doorbell rings, is checked as well.
         push(3)
         push(4)
-        #expect(bells(of: looker) == [3, 4] && looker.standingBells == [4])
-        // The reader does not keep polling `Bell.all`.
-        for _ in 0..<2 { push(Bell.all) }
-        #expect(bells(of: looker) == [4, Bell.all, Bell.all] && looker.standingBells.isEmpty)
-        for _ in 0..<20 { for bell in [5, 6] { push(bell) } }
-        #expect(bells(of: looker).contains(Bell.all) && looker.standingBells == [6])
+        #expect(doorbells(of: looker) == [3, 4] && looker.watchedDoorbells == [4])
+        // The reader does not keep polling `Doorbell.all`.
+        for _ in 0..<2 { push(Doorbell.all) }
+        #expect(doorbells(of: looker) == [4, Doorbell.all, Doorbell.all] && looker.watchedDoorbells.isEmpty)
+        for _ in 0..<20 { for doorbell in [5, 6] { push(doorbell) } }
+        #expect(doorbells(of: looker).contains(Doorbell.all) && looker.watchedDoorbells == [6])
         _ = looker.disconnect(Peer(0))
-        #expect(looker.standingBells.isEmpty)
+        #expect(looker.watchedDoorbells.isEmpty)
     }
 
-    private func bells(of fabric: NodeFabric) -> [Int] {
-        var bells: [Int] = []
-        fabric.takeBells { bells.append($0) }
-        return bells
+    private func doorbells(of fabric: NodeFabric) -> [Int] {
+        var doorbells: [Int] = []
+        fabric.takeDoorbells { doorbells.append($0) }
+        return doorbells
     }
 }

@@ -80,7 +80,7 @@ struct FabricPromiseTests {
         first.region.storeReleasing(2, at: pair.offset)
         raise(on: first, at: flag)
         let mirror = second.mirror(of: Peer(0))
-        while mirror.loadAcquiring(flag) == 0 { second.takeBells { _ in } }
+        while mirror.loadAcquiring(flag) == 0 { second.takeDoorbells { _ in } }
         #expect(mirror.loadAcquiring(pair.offset) == 1)
     }
 
@@ -91,7 +91,7 @@ struct FabricPromiseTests {
         let (first, second) = (pair.fabric(0), pair.fabric(1))
         let mirror = second.mirror(of: Peer(0))
         raise(on: first, at: pair.offset)
-        while mirror.loadAcquiring(pair.offset) == 0 { second.takeBells { _ in } }
+        while mirror.loadAcquiring(pair.offset) == 0 { second.takeDoorbells { _ in } }
         _ = second.disconnect(Peer(0))
         let before = mirror.loadAcquiring(pair.offset)
         for _ in 0..<100 { raise(on: first, at: pair.offset) }
@@ -99,7 +99,7 @@ struct FabricPromiseTests {
         let (firstMember, secondMember) = (pair.fabric(0, .membership), pair.fabric(1, .membership))
         let flag = try pair.regions[0].allocate(8)
         raise(on: firstMember, at: flag)
-        while mirror.loadAcquiring(flag) == 0 { secondMember.takeBells { _ in } }
+        while mirror.loadAcquiring(flag) == 0 { secondMember.takeDoorbells { _ in } }
         #expect(mirror.loadAcquiring(pair.offset) == before)
     }
 
@@ -110,27 +110,29 @@ struct FabricPromiseTests {
         first.region.storeReleasing(1, at: pair.offset)
         first.push(pair.offset..<pair.offset + 8, to: toSecond)
         first.flush(toSecond)
-        var bells: [Int] = []
-        while second.mirror(of: Peer(0)).loadAcquiring(pair.offset) == 0 { second.takeBells { bells.append($0) } }
-        second.takeBells { bells.append($0) }
-        #expect(bells.isEmpty)
+        var doorbells: [Int] = []
+        while second.mirror(of: Peer(0)).loadAcquiring(pair.offset) == 0 {
+            second.takeDoorbells { doorbells.append($0) }
+        }
+        second.takeDoorbells { doorbells.append($0) }
+        #expect(doorbells.isEmpty)
     }
 
     @Test("Doorbells arrive in order, or merge into one for all shards", arguments: FabricKind.allCases)
-    func bells(kind: FabricKind) throws {
-        let pair = try Pair(name: "bells", kind)
+    func doorbells(kind: FabricKind) throws {
+        let pair = try Pair(name: "doorbells", kind)
         let (first, second) = (pair.fabric(0), pair.fabric(1))
-        for bell in [3, 1, 1, Bell.all - 1] { first.notify(toSecond, of: bell) { true } }
-        var expected = [3, 1, 1, Bell.all - 1]
+        for doorbell in [3, 1, 1, Doorbell.all - 1] { first.notify(toSecond, of: doorbell) { true } }
+        var expected = [3, 1, 1, Doorbell.all - 1]
         // Each at least once.
         while !expected.isEmpty {
-            for bell in taken(1, by: second) where bell == expected.first { expected.removeFirst() }
+            for doorbell in taken(1, by: second) where doorbell == expected.first { expected.removeFirst() }
         }
-        for _ in 0..<2 * Bell.countMax { first.notify(toSecond, of: 2) { true } }
+        for _ in 0..<2 * Doorbell.countMax { first.notify(toSecond, of: 2) { true } }
         first.notify(toSecond, of: 5) { true }
         raise(on: first, at: pair.offset)
         while second.mirror(of: Peer(0)).loadAcquiring(pair.offset) == 0 {}
-        #expect(taken(1, by: second).contains(Bell.all))
+        #expect(taken(1, by: second).contains(Doorbell.all))
         first.notify(toSecond, of: 7) { true }
         while taken(1, by: second).last != 7 {}
     }
@@ -199,7 +201,7 @@ private func awaitAnswer(on fabric: NodeFabric, at offset: Int) {
 
 /// Returns the next doorbells, at least `count` of them.
 private func taken(_ count: Int, by fabric: NodeFabric) -> [Int] {
-    var bells: [Int] = []
-    while bells.count < count { fabric.takeBells { bells.append($0) } }
-    return bells
+    var doorbells: [Int] = []
+    while doorbells.count < count { fabric.takeDoorbells { doorbells.append($0) } }
+    return doorbells
 }

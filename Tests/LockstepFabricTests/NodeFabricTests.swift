@@ -16,7 +16,7 @@ struct NodeFabricTests {
     }
 
     @Test("A doorbell wakes a parked peer")
-    func bellWakes() async throws {
+    func doorbellWakes() async throws {
         let pair = try Pair(name: "push")
         async let sleeper: Void = onThread { pair.await(1, on: pair.fabric(0), of: 0) }
         await onThread {

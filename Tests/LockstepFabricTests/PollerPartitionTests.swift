@@ -26,12 +26,12 @@ struct PollerPartitionTests {
             var heard = [Set<Int>](repeating: [], count: fabrics.count)
             var isHeard = false
             while !isHeard {
-                for (poller, fabric) in fabrics.enumerated() { fabric.takeBells { heard[poller].insert($0) } }
+                for (poller, fabric) in fabrics.enumerated() { fabric.takeDoorbells { heard[poller].insert($0) } }
                 isHeard = offsets.indices.allSatisfy { heard[$0 % counts.1].contains($0) }
             }
             for (partition, offset) in offsets.enumerated() {
                 let fabric = fabrics[partition % counts.1]
-                while fabric.mirror(of: Peer(0)).loadAcquiring(offset) == 0 { fabric.takeBells { _ in } }
+                while fabric.mirror(of: Peer(0)).loadAcquiring(offset) == 0 { fabric.takeDoorbells { _ in } }
                 fabric.region.storeReleasing(1, at: offset)
                 fabric.push(offset..<offset + 8, to: PeerSet([Peer(0)]), on: partition)
                 fabric.notify(PeerSet([Peer(0)]), of: partition, on: partition) { true }
@@ -42,7 +42,7 @@ struct PollerPartitionTests {
         // A doorbell reaches its partition's thread. If the sender has fewer pollers, other threads may receive it too.
         for partition in offsets.indices { #expect(heard[partition % counts.1].contains(partition)) }
         if counts.0 >= counts.1 {
-            for (poller, bells) in heard.enumerated() { #expect(bells.allSatisfy { $0 % counts.1 == poller }) }
+            for (poller, doorbells) in heard.enumerated() { #expect(doorbells.allSatisfy { $0 % counts.1 == poller }) }
         }
     }
 
@@ -81,7 +81,7 @@ struct PollerPartitionTests {
     private func awaitAll(_ offsets: [Int], on fabrics: [NodeFabric]) {
         for (partition, offset) in offsets.enumerated() {
             let fabric = fabrics[partition % fabrics.count]
-            while fabric.mirror(of: Peer(1)).loadAcquiring(offset) == 0 { fabric.takeBells { _ in } }
+            while fabric.mirror(of: Peer(1)).loadAcquiring(offset) == 0 { fabric.takeDoorbells { _ in } }
         }
     }
 }

@@ -48,8 +48,8 @@ struct SimulatedFabricTests {
         fabrics[0].notify(PeerSet([Peer(1)]), of: 3) { true }
         runToRest()
         #expect(wakeCount == 1 && !fabrics[1].isParked)
-        #expect(takenBells(at: fabrics[1]) == [3])
-        #expect(takenBells(at: fabrics[1]).isEmpty)
+        #expect(takenDoorbells(at: fabrics[1]) == [3])
+        #expect(takenDoorbells(at: fabrics[1]).isEmpty)
     }
 
     @Test("A needless wake-up is skipped only on a coherent network", arguments: [false, true])
@@ -59,11 +59,11 @@ struct SimulatedFabricTests {
         fabrics[0].notify(PeerSet([Peer(1)]), of: 1) { false }
         runToRest()
         #expect(fabrics[1].isParked == isCoherent)
-        #expect(takenBells(at: fabrics[1]) == [1])
+        #expect(takenDoorbells(at: fabrics[1]) == [1])
     }
 
     @Test("A simulated doorbell arrives after earlier pushes", arguments: 1...50 as ClosedRange<UInt64>)
-    func bellsComeBehindPushes(seed: UInt64) {
+    func doorbellsComeBehindPushes(seed: UInt64) {
         let fabrics = connected(seed: seed)
         for count in 1...5 {
             fabrics[0].region.store(UInt64(count), at: 0)
@@ -72,7 +72,7 @@ struct SimulatedFabricTests {
         }
         var taken: [Int] = []
         while clock.runNext() {
-            taken += takenBells(at: fabrics[1])
+            taken += takenDoorbells(at: fabrics[1])
             #expect(word(0, of: 0, at: fabrics[1]) >= taken.last ?? 0)
         }
         #expect(taken == [1, 2, 3, 4, 5])
@@ -120,10 +120,10 @@ struct SimulatedFabricTests {
         fabric.mirror(of: Peer(peer)).loadAcquiring(offset)
     }
 
-    private func takenBells(at fabric: SimulatedFabric) -> [Int] {
-        var bells: [Int] = []
-        fabric.takeBells { bells.append($0) }
-        return bells
+    private func takenDoorbells(at fabric: SimulatedFabric) -> [Int] {
+        var doorbells: [Int] = []
+        fabric.takeDoorbells { doorbells.append($0) }
+        return doorbells
     }
 
     private func runToRest() {

@@ -376,7 +376,7 @@ struct OneMemberTests {
 
     @Test("Calls to one member and their replies survive encoding")
     func areTakenApartAgain() {
-        for way in [QueryWay.marked, .leased, .local] {
+        for way in [QueryWay.ordered, .leased, .local] {
             let call = callBytes(way)
             let read = MemberCallBytes(call.bytes)
             #expect(read?.group == "clerk" && read?.view == 3 && read?.patience == 1000)

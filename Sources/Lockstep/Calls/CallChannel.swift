@@ -89,7 +89,8 @@ final class CallChannel: Sendable {
     ///
     /// - Parameter isAwaited: True if the task waits for the outcome next.
     func trySend(
-        _ method: UInt32, isAwaited: Bool, within timeout: Int64 = .max, _ arguments: (inout CallArguments) throws -> Void
+        _ method: UInt32, isAwaited: Bool, within timeout: Int64 = .max,
+        _ arguments: (inout CallArguments) throws -> Void
     ) throws -> SendAttempt {
         guard !isSuperseded.load(ordering: .acquiring) else {
             return try current.trySend(method, isAwaited: isAwaited, within: timeout, arguments)
@@ -99,7 +100,8 @@ final class CallChannel: Sendable {
             var call = CallArguments(lent: scratch)
             try encode(method, arguments, into: &call)
             let deadline = deadline(within: timeout)
-            let caller: SendQueue.Caller = isAwaited ? .awaiting(deadline: deadline) : .pipelining(PendingReply(deadline: deadline))
+            let caller: SendQueue.Caller =
+                isAwaited ? .awaiting(deadline: deadline) : .pipelining(PendingReply(deadline: deadline))
             if let reply = try queue.trySend(call, for: caller) { return .sent(reply) }
             return .unsent { [queue, call = call.kept] in
                 let reply = PendingReply()
@@ -287,7 +289,9 @@ final class CallChannel: Sendable {
 enum SendAttempt {
     case sent(PendingReply)
     /// The ring was full. The closure sends the update as soon as there is room.
-    case unsent(nonisolated(nonsending) @Sendable () async throws -> PendingReply)
+    case unsent(Send)
+
+    @usableFromInline typealias Send = nonisolated(nonsending) @Sendable () async throws -> PendingReply
 
     /// Returns the reply of the update when that is in the ring.
     @inlinable @inline(__always)

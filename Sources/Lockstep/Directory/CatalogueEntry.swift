@@ -4,7 +4,7 @@ import LockstepProtocol
 /// One group, as all members know it.
 struct CatalogueEntry: Codable, Sendable {
     /// The number that all members know the shard by.
-    let bell: Int
+    let shardID: Int
     /// The poller partition that carries the group's messages.
     let partition: Int
     let plan: PlacementPlan
@@ -47,13 +47,13 @@ struct CatalogueEntry: Codable, Sendable {
         let usesCanary: Bool
         let runsInline: Bool
         let build: UInt64
-        var standing = Standing.spare
+        var status = ReplicaStage.spare
         /// It is about to leave the cluster: others take over what it has.
         var isLeaving = false
     }
 
     /// How far a member is with a group that it hosts.
-    enum Standing: Codable {
+    enum ReplicaStage: Codable {
         /// It has no part in the group in this view.
         case spare
         /// It receives updates, and has to be given the state.
@@ -61,8 +61,8 @@ struct CatalogueEntry: Codable, Sendable {
         case whole
     }
 
-    init(bell: Int, _ registration: Registration) {
-        self.bell = bell
+    init(shardID: Int, _ registration: Registration) {
+        self.shardID = shardID
         (partition, plan, keepsState) = (registration.partition, registration.plan, registration.hasState)
         rings = registration.hasState ? nil : RingPlaces()
     }
@@ -75,7 +75,7 @@ struct CatalogueEntry: Codable, Sendable {
         let place = known?.place ?? registration.place
         hosts[node] = Host(
             place: place, schema: registration.schema, usesCanary: registration.usesCanary,
-            runsInline: registration.runsInline, build: registration.build, standing: known?.standing ?? .spare,
+            runsInline: registration.runsInline, build: registration.build, status: known?.status ?? .spare,
             isLeaving: known?.isLeaving ?? false
         )
         if stage == .active, plan.isCustom { poll.ask() }
@@ -84,13 +84,13 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     mutating func noteRestored(_ node: UInt64) {
-        if hosts[node]?.standing == .restoring { hosts[node]?.standing = .whole }
+        if hosts[node]?.status == .restoring { hosts[node]?.status = .whole }
     }
 
     /// A member that may have had all of the state has not got it.
     mutating func noteUnrestored(_ node: UInt64) {
-        guard stage == .searching, hosts[node]?.standing == .restoring else { return }
-        hosts[node]?.standing = .spare
+        guard stage == .searching, hosts[node]?.status == .restoring else { return }
+        hosts[node]?.status = .spare
         search()
     }
 
@@ -172,7 +172,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     private mutating func activate(_ replicas: Set<UInt64>, in view: View) {
         (stage, suspension) = (.active, nil)
-        for node in hosts.keys { hosts[node]?.standing = replicas.contains(node) ? .whole : .spare }
+        for node in hosts.keys { hosts[node]?.status = replicas.contains(node) ? .whole : .spare }
         poll.settle()
         raiseLevel()
         chooseCanary(in: view)
@@ -183,7 +183,7 @@ struct CatalogueEntry: Codable, Sendable {
         let members = view.members.filter { isReplica($0) }
         let isPossible =
             keepsState && members.count > 1 && members.allSatisfy { hosts[$0.incarnation]?.usesCanary == true }
-        canary = isPossible ? members.first { hosts[$0.incarnation]?.standing == .whole }?.incarnation : nil
+        canary = isPossible ? members.first { hosts[$0.incarnation]?.status == .whole }?.incarnation : nil
     }
 
     /// Returns the canary of the present replicas, nil if they have none.
@@ -201,9 +201,9 @@ struct CatalogueEntry: Codable, Sendable {
         let replicas = canBegin(with: next) ? next : self.replicas
         for (node, host) in hosts {
             if !replicas.contains(node) {
-                hosts[node]?.standing = .spare
-            } else if host.standing == .spare {
-                hosts[node]?.standing = keepsState ? .restoring : .whole
+                hosts[node]?.status = .spare
+            } else if host.status == .spare {
+                hosts[node]?.status = keepsState ? .restoring : .whole
             }
         }
         raiseLevel()
@@ -235,11 +235,11 @@ struct CatalogueEntry: Codable, Sendable {
     /// Replicas that are about to leave, and stay until then.
     private var parting: Set<UInt64> { replicas.filter(isLeaving) }
 
-    private var replicas: Set<UInt64> { Set(hosts.filter { $0.value.standing != .spare }.keys) }
+    private var replicas: Set<UInt64> { Set(hosts.filter { $0.value.status != .spare }.keys) }
 
     /// True if one of them has the group's state, or if there is none.
     private func canBegin(with nodes: Set<UInt64>) -> Bool {
-        !keepsState || nodes.contains { hosts[$0]?.standing == .whole }
+        !keepsState || nodes.contains { hosts[$0]?.status == .whole }
     }
 
     // MARK: - What follows from it
@@ -250,13 +250,13 @@ struct CatalogueEntry: Codable, Sendable {
     /// - Parameter isRestored: True if this node has the state, whether the others know it yet or not.
     func holders(in view: View, isRestored: Bool) -> StateHolders? {
         guard keepsState, stage == .active || stage == .searching else { return nil }
-        func members(_ standing: Standing) -> [View.Member] {
-            view.members.filter { hosts[$0.incarnation]?.standing == standing }
+        func members(_ status: ReplicaStage) -> [View.Member] {
+            view.members.filter { hosts[$0.incarnation]?.status == status }
         }
         let known = members(.whole) + (isRestored ? [view.me] : [])
         guard !view.members.allSatisfy({ !$0.role.votes || known.contains($0) }) else { return nil }
         return StateHolders(
-            group: bell, known: PeerSet(known.map(\.peer)), possible: PeerSet(members(.restoring).map(\.peer)))
+            group: shardID, known: PeerSet(known.map(\.peer)), possible: PeerSet(members(.restoring).map(\.peer)))
     }
 
     /// The members without which the group does not begin.
@@ -270,12 +270,12 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// True if a member has to say whether it was given all of the state.
-    func asks(_ node: UInt64) -> Bool { stage == .searching && hosts[node]?.standing == .restoring }
+    func asks(_ node: UInt64) -> Bool { stage == .searching && hosts[node]?.status == .restoring }
 
     /// Returns the members that can give the state to a replica of `level`. Members of a newer release, whose state it
     /// cannot read, are left out if there is a choice.
     func sources(among members: [View.Member], for level: Int) -> [View.Member] {
-        let whole = members.filter { hosts[$0.incarnation]?.standing == .whole }
+        let whole = members.filter { hosts[$0.incarnation]?.status == .whole }
         let readable = whole.filter { hosts[$0.incarnation].map { $0.schema.level <= level } ?? false }
         return readable.isEmpty ? whole : readable
     }
@@ -286,7 +286,7 @@ struct CatalogueEntry: Codable, Sendable {
         guard stage == .active else { return false }
         if rings?.wantsView == true || refused?.view == view.number { return true }
         if plan.isCustom { return poll.planned != nil }
-        guard hosts.values.contains(where: { $0.standing == .spare }) else { return false }
+        guard hosts.values.contains(where: { $0.status == .spare }) else { return false }
         return assigned(in: view).union(parting) != replicas
     }
 
@@ -294,7 +294,7 @@ struct CatalogueEntry: Codable, Sendable {
     func isSettled(in view: View) -> Bool { stage == .active && !wantsView(in: view) && !poll.isOpen }
 
     func isReplica(_ member: View.Member) -> Bool {
-        hosts[member.incarnation].map { $0.standing != .spare } ?? false
+        hosts[member.incarnation].map { $0.status != .spare } ?? false
     }
 
     /// True if a member is known to be about to leave.
@@ -314,14 +314,14 @@ struct CatalogueEntry: Codable, Sendable {
     /// not host the group yet may be about to. If the state has to be given to others, the member must be known to be leaving:
     /// of two that leave at once, each would rely on the other.
     func mayLeave(_ node: UInt64, in view: View) -> Bool {
-        if stage == .searching { return hosts[node].map { $0.standing == .spare } ?? true }
-        guard keepsState, stage == .active, let host = hosts[node], host.standing == .whole else { return true }
+        if stage == .searching { return hosts[node].map { $0.status == .spare } ?? true }
+        guard keepsState, stage == .active, let host = hosts[node], host.status == .whole else { return true }
         let others = view.members.filter { $0.incarnation != node && $0.role.hosts }.map { hosts[$0.incarnation] }
-        guard others.contains(where: { $0?.standing != .whole }) else { return true }
+        guard others.contains(where: { $0?.status != .whole }) else { return true }
         guard host.isLeaving else { return false }
         let heirs = others.filter { $0?.isLeaving != true }
         if heirs.isEmpty { return true }
-        return !wantsView(in: view) && heirs.contains { $0?.standing == .whole }
-            && !heirs.contains { $0?.standing == .restoring }
+        return !wantsView(in: view) && heirs.contains { $0?.status == .whole }
+            && !heirs.contains { $0?.status == .restoring }
     }
 }

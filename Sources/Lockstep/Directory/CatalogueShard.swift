@@ -3,7 +3,7 @@ enum CatalogueShard {
     static let group = GroupID("lockstep.catalogue")
     /// The place among the shards of a node's first poller.
     static let index = 0
-    static let bell = 0
+    static let id = 0
     static let partition = 0
     static let ringSize = 1 << 16
 }

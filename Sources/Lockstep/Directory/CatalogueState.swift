@@ -8,8 +8,8 @@ struct CatalogueState: Codable, Sendable {
     static let groupsMax = 10_000
 
     private var groups: [String: CatalogueEntry] = [:]
-    /// The catalogue's own bell is 0.
-    private var bellsEver = CatalogueShard.bell
+    /// The catalogue's own shard ID is 0.
+    private var lastShardID = CatalogueShard.id
     /// When the first group was hosted.
     private(set) var began: Timestamp?
 
@@ -72,8 +72,8 @@ struct CatalogueState: Codable, Sendable {
     }
 
     private mutating func makeEntry(_ registration: Registration) -> CatalogueEntry {
-        bellsEver += 1
-        return CatalogueEntry(bell: bellsEver, registration)
+        lastShardID += 1
+        return CatalogueEntry(shardID: lastShardID, registration)
     }
 
     // MARK: - What follows from it
@@ -100,7 +100,7 @@ struct CatalogueState: Codable, Sendable {
     /// How many members have the state of an active group.
     func replicaCount(of group: GroupID) -> Int {
         guard let entry = groups[group.name], entry.stage == .active else { return 0 }
-        return entry.hosts.values.count { $0.standing == .whole }
+        return entry.hosts.values.count { $0.status == .whole }
     }
 
     /// The members that have the state of each group, where not every voting member has it.
@@ -134,8 +134,8 @@ struct CatalogueState: Codable, Sendable {
     /// Returns the placement of a group; nil if no member hosts it.
     func placement(of group: GroupID, in view: View) -> GroupStatus.Placement? {
         guard let entry = groups[group.name] else { return nil }
-        func names(_ standing: CatalogueEntry.Standing) -> [String] {
-            view.members.filter { entry.hosts[$0.incarnation]?.standing == standing }.map(\.name)
+        func names(_ status: CatalogueEntry.ReplicaStage) -> [String] {
+            view.members.filter { entry.hosts[$0.incarnation]?.status == status }.map(\.name)
         }
         let isActive = entry.stage == .active
         return GroupStatus.Placement(
@@ -170,10 +170,11 @@ struct CatalogueState: Codable, Sendable {
             me: me
         )
         return GroupPart(
-            bell: entry.bell, partition: entry.partition, layout: layout, copiesMessages: entry.rings?.isCopied ?? true,
+            shardID: entry.shardID, partition: entry.partition, layout: layout,
+            copiesMessages: entry.rings?.isCopied ?? true,
             members: members,
             unavailableMethods: UnavailableMethods(zip(members, hosts).map { ($0.name, $1.schema) }),
-            level: entry.level, isWhole: hosts[me].standing == .whole,
+            level: entry.level, isWhole: hosts[me].status == .whole,
             sources: entry.sources(among: members, for: hosts[me].schema.level),
             change: hosts.allSatisfy(\.schema.isViewAware)
                 ? GroupView(view, members, former: entry.former, changes: changes) : nil,
@@ -183,12 +184,12 @@ struct CatalogueState: Codable, Sendable {
 
     /// True if this node hosts a group that has begun, and has no replica of it.
     func isSpare(in group: GroupID, of view: View) -> Bool {
-        hasBegun(group) && groups[group.name]?.hosts[view.me.incarnation]?.standing == .spare
+        hasBegun(group) && groups[group.name]?.hosts[view.me.incarnation]?.status == .spare
     }
 
     /// The replicas of a group, by name, if this node hosts it and has none; nil if it has, or if that may change soon.
     func replicasElsewhere(of group: GroupID, in view: View) -> [String]? {
-        guard let entry = groups[group.name], entry.hosts[view.me.incarnation]?.standing == .spare,
+        guard let entry = groups[group.name], entry.hosts[view.me.incarnation]?.status == .spare,
             entry.isSettled(in: view)
         else { return nil }
         return view.members.filter(entry.isReplica).map(\.name)
@@ -198,7 +199,7 @@ struct CatalogueState: Codable, Sendable {
 /// A node's part in a group, from one view to the next.
 struct GroupPart {
     /// The number that all members know its shard by.
-    let bell: Int
+    let shardID: Int
     /// The poller partition that carries the group's messages.
     let partition: Int
     let layout: ShardLayout

@@ -2,7 +2,8 @@
 
 extension CallArguments {
     /// Begins a call that an update has left: a timer, or a call of another group.
-    mutating func begin(_ kind: CallHeader.Kind, _ method: UInt32, origin: some Codable & Sendable, stamp: Int64) throws {
+    mutating func begin(_ kind: CallHeader.Kind, _ method: UInt32, origin: some Codable & Sendable, stamp: Int64) throws
+    {
         var baggage = WireWriter()
         try baggage.write(origin)
         begin(CallHeader(kind, method: method, baggageSize: baggage.count, stamp: stamp))

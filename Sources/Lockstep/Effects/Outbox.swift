@@ -21,15 +21,15 @@ struct Outbox {
     private static let outsideMax = 16
     private static let name = "lockstep.outbox"
 
-    private var standing: StandingEffects<Entry>
+    private var pending: PendingEffects<Entry>
     /// The places of what stands, in their order, for each group that is called and for all that is outside.
     private var queues: [GroupID?: Deque<EffectID.Place>] = [:]
     /// True if something may be begun that could not be before.
     private(set) var hasNews = false
 
-    init() { standing = StandingEffects() }
+    init() { pending = PendingEffects() }
 
-    var count: Int { standing.count }
+    var count: Int { pending.count }
 
     mutating func add(_ entry: Entry, at place: EffectID.Place) throws(LockstepError) {
         guard count < Self.countMax else {
@@ -41,14 +41,14 @@ struct Outbox {
                 """
             )
         }
-        standing.add(entry, at: place)
+        pending.add(entry, at: place)
         queues[entry.target?.group, default: []].append(place)
         hasNews = true
     }
 
     /// Takes what is done; false if it does not stand any more.
     mutating func remove(_ place: EffectID.Place) -> Bool {
-        guard let entry = standing.remove(place) else { return false }
+        guard let entry = pending.remove(place) else { return false }
         let target = entry.target?.group
         // It is one of the first: they are begun in their order.
         if let index = queues[target]?.firstIndex(of: place) { queues[target]?.remove(at: index) }
@@ -62,7 +62,7 @@ struct Outbox {
         hasNews = false
         return queues.flatMap { target, places in
             places.prefix(target == nil ? Self.outsideMax : 1).compactMap { place in
-                isBegun(place) ? nil : standing[place].map { (place, $0) }
+                isBegun(place) ? nil : pending[place].map { (place, $0) }
             }
         }
     }
@@ -72,13 +72,13 @@ struct Outbox {
 
     // MARK: - As state of the replica
 
-    func hash(into hasher: inout StateHasher) { standing.hash(into: &hasher, as: Self.name) }
+    func hash(into hasher: inout StateHasher) { pending.hash(into: &hasher, as: Self.name) }
 
-    func write(to writer: inout StateWriter) { standing.write(to: &writer, as: Self.name) }
+    func write(to writer: inout StateWriter) { pending.write(to: &writer, as: Self.name) }
 
     init(from reader: StateReader) throws {
-        standing = try StandingEffects(from: reader, as: Self.name)
-        for (place, entry) in standing.values.sorted(by: { $0.key < $1.key }) {
+        pending = try PendingEffects(from: reader, as: Self.name)
+        for (place, entry) in pending.values.sorted(by: { $0.key < $1.key }) {
             queues[entry.target?.group, default: []].append(place)
         }
         hasNews = true

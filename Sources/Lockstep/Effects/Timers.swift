@@ -25,7 +25,7 @@ struct Timers {
     static let countMax = 1 << 20
     private static let name = "lockstep.timers"
 
-    private var standing: StandingEffects<Timer>
+    private var pending: PendingEffects<Timer>
     /// Those that were not proposed here yet, and some that do not stand any more.
     private var alarms = Heap<Alarm>()
     /// When those that stand are due, on the monotonic clock here.
@@ -33,9 +33,9 @@ struct Timers {
     /// The update that set a timer last, and when it ran here: its timers are due in the order that it has given them.
     private var latest: (version: UInt64, ranAt: Int64) = (.max, 0)
 
-    init() { standing = StandingEffects() }
+    init() { pending = PendingEffects() }
 
-    var count: Int { standing.count }
+    var count: Int { pending.count }
 
     /// Sets a timer in an update, whose time is `present`.
     mutating func set(_ timer: Timer, at place: EffectID.Place, present: Timestamp) throws(LockstepError) {
@@ -45,7 +45,7 @@ struct Timers {
             )
         }
         if latest.version != place.version { latest = (place.version, now()) }
-        standing.add(timer, at: place)
+        pending.add(timer, at: place)
         noteDue(place, timer, since: latest.ranAt, present: present)
     }
 
@@ -59,7 +59,7 @@ struct Timers {
     mutating func take(_ place: EffectID.Place) -> Timer? {
         defer { if alarms.count > 2 * count + 64 { proposeAgain() } }
         dues[place] = nil
-        return standing.remove(place)
+        return pending.remove(place)
     }
 
     // MARK: - Proposing
@@ -69,7 +69,7 @@ struct Timers {
 
     /// Proposes the timers that are due and were not proposed here, until `propose` returns false.
     mutating func proposeDue(at now: Int64, _ propose: (EffectID.Place, Timer) -> Bool) {
-        while let alarm = nextAlarm(), alarm.due <= now, let timer = standing[alarm.place],
+        while let alarm = nextAlarm(), alarm.due <= now, let timer = pending[alarm.place],
             propose(alarm.place, timer)
         {
             alarms.removeMin()
@@ -81,7 +81,7 @@ struct Timers {
 
     private mutating func nextAlarm() -> Alarm? {
         while let alarm = alarms.min {
-            if standing[alarm.place] != nil { return alarm }
+            if pending[alarm.place] != nil { return alarm }
             alarms.removeMin()
         }
         return nil
@@ -89,14 +89,14 @@ struct Timers {
 
     // MARK: - As state of the replica
 
-    func hash(into hasher: inout StateHasher) { standing.hash(into: &hasher, as: Self.name) }
+    func hash(into hasher: inout StateHasher) { pending.hash(into: &hasher, as: Self.name) }
 
-    func write(to writer: inout StateWriter) { standing.write(to: &writer, as: Self.name) }
+    func write(to writer: inout StateWriter) { pending.write(to: &writer, as: Self.name) }
 
     init(from reader: StateReader) throws {
-        standing = try StandingEffects(from: reader, as: Self.name)
+        pending = try PendingEffects(from: reader, as: Self.name)
         // Their delays have begun elsewhere: only clocks that people set tell what is left of them.
         let (start, present) = (now(), Timestamp(nanoseconds: lockstep_realtime_ns()))
-        for (place, timer) in standing.values { noteDue(place, timer, since: start, present: present) }
+        for (place, timer) in pending.values { noteDue(place, timer, since: start, present: present) }
     }
 }

@@ -19,7 +19,7 @@ struct OutgoingQuery: Sendable {
 }
 
 /// Queries without a mark in the order, until this replica has executed what they have to see.
-struct UnmarkedQueries {
+struct UnorderedQueries {
     private var queries: [(position: UInt64, query: OutgoingQuery)] = []
 
     var isEmpty: Bool { queries.isEmpty }

@@ -11,7 +11,7 @@ struct OwnMessages {
     /// The number of this node's next message.
     private(set) var delivered: UInt64 = 0
     /// The queries that take no position.
-    var unmarked = UnmarkedQueries()
+    var unordered = UnorderedQueries()
     /// True if this member runs each update before the others.
     let isCanary: Bool
     /// The word in which a canary notes the position that it runs; nil if this member notes none.
@@ -37,7 +37,7 @@ struct OwnMessages {
         switch waiting {
         case .reply(let reply): return .reply(held.hold(reply))
         case .queries(let queries):
-            unmarked.add(ready: queries)
+            unordered.add(ready: queries)
             return nil
         case nil: return nil
         }

@@ -4,7 +4,7 @@ import LockstepProtocol
 // The shards of a node from one view to the next.
 extension PollerLoop {
     /// Wedges every shard, and returns how far each has received. Stable messages are still delivered.
-    func wedge() -> [ShardFinal] {
+    func wedge() -> [ReceivedAtWedge] {
         isWedged = true
         defer { poller.progress.endShard() }
         return shards.value.engines.enumerated().compactMap { shard, engine in
@@ -37,7 +37,7 @@ extension PollerLoop {
         for shard in shards.value.engines.indices {
             enter(shard)
         }
-        shards.value.noteAllBells()
+        shards.value.noteAllDoorbells()
         for shard in shards.value.engines.indices { answerSearch(shard) }
         takeState()
         afterCatalogue()
@@ -46,9 +46,9 @@ extension PollerLoop {
     private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim, _ told: CatalogueCopy?) {
         // The catalogue is the first: what it delivers may begin groups, but only in the next view.
         for engine in shards.value.engines {
-            guard let engine, let bell = engine.value.active?.value.part.bell else { continue }
+            guard let engine, let shardID = engine.value.active?.value.part.shardID else { continue }
             let refused = (told ?? catalogue).state.refusedUpdate(of: engine.value.group, in: view)
-            engine.value.leave(at: trim(bell), dropping: refused)
+            engine.value.leave(at: trim(shardID), dropping: refused)
         }
     }
 
@@ -67,7 +67,7 @@ extension PollerLoop {
             shard == CatalogueShard.index ? cataloguePart : catalogue.state.part(in: group, of: view, after: changes)
         if let part {
             engine.value.enter(part, in: view, on: fabric, isSuspended: isSuspended, rules: rules)
-            shards.value.connect(part.bell, to: shard)
+            shards.value.connect(part.shardID, to: shard)
             shards.value.noteChanged(shard)
         } else if catalogue.state.isLost(group) {
             engine.value.fail(LockstepError.stateLost(group))
@@ -80,7 +80,7 @@ extension PollerLoop {
     /// Every member of a view has the catalogue; who has just come is given it by another.
     private var cataloguePart: GroupPart {
         GroupPart(
-            bell: CatalogueShard.bell, partition: CatalogueShard.partition, layout: Catalogue.layout(of: view),
+            shardID: CatalogueShard.id, partition: CatalogueShard.partition, layout: Catalogue.layout(of: view),
             copiesMessages: true,
             members: view.members,
             unavailableMethods: UnavailableMethods(), level: 1, isWhole: catalogue.isWhole,
@@ -228,8 +228,8 @@ extension PollerLoop {
             others.run({ _ in }) { [membership, view] _ in membership.noteCatalogue(in: view.number) }
         } else {
             announce(.restored(group: group.name))
-            if isWedged, let bell = engine.value.active?.value.part.bell {
-                membership.noteRestored(group: bell, in: view.number)
+            if isWedged, let shardID = engine.value.active?.value.part.shardID {
+                membership.noteRestored(group: shardID, in: view.number)
             }
         }
     }

@@ -49,7 +49,7 @@ final class PollerLoop {
     /// run.
     private let looksPerHelp = 32
     /// How often a task that borrows the loop looks for news. For a longer wait, sleeping and being woken costs less.
-    private let looksStandingIn = 8
+    private let looksWhileBorrowing = 8
     /// Turns that find something after which it wakes the thread to go on.
     private let turnsToRest = 4
     /// The last view that was to end because a shard had used enough of its positions.
@@ -184,8 +184,8 @@ final class PollerLoop {
             }
             shards.value.endTurn()
         }
-        takeBells()
-        if turnStanding() { hasWorked = true }
+        takeDoorbells()
+        if turnWatched() { hasWorked = true }
         // A turn may leave work for the next one, such as a task that has got room in a ring; this thread is not woken
         // for that.
         return hasWorked || !shards.value.changed.isEmpty || poller.isWorkLeft || isStopped
@@ -234,11 +234,11 @@ final class PollerLoop {
         return true
     }
 
-    /// Turns the shards that others push in without a bell; false if there was nothing to do.
-    private func turnStanding() -> Bool {
+    /// Turns the shards that others push in without a doorbell; false if there was nothing to do.
+    private func turnWatched() -> Bool {
         var hasWorked = false
-        for bell in fabric.standingBells {
-            guard let shard = shards.value.shard(of: bell), !shards.value.changed.contains(shard),
+        for shardID in fabric.watchedDoorbells {
+            guard let shard = shards.value.shard(of: shardID), !shards.value.changed.contains(shard),
                 shards.value[shard]?.value.mayHaveNews == true, turn(shard)
             else { continue }
             shards.value.noteChanged(shard)
@@ -248,7 +248,7 @@ final class PollerLoop {
     }
 
     /// True if others have pushed something in a shard. Where it may spin, this looks some times at the lines of the
-    /// others alone: a bell comes after its line, and who looks at both waits for both.
+    /// others alone: a doorbell comes after its line, and who looks at both waits for both.
     private func hasNews(_ engine: ThreadBound<ShardEngine>.Place) -> Bool {
         if engine.value.hasNews { return true }
         guard spinner.value.core != nil else { return false }
@@ -258,8 +258,8 @@ final class PollerLoop {
         return false
     }
 
-    private func takeBells() {
-        fabric.takeBells { bell in shards.value.noteBell(bell) }
+    private func takeDoorbells() {
+        fabric.takeDoorbells { shardID in shards.value.noteDoorbell(shardID) }
     }
 
     /// Does what other threads have left.
@@ -341,18 +341,20 @@ final class PollerLoop {
         }
     }
 
-    private func turnUntilAnswered(_ shard: Int, _ engine: ThreadBound<ShardEngine>.Place, _ reply: PendingReply, hasPushed: Bool) {
+    private func turnUntilAnswered(
+        _ shard: Int, _ engine: ThreadBound<ShardEngine>.Place, _ reply: PendingReply, hasPushed: Bool
+    ) {
         near.value.helpsLeft -= 1
         let ownsCore = spinner.value.core != nil
         _ = turn(engine, shard, looksForAnswers: ownsCore && hasPushed ? looksAtOnce : 0)
-        var looksLeft = near.value.isLent ? looksStandingIn : ownsCore ? looksPerHelp : 0
+        var looksLeft = near.value.isLent ? looksWhileBorrowing : ownsCore ? looksPerHelp : 0
         while looksLeft > 0, !reply.isAnswered {
             looksLeft -= 1
             if hasNews(engine) {
                 _ = turn(engine, shard)
             } else {
-                // Bells are in memory that the others write: who looks there as well waits for both.
-                takeBells()
+                // Doorbells are in memory that the others write: who looks there as well waits for both.
+                takeDoorbells()
                 guard mayHelp(shard), ownsCore || spinner.value.giveWay() else { break }
             }
         }
@@ -389,7 +391,7 @@ final class PollerLoop {
 
     private func mayRest(_ shard: Int) -> Bool {
         for _ in 0..<turnsToRest {
-            takeBells()
+            takeDoorbells()
             guard let engine = shards.value[shard], work.value.jobs.isEmpty, mayHelp(shard) else { break }
             shards.value.forgetChanged()
             guard turnOfTask(engine, shard) else {
@@ -548,7 +550,7 @@ final class PollerLoop {
     private func deliverTheRest() {
         // The first turn delivers the stable messages; further turns deliver those that other members are about to
         // finish. The turns are few, because a sender may never stop.
-        shards.value.noteAllBells()
+        shards.value.noteAllDoorbells()
         for engine in shards.value.engines { engine?.value.replica.noteEnd() }
         for _ in 0..<turnsToTheEndMax where !isStopped && turn() {}
     }

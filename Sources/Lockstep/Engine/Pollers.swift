@@ -93,14 +93,15 @@ extension Pollers {
         let wedge: @Sendable (PollerLoop) -> WedgedLoop? = { loop in
             guard loop.view.number == view else { return nil }
             return WedgedLoop(
-                finals: loop.wedge(), restored: loop.restoredGroups, catalogue: loop.receivedCatalogue, view: loop.view)
+                receivedAtWedge: loop.wedge(), restored: loop.restoredGroups, catalogue: loop.receivedCatalogue,
+                view: loop.view)
         }
         runInOrder(wedge, { loop, _ in wedge(loop) }) { loops in
             let loops = loops.compactMap(\.self)
             let restored = loops.reduce(into: Set<GroupID>()) { $0.formUnion($1.restored) }
             then(
                 WedgeReport(
-                    finals: loops.flatMap(\.finals),
+                    receivedAtWedge: loops.flatMap(\.receivedAtWedge),
                     holders: loops.first.map { $0.catalogue.holders(in: $0.view, restored: restored) } ?? []))
         }
     }
@@ -124,7 +125,7 @@ extension Pollers {
 
 /// One poller's part of the report of a member that wedges its view.
 private struct WedgedLoop: Sendable {
-    let finals: [ShardFinal]
+    let receivedAtWedge: [ReceivedAtWedge]
     /// The groups whose state this node was given.
     let restored: [GroupID]
     let catalogue: CatalogueState

@@ -35,7 +35,9 @@ extension SendQueue {
     func enter(_ view: View, with replicas: [View.Member], isCanary: Bool) {
         state.withLock { state in
             (state.refusal, state.isCanary) = (nil, isCanary)
-            if state.replicas.map(\.incarnation) != replicas.map(\.incarnation) { state.unavailableMethods.refusedTimers = [:] }
+            if state.replicas.map(\.incarnation) != replicas.map(\.incarnation) {
+                state.unavailableMethods.refusedTimers = [:]
+            }
             (state.view, state.replicas) = (view.number, replicas)
         }
     }

@@ -29,7 +29,7 @@ final class SendQueue: Sendable {
     let region: SharedMemoryRegion
     let state: Mutex<State>
     /// True if the poller has been told that there is something to take. It changes under the lock.
-    private let isMarked = Atomic<Bool>(false)
+    private let isPollerTold = Atomic<Bool>(false)
 
     /// The task that waits for the outcome of a message.
     enum Caller {
@@ -54,7 +54,7 @@ final class SendQueue: Sendable {
         var waitersEver: UInt64 = 0
         var queries: [OutgoingQuery] = []
         /// The queries that take no position.
-        var unmarked: [OutgoingQuery] = []
+        var unordered: [OutgoingQuery] = []
         /// An answered reply, which is used again if its task has let go of it.
         var spare: PendingReply?
         var failure: LockstepError?
@@ -68,12 +68,12 @@ final class SendQueue: Sendable {
         var view: UInt64 = 0
         var isCanary = false
 
-        var isAwaited: Bool { !waiting.isEmpty || !queries.isEmpty || !unmarked.isEmpty || !carryover.isEmpty }
+        var isAwaited: Bool { !waiting.isEmpty || !queries.isEmpty || !unordered.isEmpty || !carryover.isEmpty }
 
         /// Takes the replies of the tasks that wait for room, and of the queries that the poller has not taken.
         mutating func takeUnsent() -> [PendingReply] {
-            defer { (waiting, queries, unmarked) = ([], [], []) }
-            return waiting.map(\.reply) + (queries + unmarked).map(\.reply)
+            defer { (waiting, queries, unordered) = ([], [], []) }
+            return waiting.map(\.reply) + (queries + unordered).map(\.reply)
         }
 
         /// A caller waits until then.
@@ -203,7 +203,9 @@ final class SendQueue: Sendable {
         _ = try commit(message, into: await waitForSpace(message.byteCount, upTo: 1, deadline: deadline), for: caller)
     }
 
-    private func commit(_ message: CallArguments, into space: RingSpace, for caller: Caller) throws(LockstepError) -> PendingReply {
+    private func commit(_ message: CallArguments, into space: RingSpace, for caller: Caller) throws(LockstepError)
+        -> PendingReply
+    {
         do {
             try message.withBytes(unavailableMethods.check)
         } catch {
@@ -238,8 +240,8 @@ final class SendQueue: Sendable {
         var isFirst = false
         let reply = try state.withLock { state throws(LockstepError) -> PendingReply? in
             guard let reply = try body(&state) else { return nil }
-            isFirst = !isMarked.load(ordering: .relaxed)
-            isMarked.store(true, ordering: .relaxed)
+            isFirst = !isPollerTold.load(ordering: .relaxed)
+            isPollerTold.store(true, ordering: .relaxed)
             return reply
         }
         if case .awaiting = caller, let reply, poller.turn(shard, until: reply) { return reply }
@@ -264,12 +266,12 @@ final class SendQueue: Sendable {
     func ask(_ query: OutgoingQuery) {
         let failure: LockstepError? = state.withLock { state in
             if let reason = state.failure ?? state.refusal { return reason }
-            if query.way != .marked { state.unmarked.append(query) } else if sends { state.queries.append(query) }
+            if query.way != .ordered { state.unordered.append(query) } else if sends { state.queries.append(query) }
             state.note(deadline: query.deadline)
             return nil
         }
         if let failure { return query.reply.fail(failure) }
-        guard query.way != .marked || sends else { return askMarkingElsewhere(query) }
+        guard query.way != .ordered || sends else { return askThroughCatalogue(query) }
         noteNews()
         // A replica asks again from inside a turn, where it must not begin another.
         if poller.isOnThread || !poller.turn(shard, until: query.reply) { poller.mark(shard) }
@@ -278,7 +280,7 @@ final class SendQueue: Sendable {
     /// Marks a query in the catalogue, where every member sends, for a member that does not send in the group. When the
     /// mark is delivered, all members have received it, so no view had begun without this member when it was sent.
     /// Every update acknowledged in the present view until then has been received here.
-    private func askMarkingElsewhere(_ query: OutgoingQuery) {
+    private func askThroughCatalogue(_ query: OutgoingQuery) {
         precondition(catalogue != nil, "every member sends in the catalogue")
         Task(executorPreference: PollerTasks(poller)) { [self] in
             let mark = PendingReply()
@@ -289,7 +291,7 @@ final class SendQueue: Sendable {
                 return query.reply.fail(error)
             }
             var query = query
-            query.way = .settled
+            query.way = .readIndex
             ask(query)
         }
     }
@@ -377,7 +379,7 @@ final class SendQueue: Sendable {
         poller.mark(shard)
     }
 
-    private func noteNews() { state.withLock { _ in isMarked.store(true, ordering: .relaxed) } }
+    private func noteNews() { state.withLock { _ in isPollerTold.store(true, ordering: .relaxed) } }
 
     /// Waits for the outcome of what was sent. On the poller's thread the task turns the shard first: see
     /// ``PollerLoop/turn(_:until:)``.
@@ -403,7 +405,7 @@ final class SendQueue: Sendable {
     // MARK: - On the poller
 
     /// True if there may be something to take.
-    var hasNews: Bool { isMarked.load(ordering: .relaxed) }
+    var hasNews: Bool { isPollerTold.load(ordering: .relaxed) }
 
     /// Takes the commits alone, so that they are pushed before any other work. An exchange must follow before they are delivered.
     func take(_ commits: inout [Commit]) { state.withLock { $0.ring?.claims.take(into: &commits) } }
@@ -414,11 +416,11 @@ final class SendQueue: Sendable {
     ) -> Bool {
         var served: [(PendingReply, RingSpace)] = []
         let isAwaited = state.withLock { state in
-            isMarked.store(false, ordering: .relaxed)
+            isPollerTold.store(false, ordering: .relaxed)
             state.ring?.claims.settle(progress)
             if state.isAwaited { serve(&state, &served) }
             callers.forgetAnswered(spare: &state.spare)
-            if !state.unmarked.isEmpty { takeUnmarked(&state, received, &own) }
+            if !state.unordered.isEmpty { takeUnordered(&state, received, &own) }
             state.ring?.take(into: &commits, callers)
             return state.isAwaited
         }
@@ -427,18 +429,18 @@ final class SendQueue: Sendable {
     }
 
     /// Takes the queries that need no message, where nothing else may be taken; true if a caller waits for something else.
-    func takeUnmarked(received: UInt64, own: inout OwnMessages) -> Bool {
+    func takeUnordered(received: UInt64, own: inout OwnMessages) -> Bool {
         state.withLock { state in
             callers.forgetAnswered(spare: &state.spare)
-            takeUnmarked(&state, received, &own)
+            takeUnordered(&state, received, &own)
             return look(state)
         }
     }
 
-    private func takeUnmarked(_ state: inout State, _ received: UInt64, _ own: inout OwnMessages) {
-        own.unmarked.add(state.unmarked, received: received)
-        callers.add(state.unmarked)
-        state.unmarked = []
+    private func takeUnordered(_ state: inout State, _ received: UInt64, _ own: inout OwnMessages) {
+        own.unordered.add(state.unordered, received: received)
+        callers.add(state.unordered)
+        state.unordered = []
     }
 
     /// True if a caller waits that the poller has taken.
@@ -457,7 +459,7 @@ final class SendQueue: Sendable {
     func look() -> Bool { state.withLock { look($0) } }
 
     private func look(_ state: borrowing State) -> Bool {
-        isMarked.store(false, ordering: .relaxed)
+        isPollerTold.store(false, ordering: .relaxed)
         return state.isAwaited || state.ring?.callers.isEmpty == false
     }
 
@@ -499,12 +501,14 @@ final class SendQueue: Sendable {
             func visit(_ reply: PendingReply, _ deadline: Int64, _ error: LockstepError) {
                 if deadline <= now { late.append((reply, error)) } else { earliest = min(earliest, deadline) }
             }
-            for waiting in callers.all + state.untaken + [.queries(state.queries + state.unmarked)] { waiting.forEachCaller(visit) }
+            for waiting in callers.all + state.untaken + [.queries(state.queries + state.unordered)] {
+                waiting.forEachCaller(visit)
+            }
             for waiter in state.waiting { visit(waiter.reply, waiter.deadline, noRoom) }
             let count = state.waiting.count
             state.waiting.removeAll { $0.deadline <= now }
             state.queries.removeAll { $0.deadline <= now }
-            state.unmarked.removeAll { $0.deadline <= now }
+            state.unordered.removeAll { $0.deadline <= now }
             state.earliestDeadline = earliest
             return state.waiting.count < count
         }

@@ -1,3 +1,4 @@
+import DequeModule
 import LockstepFabric
 import LockstepProtocol
 
@@ -12,7 +13,8 @@ extension ShardEngine {
             copies: part.copiesMessages, canary: part.canary, rules: rules, positionMax: positionMax
         )
         if part.mixesBuilds { core.beginScreening() }
-        let own = OwnMessages(member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, runningMark: core.runningMark)
+        let own = OwnMessages(
+            member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, runningMark: core.runningMark)
         let isWhole = part.isWhole || isRestored || !replica.hasState || !rules.contains(.transfer)
         if !isWhole, backlog == nil { backlog = Backlog() }
         active = ThreadBound(
@@ -71,15 +73,16 @@ extension ShardEngine {
     ///
     /// Also of a shard that has failed here: others have delivered what it had received, and a member that says nothing of a shard
     /// counts as one that has received nothing.
-    mutating func wedge(_ fabric: any Fabric) -> ShardFinal? {
+    mutating func wedge(_ fabric: any Fabric) -> ReceivedAtWedge? {
         guard let active else { return nil }
         active.value.mayChange = false
         // The final of a canary vouches for all messages that it has taken.
         if active.value.core.isAhead { replica.waitUntilIdle() }
         let (position, canary) = active.value.core.wedge()
         active.value.push(to: fabric)
-        return ShardFinal(
-            shard: active.value.part.bell, members: PeerSet(active.value.part.members.map(\.peer)), position: position,
+        return ReceivedAtWedge(
+            shard: active.value.part.shardID, members: PeerSet(active.value.part.members.map(\.peer)),
+            position: position,
             canary: canary)
     }
 
@@ -109,7 +112,7 @@ extension ShardEngine {
         try active.value.end(at: trim, replica, &backlog)
         if active.value.core.isCanary { active.value.showResults(of: replica) }
         queue.leaveView(dropped: try active.value.takeDropped(but: refused, queue))
-        for query in active.value.own.unmarked.takeAll() { queue.ask(query) }
+        for query in active.value.own.unordered.takeAll() { queue.ask(query) }
     }
 
     /// Fails the callers that wait for sent messages; the messages may still be delivered.
@@ -202,7 +205,9 @@ extension ShardEngine.Active {
     }
 
     /// Takes this node's messages behind the trim with their callers, and fails the update that a replica has refused.
-    fileprivate mutating func takeDropped(but refused: RefusedUpdate?, _ queue: SendQueue) throws(ProtocolError) -> Carryover {
+    fileprivate mutating func takeDropped(but refused: RefusedUpdate?, _ queue: SendQueue) throws(ProtocolError)
+        -> Carryover
+    {
         var (dropped, callers, number) = (Carryover(), queue.takeUndelivered(), own.delivered)
         do {
             try core.takeDropped { message in

@@ -51,8 +51,8 @@ struct ShardEngine: ~Copyable {
         var isSuspended: Bool
         /// True if a view could begin without any replica of this one: then nothing is delivered without a lease.
         let needsLease: Bool
-        /// The number that all members know the shard by, as far as a bell can tell it.
-        var bell: Int { min(part.bell, Bell.all) }
+        /// The number that all members know the shard by, as far as a doorbell can tell it.
+        var doorbell: Int { min(part.shardID, Doorbell.all) }
         var commits: [Commit] = []
         /// How many have waited at once for messages of this node.
         var mostWaiting = 0
@@ -179,7 +179,7 @@ struct ShardEngine: ~Copyable {
     mutating func endCalls(because error: LockstepError) {
         queue.close(because: error)
         for (_, waiting) in queue.takeUndelivered() { waiting.fail(because: error) }
-        for query in active?.value.own.unmarked.takeAll() ?? [] { query.reply.fail(error) }
+        for query in active?.value.own.unordered.takeAll() ?? [] { query.reply.fail(error) }
         active?.value.own.failUnconfirmed(.unknown(after: error))
         replica.stopEffects()
         refuseEarly(error)
@@ -203,7 +203,7 @@ struct ShardEngine: ~Copyable {
     /// Fails those whose deadline has passed, and does what is due.
     mutating func expire(at now: Int64, because reason: LockstepError) {
         queue.expire(at: now, reason)
-        active?.value.own.unmarked.forgetAnswered()
+        active?.value.own.unordered.forgetAnswered()
         if let due = effectsDue, due <= now { effectsDue = replica.driveEffects() }
     }
 
@@ -245,7 +245,7 @@ extension ShardEngine.Active {
             core.awaitNews(looks: looksForAnswers)
         } else if mustExchange {
             // Callers have deadlines, and the next view may begin after them.
-            hasWaiters = queue.takeUnmarked(received: core.received, own: &own)
+            hasWaiters = queue.takeUnordered(received: core.received, own: &own)
         }
         let hasSent = giveRounds(queue)
         core.observe()
@@ -266,8 +266,8 @@ extension ShardEngine.Active {
             hasDelivered = try deliver(to: replica, isLent)
         }
         var hasAnswered = false
-        if !own.unmarked.isEmpty, !isHeld {
-            if isLent, !own.unmarked.allSatisfy(replica.isShort) {
+        if !own.unordered.isEmpty, !isHeld {
+            if isLent, !own.unordered.allSatisfy(replica.isShort) {
                 isMoreLeft = true
             } else {
                 hasAnswered = answer(queue, replica)
@@ -314,13 +314,13 @@ extension ShardEngine.Active {
 
     /// Answers the queries that see now what they have to; false if there were none.
     private mutating func answer(_ queue: SendQueue, _ replica: any Replica) -> Bool {
-        let ready = own.unmarked.take(below: core.delivered)
+        let ready = own.unordered.take(below: core.delivered)
         guard !ready.isEmpty else { return false }
         // After what they wait for: a lease may have ended meanwhile.
         let holdsLease = mayChange && queue.poller.lease.holds
         replica.answer(ready.filter { holdsLease || $0.way != .leased })
         for var query in ready where !holdsLease && query.way == .leased {
-            query.way = .marked
+            query.way = .ordered
             queue.ask(query)
         }
         return true
@@ -348,7 +348,7 @@ extension ShardEngine.Active {
         case .progress: isNews = false
         case .news: isNews = true
         }
-        fabric.notify(others, of: bell, on: partition) { isNews || core.completesStability() }
+        fabric.notify(others, of: doorbell, on: partition) { isNews || core.completesStability() }
         return true
     }
 }

@@ -4,8 +4,8 @@ import LockstepFabric
 struct ShardTable {
     /// By the shards' numbers on this node.
     private(set) var engines: [ThreadBound<ShardEngine>?] = []
-    /// The shard of each bell, for those that are active here.
-    private var shardOfBell: [Int?] = []
+    /// The index of each active shard, by its ID.
+    private var shardOfID: [Int?] = []
     /// The shards that the next turn has to visit.
     private(set) var changed = ShardSet()
     /// The shards that the current turn visits.
@@ -27,30 +27,30 @@ struct ShardTable {
 
     mutating func remove(_ shard: Int) { engines[shard] = nil }
 
-    /// From now on a bell means this shard.
-    mutating func connect(_ bell: Int, to shard: Int) {
-        while shardOfBell.count <= bell { shardOfBell.append(nil) }
-        shardOfBell[bell] = shard
+    /// From now on a doorbell means this shard.
+    mutating func connect(_ shardID: Int, to shard: Int) {
+        while shardOfID.count <= shardID { shardOfID.append(nil) }
+        shardOfID[shardID] = shard
     }
 
     mutating func noteChanged(_ shard: Int) { changed.insert(shard) }
 
     mutating func noteAwaited(_ shard: Int) { awaited.insert(shard) }
 
-    /// A bell was rung by another member.
-    mutating func noteBell(_ bell: Int) {
-        if bell == Bell.all {
-            noteAllBells()
-        } else if let shard = shard(of: bell) {
+    /// A doorbell was rung by another member.
+    mutating func noteDoorbell(_ shardID: Int) {
+        if shardID == Doorbell.all {
+            noteAllDoorbells()
+        } else if let shard = shard(of: shardID) {
             changed.insert(shard)
         }
     }
 
-    /// The shard that a bell means, if it is active here.
-    func shard(of bell: Int) -> Int? { shardOfBell.indices.contains(bell) ? shardOfBell[bell] : nil }
+    /// The shard that a doorbell means, if it is active here.
+    func shard(of shardID: Int) -> Int? { shardOfID.indices.contains(shardID) ? shardOfID[shardID] : nil }
 
-    mutating func noteAllBells() {
-        for case .some(let shard) in shardOfBell { changed.insert(shard) }
+    mutating func noteAllDoorbells() {
+        for case .some(let shard) in shardOfID { changed.insert(shard) }
     }
 
     /// Clears the set of changed shards, which the caller handles itself.

@@ -94,7 +94,11 @@ final class WaitingCallers: @unchecked Sendable {
             delivered -= 1
             switch sent.removeFirst().waiting {
             case .reply(let reply):
-                if !reply.isAnswered { others.append(.reply(reply)) } else if spare == nil, reply.isPlain { spare = reply }
+                if !reply.isAnswered {
+                    others.append(.reply(reply))
+                } else if spare == nil, reply.isPlain {
+                    spare = reply
+                }
             case .queries(let queries):
                 others.append(.queries(queries))
             }

@@ -9,7 +9,8 @@ extension Membership {
     /// - Parameter feed: The views of the node's earlier incarnations, if it had any.
     /// - Throws: ``Candidacy/TryAgain`` if it has to be tried again, with new resources.
     static func join(
-        _ configuration: NodeConfiguration, _ resources: NodeResources, feed: ViewFeed? = nil, deadline: Int64, logger: Logger
+        _ configuration: NodeConfiguration, _ resources: NodeResources, feed: ViewFeed? = nil, deadline: Int64,
+        logger: Logger
     ) async throws -> Membership {
         let inbox = MeshInbox()
         let rendezvous = try await meet(configuration, resources.region, inbox, deadline: deadline, logger)
@@ -47,7 +48,8 @@ extension Membership {
         for member in machine.view.members where member != me {
             guard let mirror = inbox.mirror(of: member.incarnation) else {
                 throw LockstepError(
-                    .joinTimedOut, "The node \"\(member.name)\" died while the first view was formed. Start it again, and this one.")
+                    .joinTimedOut,
+                    "The node \"\(member.name)\" died while the first view was formed. Start it again, and this one.")
             }
             connect(member, mirror)
         }
@@ -70,7 +72,8 @@ extension Membership {
     )
 
     private static func meet(
-        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ inbox: MeshInbox, deadline: Int64, _ logger: Logger
+        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ inbox: MeshInbox, deadline: Int64,
+        _ logger: Logger
     ) async throws -> Rendezvous {
         var request = RendezvousRequest(
             cluster: configuration.cluster, name: configuration.name, expected: configuration.expecting,

@@ -104,7 +104,8 @@ extension Membership {
             guard let record = places[peer] else { continue }
             machine.noteStarved(peer, incarnation: record.incarnation)
             guard !former.contains(peer) else { continue }
-            logger.info("a member is silent because its host has no processor for it", metadata: ["member": "\(record.name)"])
+            logger.info(
+                "a member is silent because its host has no processor for it", metadata: ["member": "\(record.name)"])
         }
     }
 
@@ -145,7 +146,9 @@ extension Membership {
     /// then their rows do not show it.
     func askForLaterViews() async throws {
         while let installed, ending == nil {
-            for member in installed.members where member != me { rendezvous.mesh.send(.whichView, to: member.incarnation) }
+            for member in installed.members where member != me {
+                rendezvous.mesh.send(.whichView, to: member.incarnation)
+            }
             try await sleep(for: .milliseconds(100))
         }
     }

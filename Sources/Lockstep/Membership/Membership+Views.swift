@@ -30,12 +30,14 @@ extension Membership {
         for range in ranges { fabric.push(range, to: peers) }
         // A heartbeat wakes no peer: a sleeping peer reads it soon enough.
         guard ranges.contains(where: { $0 != resources.layout.pulse }) else { return fabric.flush(peers) }
-        fabric.notify(peers, of: Bell.all) { true }
+        fabric.notify(peers, of: Doorbell.all) { true }
     }
 
     private func log(_ level: Logger.Level, _ message: Logger.Message, naming peers: PeerSet) {
         let names = peers.compactMap { places[$0]?.name }.sorted()
-        if !names.isEmpty { logger.log(level: level, message, metadata: ["members": "\(names.joined(separator: ", "))"]) }
+        if !names.isEmpty {
+            logger.log(level: level, message, metadata: ["members": "\(names.joined(separator: ", "))"])
+        }
     }
 
     private func noteMajority(_ isHeard: Bool) {
@@ -103,20 +105,24 @@ extension Membership {
         joined.succeed(())
     }
 
-    private func startPollers(in view: View, _ memories: [Peer: any PeerMemory], hasCatalogue: Bool) throws(LockstepError) {
+    private func startPollers(in view: View, _ memories: [Peer: any PeerMemory], hasCatalogue: Bool)
+        throws(LockstepError)
+    {
         let pollers = resources.pollers
         do {
             for poller in pollers.all {
-                let fabric = NodeFabric(own: resources.region, me: me.peer, memories: memories, channel: .poller(poller.index))
-        try poller.start(on: fabric) { [self] poller, fabric in
-            let isFirst = poller === pollers.first
-            return PollerLoop(
-                poller: poller, fabric: fabric, view: view,
-                catalogue: isFirst
-                    ? Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: logger) : nil,
-                catalogueQueue: resources.catalogueQueue, others: isFirst ? pollers.others : [], membership: self
-            )
-        }
+                let fabric = NodeFabric(
+                    own: resources.region, me: me.peer, memories: memories, channel: .poller(poller.index))
+                try poller.start(on: fabric) { [self] poller, fabric in
+                    let isFirst = poller === pollers.first
+                    return PollerLoop(
+                        poller: poller, fabric: fabric, view: view,
+                        catalogue: isFirst
+                            ? Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: logger) : nil,
+                        catalogueQueue: resources.catalogueQueue, others: isFirst ? pollers.others : [],
+                        membership: self
+                    )
+                }
             }
         } catch {
             // Some may run already.
@@ -155,7 +161,9 @@ extension Membership: MembershipPort {
 
     nonisolated func transfer(to shard: Int) -> StateProgress? { exchange.progress(of: shard) }
 
-    nonisolated func noteRestored(group: Int, in view: UInt64) { tell { $0.machine.noteRestored(group: group, in: view) } }
+    nonisolated func noteRestored(group: Int, in view: UInt64) {
+        tell { $0.machine.noteRestored(group: group, in: view) }
+    }
 
     nonisolated func noteLeaving(_ mayLeave: Bool) {
         tell {

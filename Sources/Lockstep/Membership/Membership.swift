@@ -60,7 +60,9 @@ public actor Membership {
     var followers: [Peer: UInt64] = [:]
 
     /// The counts of this node's requests to its RDMA device; nil if it has opened none.
-    package nonisolated var rdmaCounts: NodeStatus.RDMA? { rendezvous.network?.rdma.device.flatMap { NodeStatus.RDMA($0) } }
+    package nonisolated var rdmaCounts: NodeStatus.RDMA? {
+        rendezvous.network?.rdma.device.flatMap { NodeStatus.RDMA($0) }
+    }
 
     // MARK: - Leaving
 
@@ -91,7 +93,8 @@ public actor Membership {
         thread = MembershipThread(waker: resources.region.waker(of: .membership))
         fabric = NodeFabric(own: resources.region, me: me.peer, channel: .membership)
         machine = MembershipMachine(
-            me: me, view: view, region: resources.region.region, layout: resources.layout, settings: configuration.membershipSettings, now: now())
+            me: me, view: view, region: resources.region.region, layout: resources.layout,
+            settings: configuration.membershipSettings, now: now())
         resources.calls.begin(over: rendezvous.mesh)
         do {
             try thread.start { self.assumeIsolated { $0.run() } }

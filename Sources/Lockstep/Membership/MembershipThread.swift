@@ -26,11 +26,11 @@ final class MembershipThread: SerialExecutor {
     /// Starts the thread with a loop, which calls ``runJobs()`` before each sleep.
     func start(_ loop: @escaping @Sendable () -> Void) throws(ThreadError) {
         _ = try BlockingThread(name: Self.name) { [self] in
-                // The thread runs for microseconds and then sleeps. On busy cores it should not wait behind threads
-                // that run longer: a dying process holds its core for milliseconds. A real-time priority would do more,
-                // but starves all other threads on a host with hardly any processor left: the updates that the
-                // heartbeats vouch for then stall. A kernel without slices does without.
-                _ = lockstep_slice(Self.slice)
+            // The thread runs for microseconds and then sleeps. On busy cores it should not wait behind threads
+            // that run longer: a dying process holds its core for milliseconds. A real-time priority would do more,
+            // but starves all other threads on a host with hardly any processor left: the updates that the
+            // heartbeats vouch for then stall. A kernel without slices does without.
+            _ = lockstep_slice(Self.slice)
             thread.store(currentThread(), ordering: .relaxed)
             loop()
             drain()

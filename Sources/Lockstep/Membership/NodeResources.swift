@@ -29,7 +29,8 @@ struct NodeResources: Sendable {
         }
         pollers = Pollers(region, homes: homes)
         catalogueQueue = SendQueue(
-            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize, poller: pollers.first, region: region)
+            group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
+            poller: pollers.first, region: region)
         calls = MemberCalls(pollers: pollers)
     }
 }

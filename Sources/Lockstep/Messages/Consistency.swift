@@ -21,11 +21,11 @@ public enum Consistency: Sendable, Hashable {
 /// How a query comes to see what it has to.
 enum QueryWay: Sendable {
     /// A message without payload marks its place in the order of the shard.
-    case marked
+    case ordered
     /// The query waits for the delivery of all messages that this member has received. That alone does not show that
     /// the other members have not gone on without it.
-    case settled
-    /// Like `settled`, and the member must hold a lease when the query is answered.
+    case readIndex
+    /// Like `readIndex`, and the member must hold a lease when the query is answered.
     case leased
     /// It sees what is there.
     case local
@@ -34,7 +34,7 @@ enum QueryWay: Sendable {
 extension Consistency {
     var way: QueryWay {
         switch self {
-        case .linearizable: .marked
+        case .linearizable: .ordered
         case .leased: .leased
         case .local: .local
         }

@@ -93,7 +93,7 @@ struct MemberCallBytes: Hashable, Sendable {
         ControlLimit.payloadBytesMax - headSize - group.name.utf8.count
     }
 
-    private static let ways: [QueryWay] = [.marked, .leased, .local]
+    private static let ways: [QueryWay] = [.ordered, .leased, .local]
 }
 
 /// The bytes of what comes back: a byte that says whether the call was answered, and then the answer as a message

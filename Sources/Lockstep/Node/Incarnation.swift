@@ -44,9 +44,11 @@ final class Incarnation: Sendable {
         _ configuration: NodeConfiguration, _ feed: ViewFeed?, deadline: Int64, _ logger: Logger
     ) async throws -> Incarnation {
         let resources = try NodeResources(configuration)
-        let membership = try await Membership.join(configuration, resources, feed: feed, deadline: deadline, logger: logger)
+        let membership = try await Membership.join(
+            configuration, resources, feed: feed, deadline: deadline, logger: logger)
         let registry = GroupRegistry(
-            pollers: resources.pollers, region: resources.region, catalogueQueue: resources.catalogueQueue, calls: resources.calls, view: { membership.view },
+            pollers: resources.pollers, region: resources.region, catalogueQueue: resources.catalogueQueue,
+            calls: resources.calls, view: { membership.view },
             configuration: configuration, logger: logger
         )
         let incarnation = Incarnation(membership, registry, cluster: configuration.cluster, logger)
@@ -73,7 +75,8 @@ final class Incarnation: Sendable {
     private func serveClients(_ configuration: NodeConfiguration) {
         do {
             let server = try ClientServer(
-                configuration, registry, membership.views, comingIn: membership.rendezvous.network?.endpoint.clients, logger: logger)
+                configuration, registry, membership.views, comingIn: membership.rendezvous.network?.endpoint.clients,
+                logger: logger)
             clientServer.withLock { $0 = server }
         } catch {
             logger.warning("clients cannot call this node", metadata: ["reason": "\(error)"])
@@ -87,7 +90,8 @@ final class Incarnation: Sendable {
     /// How the node stands.
     func status() async throws -> NodeStatus {
         try await registry.status(
-            ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts, link: { membership.inbox.link(to: $0.incarnation) })
+            ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts,
+            link: { membership.inbox.link(to: $0.incarnation) })
     }
 
     /// The reason why the node is out of its cluster, if it was not asked to leave.

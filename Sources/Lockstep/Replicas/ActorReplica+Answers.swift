@@ -29,7 +29,9 @@ extension ActorReplica {
         let call = CallArguments(message: bytes)
         do {
             guard try queue.trySend(call, for: .none) == nil else { return }
-            Task(executorPreference: PollerTasks(queue.poller)) { [queue] in try await queue.send(call, nil, deadline: .max) }
+            Task(executorPreference: PollerTasks(queue.poller)) { [queue] in
+                try await queue.send(call, nil, deadline: .max)
+            }
         } catch {
             // The view is over, as it is where the asker waits.
         }

@@ -92,7 +92,7 @@ struct BenchmarkWords {
     }
 
     /// Wakes those of the peers that sleep.
-    func wake(_ peers: PeerSet) { fabric.notify(peers, of: Bell.all) { true } }
+    func wake(_ peers: PeerSet) { fabric.notify(peers, of: Doorbell.all) { true } }
 
     /// Sleeps until a condition holds; the member that makes it true wakes this one.
     func sleep(until isSo: () -> Bool) {

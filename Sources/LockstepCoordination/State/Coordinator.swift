@@ -66,8 +66,8 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     /// How many hold something, and how many wait for it.
     @Query
-    distributed func standing(at key: String) -> Standing {
-        Standing(holders: gates[key]?.holds.count ?? 0, waiting: gates[key]?.waitingCount ?? 0)
+    distributed func occupancy(at key: String) -> Occupancy {
+        Occupancy(holders: gates[key]?.holds.count ?? 0, waiting: gates[key]?.waitingCount ?? 0)
     }
 
     /// How many wait at a barrier.

@@ -71,7 +71,7 @@ struct Gate: Codable, Sendable, Equatable {
 }
 
 /// How many hold something, and how many wait for it.
-struct Standing: Codable, Sendable, Equatable {
+struct Occupancy: Codable, Sendable, Equatable {
     let holders: Int
     let waiting: Int
 }

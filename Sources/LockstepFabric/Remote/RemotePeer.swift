@@ -6,16 +6,16 @@ struct RemotePeer {
     let partitions: PartitionShare
     private let own: Region
     private let mirror: Mirror
-    /// Where my bells for the peer lie in my region, and where its bells for me lie in its own.
-    private let (bells, theirBells): (RemoteBells, RemoteBells)
+    /// Where my doorbells for the peer lie in my region, and where its doorbells for me lie in its own.
+    private let (doorbells, theirDoorbells): (RemoteDoorbells, RemoteDoorbells)
     private var rung: UInt64 = 0
     private var taken: UInt64 = 0
-    /// The last bell that I rang.
+    /// The last doorbell that I rang.
     private var lastRung: Int?
     /// True if something was pushed since the last flush.
     private var hasPushed = false
-    /// The last bell that the peer rang: it rings no other for the same.
-    private(set) var standingBell: Int?
+    /// The last doorbell that the peer rang: it rings no other for the same.
+    private(set) var watchedDoorbell: Int?
 
     init(peer: Peer, memory: any RemoteMemory, channel: FabricChannel, own: SharedMemoryRegion, me: Peer) {
         self.peer = peer
@@ -24,8 +24,8 @@ struct RemotePeer {
         mirror = memory.mirror
         link = memory.open(channel, from: own)
         partitions = PartitionShare(of: channel, own.pollers, memory.pollers)
-        bells = RemoteBells(channel, for: peer)
-        theirBells = RemoteBells(channel, for: me)
+        doorbells = RemoteDoorbells(channel, for: peer)
+        theirDoorbells = RemoteDoorbells(channel, for: me)
     }
 
     /// True if it is one of these, and has the partition.
@@ -44,34 +44,34 @@ struct RemotePeer {
         hasPushed = false
     }
 
-    /// Rings a bell behind what was pushed, and sends it all. Whether the peer sleeps is not known here.
-    mutating func ring(_ bell: Int) {
-        if !hasPushed || bell != lastRung || bell == Bell.all {
+    /// Rings a doorbell behind what was pushed, and sends it all. Whether the peer sleeps is not known here.
+    mutating func ring(_ doorbell: Int) {
+        if !hasPushed || doorbell != lastRung || doorbell == Doorbell.all {
             rung += 1
-            let offset = bells.offset(rung)
-            own.storeReleasing(Bell.pack(rung, bell), at: offset)
+            let offset = doorbells.offset(rung)
+            own.storeReleasing(Doorbell.pack(rung, doorbell), at: offset)
             link.push(offset..<offset + 8)
-            lastRung = bell
+            lastRung = doorbell
         }
         link.flush(waking: true)
         hasPushed = false
     }
 
-    /// The next bell of the peer, ``Bell/all`` if some have been missed, nil if there is none.
-    mutating func takeBell() -> Int? {
+    /// The next doorbell of the peer, ``Doorbell/all`` if some have been missed, nil if there is none.
+    mutating func takeDoorbell() -> Int? {
         let next = taken + 1
-        let word = mirror.loadAcquiring(theirBells.offset(next))
-        let count = Bell.count(word)
+        let word = mirror.loadAcquiring(theirDoorbells.offset(next))
+        let count = Doorbell.count(word)
         guard count >= next else { return nil }
         taken = count
-        // Of a bell that was missed this is a later one, and in the end the last.
-        standingBell = Bell.number(word)
-        return count == next ? Bell.number(word) : Bell.all
+        // Of a doorbell that was missed this is a later one, and in the end the last.
+        watchedDoorbell = Doorbell.number(word)
+        return count == next ? Doorbell.number(word) : Doorbell.all
     }
 }
 
-/// The place of the bells for one peer on another host, who sees only those that it is sent.
-struct RemoteBells {
+/// The place of the doorbells for one peer on another host, who sees only those that it is sent.
+struct RemoteDoorbells {
     static let countMax = 16
     /// For all peers of a channel.
     static let size = Peer.countMax * countMax * 8
@@ -79,8 +79,8 @@ struct RemoteBells {
     private let start: Int
 
     init(_ channel: FabricChannel, for peer: Peer) {
-        start = channel.remoteBellsOffset + peer.index * RemoteBells.countMax * 8
+        start = channel.remoteDoorbellsOffset + peer.index * RemoteDoorbells.countMax * 8
     }
 
-    func offset(_ count: UInt64) -> Int { start + Int(count % UInt64(RemoteBells.countMax)) * 8 }
+    func offset(_ count: UInt64) -> Int { start + Int(count % UInt64(RemoteDoorbells.countMax)) * 8 }
 }

@@ -21,7 +21,7 @@ enum SharedMemoryLayout {
         FabricChannel.all(pollers: PollerPartition.count).map { $0.offset + FabricChannel.size }.max() ?? 0
 }
 
-/// A user of the fabric on a node. Each channel has its own words for parking and waking, and its own bells.
+/// A user of the fabric on a node. Each channel has its own words for parking and waking, and its own doorbells.
 package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
     /// Its place among the channels of a node.
     package let number: Int
@@ -60,9 +60,9 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    static let size = remoteBellsPlace + RemoteBells.size
-    private static let bellsPlace = 128 + Peer.countMax * 64
-    private static let remoteBellsPlace = bellsPlace + Bell.countMax * 8
+    static let size = remoteDoorbellsPlace + RemoteDoorbells.size
+    private static let doorbellsPlace = 128 + Peer.countMax * 64
+    private static let remoteDoorbellsPlace = doorbellsPlace + Doorbell.countMax * 8
 
     var offset: Int { 4096 + number * FabricChannel.size }
 
@@ -74,16 +74,16 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
     var ownWakeOffset: Int { offset + 64 }
     /// Raised when a peer that sleeps is woken; each in a cache line of its own.
     func wakeOffset(for peer: Peer) -> Int { offset + 128 + peer.index * 64 }
-    /// The place of a bell that this node has rung, in a ring of ``Bell/countMax`` words.
-    func bellOffset(_ count: UInt64) -> Int {
-        offset + FabricChannel.bellsPlace + Int(count % UInt64(Bell.countMax)) * 8
+    /// The place of a doorbell that this node has rung, in a ring of ``Doorbell/countMax`` words.
+    func doorbellOffset(_ count: UInt64) -> Int {
+        offset + FabricChannel.doorbellsPlace + Int(count % UInt64(Doorbell.countMax)) * 8
     }
-    /// Bells for peers on other hosts, each of whom has its own.
-    var remoteBellsOffset: Int { offset + FabricChannel.remoteBellsPlace }
+    /// Doorbells for peers on other hosts, each of whom has its own.
+    var remoteDoorbellsOffset: Int { offset + FabricChannel.remoteDoorbellsPlace }
 }
 
-/// A bell that was rung, in a word: how many had been before it, over its number.
-extension Bell {
+/// A doorbell that was rung, in a word: how many had been before it, over its number.
+extension Doorbell {
     /// As many are remembered; who comes later looks at everything.
     static let countMax = 1024
 

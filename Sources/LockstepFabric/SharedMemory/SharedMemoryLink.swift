@@ -8,8 +8,8 @@ struct SharedMemoryLink {
     private let coreOffset: Int
     /// The word of mine on which the peer sleeps.
     private let word: FutexWord
-    /// The bells of the peer that have been taken.
-    private var bellsTaken: UInt64 = 0
+    /// The doorbells of the peer that have been taken.
+    private var doorbellsTaken: UInt64 = 0
 
     init(peer: Peer, memory: SharedMemoryMirror, channel: FabricChannel, own: SharedMemoryRegion) {
         self.peer = peer
@@ -45,13 +45,13 @@ struct SharedMemoryLink {
         word.wake()
     }
 
-    /// The next bell of the peer, ``Bell/all`` if some have been missed, nil if there is none.
-    mutating func takeBell() -> Int? {
-        let next = bellsTaken + 1
-        let word = memory.mirror.loadAcquiring(channel.bellOffset(next))
-        let count = Bell.count(word)
+    /// The next doorbell of the peer, ``Doorbell/all`` if some have been missed, nil if there is none.
+    mutating func takeDoorbell() -> Int? {
+        let next = doorbellsTaken + 1
+        let word = memory.mirror.loadAcquiring(channel.doorbellOffset(next))
+        let count = Doorbell.count(word)
         guard count >= next else { return nil }
-        bellsTaken = count
-        return count == next ? Bell.number(word) : Bell.all
+        doorbellsTaken = count
+        return count == next ? Doorbell.number(word) : Doorbell.all
     }
 }

@@ -22,9 +22,9 @@ extension MembershipMachine {
         guard let reports = reports(of: compatible) else { return nil }
         note(awaited: holders(of: reports, missingIn: compatible))
         guard awaitedHolders.isEmpty else { return nil }
-        let finals = reports.mapValues(\.finals)
+        let receivedAtWedge = reports.mapValues(\.receivedAtWedge)
         var leavers = leavers(among: compatible)
-        leavers = leavers.subtracting(lastReplicas(in: finals, of: compatible, leavers))
+        leavers = leavers.subtracting(lastReplicas(in: receivedAtWedge, of: compatible, leavers))
         // It stays once more if too few have the state that it takes with it.
         if surplus(of: compatible.filter({ !leavers.contains($0.peer) })) <= 0 { leavers = PeerSet() }
         let survivors = compatible.filter { !leavers.contains($0.peer) }
@@ -33,7 +33,7 @@ extension MembershipMachine {
         let dead = PeerSet(bits: compatible.reduce(0) { $0 | (row(of: $1)?.dead.bits ?? 0) })
         var decision = Decision(
             survivors: peers, leavers: leavers, holders: PeerSet(holders(survivors)), dead: dead.subtracting(peers),
-            time: hostTime, trims: trims(of: peers, finals))
+            time: hostTime, trims: trims(of: peers, receivedAtWedge))
         for newcomer in newcomers(besides: survivors) {
             decision.newcomers.append(newcomer)
             if decision.words.count > layout.capacity { decision.newcomers.removeLast() }
@@ -54,11 +54,11 @@ extension MembershipMachine {
     /// Those who leave with the last of a shard that is known, though not all of its members leave: who is missing may
     /// go on to deliver without a lease, since no view begins without a member of the shard.
     private func lastReplicas(
-        in finals: [Peer: [ShardFinal]], of compatible: [MemberRecord], _ leavers: PeerSet
+        in receivedAtWedge: [Peer: [ReceivedAtWedge]], of compatible: [MemberRecord], _ leavers: PeerSet
     ) -> PeerSet {
         let peers = PeerSet(compatible.map(\.peer))
         let survivors = peers.subtracting(leavers)
-        let lasting = finals.values.joined().map(\.members).filter { members in
+        let lasting = receivedAtWedge.values.joined().map(\.members).filter { members in
             members.intersection(survivors).isEmpty && !members.subtracting(peers).isEmpty
         }
         return lasting.reduce(PeerSet()) { $0.union($1) }.intersection(leavers)
@@ -192,15 +192,15 @@ extension MembershipMachine {
     /// `received` of all members, so no member has delivered more than any final.
     ///
     /// With a canary it is the greatest final: no member has run more than the canary had survived.
-    private func trims(of survivors: PeerSet, _ finals: [Peer: [ShardFinal]]) -> [Decision.Trim] {
-        var known: [Int: [Peer: ShardFinal]] = [:]
-        for (peer, finals) in finals {
-            for final in finals { known[final.shard, default: [:]][peer] = final }
+    private func trims(of survivors: PeerSet, _ receivedAtWedge: [Peer: [ReceivedAtWedge]]) -> [Decision.Trim] {
+        var known: [Int: [Peer: ReceivedAtWedge]] = [:]
+        for (peer, receivedAtWedge) in receivedAtWedge {
+            for final in receivedAtWedge { known[final.shard, default: [:]][peer] = final }
         }
-        return known.sorted { $0.key < $1.key }.compactMap { shard, finals in
-            guard let final = survivors.lazy.compactMap({ finals[$0] }).first else { return nil }
-            if final.canary != .none { return trim(of: shard, Array(finals.values)) }
-            let positions = final.members.intersection(survivors).map { finals[$0]?.position ?? 0 }
+        return known.sorted { $0.key < $1.key }.compactMap { shard, receivedAtWedge in
+            guard let final = survivors.lazy.compactMap({ receivedAtWedge[$0] }).first else { return nil }
+            if final.canary != .none { return trim(of: shard, Array(receivedAtWedge.values)) }
+            let positions = final.members.intersection(survivors).map { receivedAtWedge[$0]?.position ?? 0 }
             let trim = rules.contains(.trim) ? positions.min() : positions.max()
             return Decision.Trim(shard: shard, position: trim ?? 0)
         }
@@ -208,11 +208,11 @@ extension MembershipMachine {
 
     /// Returns the trim of a shard with a canary. If the canary has wedged, too, no message is left out: it has survived the message
     /// that others saw it begin, or has not run it.
-    private func trim(of shard: Int, _ finals: [ShardFinal]) -> Decision.Trim {
-        let position = finals.map(\.position).max() ?? 0
-        let isLost = !finals.contains { $0.canary == .itself }
+    private func trim(of shard: Int, _ receivedAtWedge: [ReceivedAtWedge]) -> Decision.Trim {
+        let position = receivedAtWedge.map(\.position).max() ?? 0
+        let isLost = !receivedAtWedge.contains { $0.canary == .itself }
         return Decision.Trim(
             shard: shard, position: position,
-            skipsNext: isLost && finals.contains { $0.position == position && $0.canary == .running })
+            skipsNext: isLost && receivedAtWedge.contains { $0.position == position && $0.canary == .running })
     }
 }

@@ -1,7 +1,7 @@
 import LockstepFabric
 
 /// How far a member got in a shard of a view that it has wedged. That never changes again.
-package struct ShardFinal: Hashable, Sendable {
+package struct ReceivedAtWedge: Hashable, Sendable {
     package let shard: Int
     /// All members of the shard in that view.
     package let members: PeerSet
@@ -41,11 +41,13 @@ package struct StateHolders: Hashable, Sendable {
 
 /// The report of a member that has wedged a view.
 package struct WedgeReport: Hashable, Sendable {
-    package var finals: [ShardFinal]
+    package var receivedAtWedge: [ReceivedAtWedge]
     /// For each group whose state not every voting member has.
     package var holders: [StateHolders]
 
-    package init(finals: [ShardFinal], holders: [StateHolders] = []) { (self.finals, self.holders) = (finals, holders) }
+    package init(receivedAtWedge: [ReceivedAtWedge], holders: [StateHolders] = []) {
+        (self.receivedAtWedge, self.holders) = (receivedAtWedge, holders)
+    }
 
     // MARK: - Words
 
@@ -55,11 +57,13 @@ package struct WedgeReport: Hashable, Sendable {
     /// The shards of the same members stand together, and so do the groups of the same holders: a word for each shard, and one for four
     /// groups.
     var words: [UInt64] {
-        let shards = Dictionary(grouping: finals, by: \.members).sorted { $0.key.bits < $1.key.bits }
+        let shards = Dictionary(grouping: receivedAtWedge, by: \.members).sorted { $0.key.bits < $1.key.bits }
         var words = [UInt64(shards.count)]
-        for (members, finals) in shards {
-            words += [members.bits, UInt64(finals.count)]
-            words += finals.map { ShardWord(shard: $0.shard, position: $0.position, mark: $0.canary.rawValue).word }
+        for (members, receivedAtWedge) in shards {
+            words += [members.bits, UInt64(receivedAtWedge.count)]
+            words += receivedAtWedge.map {
+                ShardWord(shard: $0.shard, position: $0.position, mark: $0.canary.rawValue).word
+            }
         }
         let groups = Dictionary(grouping: holders) { [$0.known.bits, $0.possible.bits] }
         for (sets, holders) in groups.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
@@ -74,7 +78,7 @@ package struct WedgeReport: Hashable, Sendable {
 
     /// Nil if no correct peer writes such words.
     init?(words: [UInt64]) {
-        (finals, holders) = ([], [])
+        (receivedAtWedge, holders) = ([], [])
         var rest = words[...]
         guard let count = rest.popFirst(), count <= UInt64(words.count) else { return nil }
         for _ in 0..<count {
@@ -83,9 +87,9 @@ package struct WedgeReport: Hashable, Sendable {
             }
             for word in rest.prefix(Int(count)) {
                 let word = ShardWord(word: word)
-                guard let canary = ShardFinal.Canary(rawValue: word.mark) else { return nil }
-                finals.append(
-                    ShardFinal(
+                guard let canary = ReceivedAtWedge.Canary(rawValue: word.mark) else { return nil }
+                receivedAtWedge.append(
+                    ReceivedAtWedge(
                         shard: word.shard, members: PeerSet(bits: members), position: word.position, canary: canary))
             }
             rest = rest.dropFirst(Int(count))

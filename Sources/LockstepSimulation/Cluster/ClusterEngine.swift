@@ -233,7 +233,7 @@ final class ClusterEngine: @unchecked Sendable {
             held: Set(groups.filter(member.has)))
     }
 
-    func ring(_ bell: Int, waking wakes: Bool) { fabric?.ring(bell, waking: wakes) }
+    func ring(_ doorbell: Int, waking wakes: Bool) { fabric?.ring(doorbell, waking: wakes) }
 
     // MARK: - Other nodes
 

@@ -5,7 +5,7 @@ import LockstepProtocol
 final class ClusterFabric: Fabric {
     private unowned let process: ClusterProcess
     private var peers: [Peer: ClusterProcess] = [:]
-    private var bells: [Int] = []
+    private var doorbells: [Int] = []
     private(set) var isParked = false
     /// The end of the poller's sleep, by the node's clock; nil if only a peer or another thread ends it.
     private(set) var deadline: Int64?
@@ -30,15 +30,15 @@ final class ClusterFabric: Fabric {
         process.push(range, over: process.dataChannels(to: peers))
     }
 
-    func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
+    func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
         let wakes = process.world.sharesMemory ? isNeeded() : true
-        for channel in process.dataChannels(to: peers) { channel.ring(bell, waking: wakes, from: process) }
+        for channel in process.dataChannels(to: peers) { channel.ring(doorbell, waking: wakes, from: process) }
     }
 
-    func takeBells(_ body: (Int) -> Void) {
-        let rung = bells
-        bells = []
-        for bell in rung { body(bell) }
+    func takeDoorbells(_ body: (Int) -> Void) {
+        let rung = doorbells
+        doorbells = []
+        for doorbell in rung { body(doorbell) }
     }
 
     func park(until deadline: @autoclosure () -> Int64?, unless hasWork: () -> Bool) {
@@ -47,9 +47,9 @@ final class ClusterFabric: Fabric {
         self.deadline = deadline()
     }
 
-    /// A peer has rung a bell.
-    func ring(_ bell: Int, waking wakes: Bool) {
-        bells.append(bell)
+    /// A peer has rung a doorbell.
+    func ring(_ doorbell: Int, waking wakes: Bool) {
+        doorbells.append(doorbell)
         if wakes { wake() }
     }
 

@@ -15,7 +15,7 @@ final class ClusterChannel {
 
     private enum Item {
         case push(Snapshot)
-        case bell(Int, wakes: Bool)
+        case doorbell(Int, wakes: Bool)
         case message(SimulatedMember.Message)
     }
 
@@ -26,9 +26,9 @@ final class ClusterChannel {
 
     func post(_ snapshot: Snapshot, from sender: ClusterProcess) { post(.push(snapshot), from: sender) }
 
-    /// Rings a bell at the other end, behind everything that was posted before.
-    func ring(_ bell: Int, waking wakes: Bool, from sender: ClusterProcess) {
-        post(.bell(bell, wakes: wakes), from: sender)
+    /// Rings a doorbell at the other end, behind everything that was posted before.
+    func ring(_ doorbell: Int, waking wakes: Bool, from sender: ClusterProcess) {
+        post(.doorbell(doorbell, wakes: wakes), from: sender)
     }
 
     /// Messages come in their order, and apart from what is pushed.
@@ -44,7 +44,7 @@ final class ClusterChannel {
     private func send(_ item: Item, _ direction: Int) {
         switch item {
         case .push(let snapshot): send(snapshot, direction)
-        case .bell(let bell, let wakes): ring(bell, wakes, direction)
+        case .doorbell(let doorbell, let wakes): ring(doorbell, wakes, direction)
         case .message(let message): send(message, direction)
         }
     }
@@ -58,11 +58,11 @@ final class ClusterChannel {
         }
     }
 
-    private func ring(_ bell: Int, _ wakes: Bool, _ direction: Int) {
+    private func ring(_ doorbell: Int, _ wakes: Bool, _ direction: Int) {
         let receiver = ends[1 - direction]
-        guard !world.scenario.isCoherent else { return receiver.ring(bell, waking: wakes) }
+        guard !world.scenario.isCoherent else { return receiver.ring(doorbell, waking: wakes) }
         world.clock.schedule(at: max(world.clock.now, lastArrivals[direction])) { [self] in
-            if isOpen { receiver.ring(bell, waking: wakes) }
+            if isOpen { receiver.ring(doorbell, waking: wakes) }
         }
     }
 

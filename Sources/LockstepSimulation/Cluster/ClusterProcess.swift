@@ -160,10 +160,10 @@ final class ClusterProcess {
         wake()
     }
 
-    /// A peer has rung a bell of the poller.
-    func ring(_ bell: Int, waking wakes: Bool) {
+    /// A peer has rung a doorbell of the poller.
+    func ring(_ doorbell: Int, waking wakes: Bool) {
         guard isAlive else { return }
-        engine.ring(bell, waking: wakes)
+        engine.ring(doorbell, waking: wakes)
         wake()
     }
 
@@ -262,7 +262,7 @@ final class ClusterProcess {
             if machine?.role == .member { machine?.noteLeaving(isLeaving) }
         case .wedged(let report):
             let holders = report.holders.map { "; only \($0.known.map(\.index)) have group \($0.group)" }
-            note("has wedged at \(report.finals.map(\.position))\(holders.joined())")
+            note("has wedged at \(report.receivedAtWedge.map(\.position))\(holders.joined())")
             machine?.noteWedged(report)
         case .restored(let group, let view):
             note("has got group \(group) after it wedged")

@@ -44,12 +44,12 @@ struct DeadMembersTests {
         /// Wedges the view in every member's row, with a promise of `ballot`.
         mutating func wedge(promising ballot: UInt64) {
             for index in rows.indices {
-                rows[index].write(WedgeReport(finals: []).words, to: \.report, number: 0, of: 1)
+                rows[index].write(WedgeReport(receivedAtWedge: []).words, to: \.report, number: 0, of: 1)
                 rows[index].write(1, at: \.wedged, of: 1)
                 rows[index].write(ballot, at: \.promised, of: 1)
             }
             _ = step()
-            machine.noteWedged(WedgeReport(finals: []))
+            machine.noteWedged(WedgeReport(receivedAtWedge: []))
             _ = step()
         }
 

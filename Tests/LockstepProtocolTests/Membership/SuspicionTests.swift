@@ -44,7 +44,7 @@ struct SuspicionTests {
                     rows[place - 1].write(Echo(UInt64(now - 10), isGrant: false).word, at: layout.echo(of: Peer(0)))
                 }
                 for effect in machine.step(now: now) {
-                    if case .wedge = effect { machine.noteWedged(WedgeReport(finals: [])) }
+                    if case .wedge = effect { machine.noteWedged(WedgeReport(receivedAtWedge: [])) }
                 }
             }
             let proposed = MembershipRow(layout: layout, mirror: memories[0].mirror).slot(1)
@@ -60,7 +60,7 @@ struct SuspicionTests {
         /// Both others are wedged and follow this one.
         mutating func wedge() {
             for index in rows.indices {
-                rows[index].write(WedgeReport(finals: []).words, to: \.report, number: 0, of: 1)
+                rows[index].write(WedgeReport(receivedAtWedge: []).words, to: \.report, number: 0, of: 1)
                 rows[index].write(1, at: \.wedged, of: 1)
                 rows[index].write(1, at: \.promised, of: 1)
             }

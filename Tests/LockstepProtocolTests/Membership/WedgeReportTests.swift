@@ -7,7 +7,9 @@ import Testing
 struct WedgeReportTests {
     private func report(groups: Int, members: PeerSet = PeerSet(bits: 7)) -> WedgeReport {
         WedgeReport(
-            finals: (0..<groups).map { ShardFinal(shard: $0, members: members, position: UInt64($0) * 3) },
+            receivedAtWedge: (0..<groups).map {
+                ReceivedAtWedge(shard: $0, members: members, position: UInt64($0) * 3)
+            },
             holders: (0..<groups).map { StateHolders(group: $0, known: PeerSet(bits: 1), possible: PeerSet(bits: 6)) })
     }
 

@@ -15,14 +15,16 @@ struct UnreachedMemberTests {
         let (own, other) = (try NodeResources(configuration), try NodeResources(configuration))
         let size = configuration.regionBytes
         let members = ["a", "b", "c"].enumerated().map { place, name in
-            MemberRecord(Peer(place), MeshNode(name: name, incarnation: UInt64(place) + 1, process: 1, regionSize: size))
+            MemberRecord(
+                Peer(place), MeshNode(name: name, incarnation: UInt64(place) + 1, process: 1, regionSize: size))
         }
         let view = MembershipView(number: 1, members: Array(members[..<2]))
         let inbox = MeshInbox()
         let memory = try SharedMemoryMirror(descriptor: other.region.descriptor, size: size)
         inbox.note(.connected(try members[1].node, memory, because: ""))
         let rendezvous = try await RendezvousNode("a", in: configuration.cluster, expecting: 1).join()
-        let membership = try Membership(members[0], in: view, configuration, own, rendezvous, inbox, feed: nil, logger: LogLines().logger)
+        let membership = try Membership(
+            members[0], in: view, configuration, own, rendezvous, inbox, feed: nil, logger: LogLines().logger)
         membership.requestView(in: 1)
         while await !isWedged(own.pollers.first, in: 1) { try await Task.sleep(for: .milliseconds(1)) }
 
@@ -34,7 +36,9 @@ struct UnreachedMemberTests {
     }
 
     private func isWedged(_ poller: Poller, in view: UInt64) async -> Bool {
-        await withCheckedContinuation { answer in poller.run { answer.resume(returning: $0.isWedged && $0.view.number == view) } }
+        await withCheckedContinuation { answer in
+            poller.run { answer.resume(returning: $0.isWedged && $0.view.number == view) }
+        }
     }
 
     /// Publishes a decision as the other member of a view.

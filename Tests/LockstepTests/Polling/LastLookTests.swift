@@ -11,7 +11,7 @@ private final class ScriptedFabric: Fabric {
     private let peer: SharedMemoryRegion
     private let poller: Poller
     private let log: Log
-    private var bells: [Int] = []
+    private var doorbells: [Int] = []
     private var line = Catalogue.layout(of: twoMembers).members[1].line
 
     /// The peer's actions, one each time that the node is about to sleep.
@@ -38,11 +38,11 @@ private final class ScriptedFabric: Fabric {
     var region: Region { own.region }
     func mirror(of peer: Peer) -> Mirror { (peer.index == 0 ? own : self.peer).region.mirror }
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {}
-    func notify(_ peers: PeerSet, of bell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {}
+    func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {}
 
-    func takeBells(_ body: (Int) -> Void) {
-        for bell in bells { body(bell) }
-        bells = []
+    func takeDoorbells(_ body: (Int) -> Void) {
+        for doorbell in doorbells { body(doorbell) }
+        doorbells = []
     }
 
     func park(until deadline: @autoclosure () -> Int64?, unless hasWork: () -> Bool) {
@@ -67,7 +67,7 @@ private final class ScriptedFabric: Fabric {
         case .release:
             peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: line + CounterRow.released)
         }
-        bells = [CatalogueShard.bell]
+        doorbells = [CatalogueShard.id]
     }
 }
 

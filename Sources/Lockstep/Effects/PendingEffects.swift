@@ -1,5 +1,5 @@
 /// Effects that stand until they are done, by their place, with a hash of them all that follows every change.
-struct StandingEffects<Value: Codable & Sendable> {
+struct PendingEffects<Value: Codable & Sendable> {
     private(set) var values: [EffectID.Place: Value] = [:]
     /// A sum, which does not depend on the order.
     private var digest: UInt64 = 0

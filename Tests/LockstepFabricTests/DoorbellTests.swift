@@ -5,27 +5,27 @@ import Testing
 @testable import LockstepFabric
 
 @Suite("Shared-memory doorbells", .timeLimit(.minutes(2)))
-struct BellTests {
+struct DoorbellTests {
     private let pair: Pair
     private let (taker, ringer): (NodeFabric, NodeFabric)
     private let toTaker = PeerSet([Peer(0)])
 
     init() throws {
-        pair = try Pair(name: "bells")
+        pair = try Pair(name: "doorbells")
         (taker, ringer) = (pair.fabric(0), pair.fabric(1))
     }
 
     @Test("Doorbells are received once each, in the order in which they were rung")
     func order() {
-        for bell in [3, 1, 1, 0, Bell.all - 1] { ring(bell) }
-        #expect(taken() == [3, 1, 1, 0, Bell.all - 1])
+        for doorbell in [3, 1, 1, 0, Doorbell.all - 1] { ring(doorbell) }
+        #expect(taken() == [3, 1, 1, 0, Doorbell.all - 1])
         #expect(taken().isEmpty)
         ring(7)
         #expect(taken() == [7])
     }
 
     @Test("A node does not receive its own doorbell")
-    func ownBells() {
+    func ownDoorbells() {
         taker.notify(PeerSet([Peer(1)]), of: 5) { true }
         #expect(taken().isEmpty)
         #expect(taken(by: ringer) == [5])
@@ -34,19 +34,19 @@ struct BellTests {
     @Test("Doorbells are kept up to the capacity of their buffer")
     func remembered() {
         for turn in 0..<3 {
-            for bell in 0..<Bell.countMax { ring(bell) }
-            #expect(taken() == Array(0..<Bell.countMax), "turn \(turn)")
+            for doorbell in 0..<Doorbell.countMax { ring(doorbell) }
+            #expect(taken() == Array(0..<Doorbell.countMax), "turn \(turn)")
         }
     }
 
     @Test(
         "A reader that misses doorbells is told to check every shard",
-        arguments: [1, 2, Bell.countMax, 5 * Bell.countMax])
+        arguments: [1, 2, Doorbell.countMax, 5 * Doorbell.countMax])
     func lapped(excess: Int) {
         ring(1)
         #expect(taken() == [1])
-        for _ in 0..<Bell.countMax + excess { ring(2) }
-        #expect(taken().contains(Bell.all))
+        for _ in 0..<Doorbell.countMax + excess { ring(2) }
+        #expect(taken().contains(Doorbell.all))
         #expect(taken().isEmpty)
         ring(3)
         #expect(taken() == [3])
@@ -73,13 +73,13 @@ struct BellTests {
         let mirror = taker.mirror(of: Peer(1))
         var (highest, isInOrder) = (0 as UInt64, true)
         while highest < last {
-            taker.takeBells { bell in
+            taker.takeDoorbells { doorbell in
                 let seen = mirror.loadAcquiring(offset)
-                if bell == Bell.all {
+                if doorbell == Doorbell.all {
                     highest = max(highest, seen)
                 } else {
-                    isInOrder = isInOrder && bell <= seen
-                    highest = max(highest, UInt64(bell))
+                    isInOrder = isInOrder && doorbell <= seen
+                    highest = max(highest, UInt64(doorbell))
                 }
             }
         }
@@ -132,14 +132,14 @@ struct BellTests {
 
     // MARK: - Helpers
 
-    private func ring(_ bell: Int) { ringer.notify(toTaker, of: bell) { true } }
+    private func ring(_ doorbell: Int) { ringer.notify(toTaker, of: doorbell) { true } }
 
     private func taken() -> [Int] { taken(by: taker) }
 
     private func taken(by fabric: NodeFabric) -> [Int] {
-        var bells: [Int] = []
-        fabric.takeBells { bells.append($0) }
-        return bells
+        var doorbells: [Int] = []
+        fabric.takeDoorbells { doorbells.append($0) }
+        return doorbells
     }
 
     /// The word of the ringer on which the taker sleeps.
