@@ -352,22 +352,22 @@ struct OneMemberTests {
 
     // MARK: - Bytes
 
-    private func callBytes(_ way: QueryWay = .leased) -> MemberCallBytes {
+    private func callBytes(_ way: QueryWay = .leased, patience: Int64 = 1000) -> MemberCallBytes {
         var call = CallArguments()
         call.begin(9, as: .askedQuery, question: 77, baggage: nil)
-        return MemberCallBytes(group: "clerk", view: 3, way: way, patience: 1000, payload: call.bytes)
+        return MemberCallBytes(group: "clerk", view: 3, way: way, patience: patience, payload: call.bytes)
     }
 
     @Test func areTakenApartAgain() {
         for way in [QueryWay.marked, .leased, .local] {
             let call = callBytes(way)
-            let read = MemberCallBytes(call.bytes)
+            let read = try? MemberCallBytes(checking: call.bytes)
             #expect(read?.group == "clerk" && read?.view == 3 && read?.patience == 1000)
             #expect(read?.way == way && read?.question == 77 && read?.payload == call.payload)
         }
         let answers: [EncodedAnswer] = [.success([1, 2]), .success([]), .failure(LockstepError(.methodThrew, "no"))]
         for answer in answers {
-            let read = MemberReplyBytes(MemberReplyBytes(question: 7, .answered(answer)).bytes)
+            let read = try? MemberReplyBytes(checking: MemberReplyBytes(question: 7, .answered(answer)).bytes)
             #expect(read?.question == 7)
             switch (answer, read?.reply) {
             case (.success(let one), .answered(.success(let other))): #expect(one == other)
@@ -375,27 +375,22 @@ struct OneMemberTests {
             default: Issue.record("\(answer)")
             }
         }
-        let refused = MemberReplyBytes(MemberReplyBytes(question: 8, .refused("why")).bytes)
+        let refused = try? MemberReplyBytes(checking: MemberReplyBytes(question: 8, .refused("why")).bytes)
         #expect(refused?.question == 8)
         if case .refused("why") = refused?.reply {} else { Issue.record("a refusal must keep its reason") }
     }
 
     @Test func areRefusedWhenDamaged() {
         let call = callBytes().bytes
-        for count in 0..<call.count { #expect(MemberCallBytes(Array(call.prefix(count))) == nil) }
-        var other = call
-        other[16] = 3
-        #expect(MemberCallBytes(other) == nil)
-        other = call
-        other[15] = 0x80
-        #expect(MemberCallBytes(other) == nil)
-        other = call
-        other[18] = 0xFF
-        #expect(MemberCallBytes(other) == nil)
+        var calls = call.indices.map { Array(call.prefix($0)) }
+        calls += [callBytes(.settled).bytes, callBytes(patience: -1).bytes]
+        calls.append(call.replacing("clerk".utf8, with: [UInt8](repeating: 0xFF, count: 5)))
+        calls.append(MemberCallBytes(group: "clerk", view: 3, way: .local, patience: 1, payload: [1]).bytes)
+        for bytes in calls { #expect(throws: ControlFlaw.self) { try MemberCallBytes(checking: bytes) } }
         let reply = MemberReplyBytes(question: 7, .answered(.success([]))).bytes
-        for count in 0..<reply.count { #expect(MemberReplyBytes(Array(reply.prefix(count))) == nil) }
-        #expect(MemberReplyBytes([2] + reply.dropFirst()) == nil)
-        #expect(MemberReplyBytes([1, 0, 0]) == nil)
+        var replies = reply.indices.map { Array(reply.prefix($0)) }
+        replies += [reply.replacing("result".utf8, with: "insult".utf8), [1, 0, 0]]
+        for bytes in replies { #expect(throws: ControlFlaw.self) { try MemberReplyBytes(checking: bytes) } }
     }
 
     /// A member that sends an update so would have it run on one replica alone.

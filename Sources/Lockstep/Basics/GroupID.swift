@@ -1,6 +1,7 @@
 import LockstepFabric
 
 /// The name of a group: one replicated actor, with a copy on every member.
+@Wire
 public struct GroupID: Hashable, Sendable, Codable, ExpressibleByStringLiteral, CustomStringConvertible {
     /// 1 to 128 bytes of UTF-8, not beginning with `lockstep.`.
     public let name: String

@@ -2,6 +2,7 @@
 ///
 /// No other session has it: the group counts its versions, and the number tells apart groups of one name that lived one after
 /// the other.
+@Wire
 public struct SessionKey: Sendable, Hashable, Codable, CustomStringConvertible {
     /// The version of the group at which it was opened.
     let opened: UInt64

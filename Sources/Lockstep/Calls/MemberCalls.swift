@@ -147,7 +147,7 @@ final class MemberCalls: Sendable {
     func take(_ kind: UInt16, _ bytes: [UInt8], from node: UInt64) {
         switch kind {
         case MemberCallBytes.kind:
-            guard let call = MemberCallBytes(bytes) else { return }
+            guard let call = try? MemberCallBytes(checking: bytes) else { return }
             let question = call.question
             take(call, from: node) { [weak self] reply in
                 let mesh = self?.state.withLock(\.mesh)
@@ -155,7 +155,7 @@ final class MemberCalls: Sendable {
                     MemberReplyBytes.kind, MemberReplyBytes(question: question, reply).bytes, with: nil, to: node)
             }
         case MemberReplyBytes.kind:
-            guard let reply = MemberReplyBytes(bytes), isAsked(node, reply.question) else { return }
+            guard let reply = try? MemberReplyBytes(checking: bytes), isAsked(node, reply.question) else { return }
             finish(reply.question, reply.reply)
         default:
             break

@@ -128,6 +128,6 @@ extension ClientMessage {
     /// Returns the message that tells a client that its request was not run, or that the outcome is unknown.
     static func refusal(_ number: UInt64, because error: any Error) -> ClientMessage {
         let error = error as? LockstepError ?? LockstepError(.notExecuted, "The member did not run it: \(error)")
-        return .refusal(number, code: error.code.description, sentence: error.message)
+        return .refusal(number, code: error.code.description, sentence: error.message.cutToSentence)
     }
 }

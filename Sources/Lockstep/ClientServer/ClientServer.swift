@@ -1,14 +1,10 @@
-import CLockstep
-import Glibc
 import Logging
-import Synchronization
 
 /// Lets clients call groups through this node: on this host at an address of its own, and from other hosts at the node's port.
 ///
-/// One thread speaks with all of them. It waits for none: what they ask for is done by tasks, what comes back is sent as far
-/// as they read it, and who says nothing, too much or nonsense is left.
+/// One thread serves all clients and waits for none: tasks run their requests.
 final class ClientServer: Sendable {
-    private let orders: ClientServerOrders
+    private let orders: OrderQueue<ClientServerLoop.Order>
     private let thread: BlockingThread
     private let watching: Task<Void, Never>
 
@@ -17,28 +13,21 @@ final class ClientServer: Sendable {
         _ configuration: NodeConfiguration, _ registry: GroupRegistry, _ views: AsyncStream<View>,
         comingIn streams: StreamQueue?, logger: Logger
     ) throws {
-        var listeners: [ClientListener] = []
+        var listeners: [any ControlListener] = []
         if configuration.fabric.sharesMemory {
             let address = ClientAddress(cluster: configuration.cluster, node: configuration.name).text
-            let listener = LocalListener(try Descriptor(lockstep_listen(address, address.utf8.count), of: "listen"))
-            listeners.append(ClientListener(listener: listener, address: address))
+            listeners.append(try LocalListener(atFree: address))
         }
         if let streams {
-            listeners.append(ClientListener(listener: streams, address: nil))
+            listeners.append(streams)
             streams.setOpen(true)
         }
-        let key = try configuration.key.load()
-        let orders = ClientServerOrders(wake: try PollWake())
-        self.orders = orders
-        let ready = Mutex<ReadySet?>(try ReadySet())
-        thread = try .make(name: "lockstep-client") { [listeners] in
-            guard let ready = ready.withLock({ $0.take() }) else { return }
-            ClientServerLoop(
-                ClientRequestHandler(node: configuration.name, registry: registry), cluster: configuration.cluster, key,
-                listeners, orders, ready, logger
-            ).run()
-        }
-        watching = Task {
+        let loop = try ClientServerLoop(
+            ClientRequestHandler(node: configuration.name, registry: registry), cluster: configuration.cluster,
+            try configuration.key.load(), listeners, logger)
+        orders = loop.sockets.orders
+        thread = try loop.start(thread: "lockstep-client")
+        watching = Task { [orders] in
             for await _ in views { orders.give(.view) }
         }
     }
@@ -53,50 +42,9 @@ final class ClientServer: Sendable {
     }
 }
 
-/// Where clients come in.
-struct ClientListener {
-    var listener: any ControlListener
-    /// On this host.
-    let address: String?
-}
-
-/// The orders that the rest of the process gives the thread that serves clients.
-final class ClientServerOrders: Sendable {
-    enum Order: Sendable {
-        /// The reply to a client's request.
-        case reply(to: UInt64, ClientMessage)
-        /// There may be news for a client that watches a group by a session.
-        case news(SessionKey, for: UInt64, PendingReply)
-        case view
-        case stop(isOrderly: Bool)
-    }
-
-    let wake: PollWake
-    private let orders = Mutex<[Order]>([])
-
-    init(wake: PollWake) { self.wake = wake }
-
-    func give(_ order: Order) {
-        orders.withLock { $0.append(order) }
-        wake.wake()
-    }
-
-    /// Takes them all.
-    func take() -> [Order] {
-        wake.clear()
-        return orders.withLock { orders in
-            defer { orders = [] }
-            return orders
-        }
-    }
-}
-
-/// A client, as the member that it is connected with knows it.
-final class ClientGuest {
-    let number: UInt64
-    let connection: ClientConnection
-    /// When it must have said who it is.
-    let silentUntil: Int64
+/// A member's connection with a client.
+final class ClientGuest: Connection<ClientMessage> {
+    /// True once the client has introduced itself.
     var isKnown = false
     var unanswered = 0
     /// One queue for each group, so that the client's requests to it begin in order.
@@ -106,15 +54,7 @@ final class ClientGuest {
 
     typealias Job = (number: UInt64, request: ClientRequest)
 
-    init(_ number: UInt64, _ connection: ClientConnection, silentUntil: Int64) {
-        (self.number, self.connection, self.silentUntil) = (number, connection, silentUntil)
-    }
-
-    /// When it is left, if nothing is heard of it.
-    var deadline: Int64 { isKnown ? connection.heardAt + ClientLimit.silenceNanoseconds : silentUntil }
-
-    func close() {
-        connection.close()
-        for (_, way) in ways.sorted(by: { $0.key.name < $1.key.name }) { way.finish() }
+    override var expiry: Int64 {
+        isKnown ? heardAt + ClientLimit.silenceNanoseconds : openedAt + ControlLimit.silenceNanoseconds
     }
 }

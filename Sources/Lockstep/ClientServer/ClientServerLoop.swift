@@ -1,177 +1,62 @@
-import CLockstep
-import Glibc
 import Logging
 
-/// The thread of a ``ClientServer``: a loop that sleeps until a message or an order arrives. Handling one takes no
-/// longer with many clients than with few.
-final class ClientServerLoop {
+/// The thread of a ``ClientServer``.
+final class ClientServerLoop: SocketLoop {
+    enum Order: Sendable {
+        /// The reply to a client's request.
+        case reply(to: UInt64, ClientMessage)
+        /// There may be news for a client that watches a group by a session.
+        case news(SessionKey, for: UInt64, PendingReply)
+        case view
+        case stop(isOrderly: Bool)
+    }
+
+    static let messagesPerTurn = 64
+
+    let sockets: SocketSet<ClientMessage, ClientGuest, Order>
     private let handler: ClientRequestHandler
     private let cluster: String
     private let key: SecretKey
-    /// The keys behind the first in `ready` are theirs, and those behind them the guests'.
-    private var listeners: [ClientListener]
-    private let orders: ClientServerOrders
-    private let ready: ReadySet
-    private var guests: [UInt64: ClientGuest] = [:]
-    private var guestsEver: UInt64
-    /// No client's connection expires before this time.
-    private var nextExpiry = Int64.max
-    private var hasEnded = false
-    private var rejections: RejectionLog
 
     init(
-        _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [ClientListener],
-        _ orders: ClientServerOrders,
-        _ ready: ReadySet, _ logger: Logger
-    ) {
-        self.handler = handler
-        self.cluster = cluster
-        self.key = key
-        self.listeners = listeners
-        self.orders = orders
-        self.ready = ready
-        guestsEver = UInt64(listeners.count)
-        rejections = RejectionLog(logger)
+        _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [any ControlListener],
+        _ logger: Logger
+    ) throws(RendezvousError) {
+        (self.handler, self.cluster, self.key) = (handler, cluster, key)
+        sockets = try SocketSet(of: handler.node, in: cluster, listeners: listeners, logger: logger)
     }
 
-    func run() { while turn() {} }
-
-    /// Sleeps until there is something to do, and does it; false once the server has been stopped.
-    func turn() -> Bool {
-        _ = ready.watch(.init(pollfd(reading: orders.wake.reader)), as: 0)
-        // A door that rests is not looked at.
-        for index in listeners.indices {
-            _ = ready.watch(.init(listeners[index].listener.polled), as: UInt64(index + 1))
-        }
-        for key in ready.wait(until: nextDeadline) { look(at: key) }
-        expire()
-        guard hasEnded else { return true }
-        present.forEach { $0.close() }
-        orders.wake.close()
-        return false
+    func accept(_ incoming: IncomingSocket) {
+        let local = ClientAddress(cluster: cluster, node: handler.node)
+        let address = incoming.socket.isOnOneHost ? local.text : ClientAddress.remote(in: cluster)
+        let guest = ClientGuest(incoming.socket, Handshake(as: .called, at: address, key: key))
+        admit(guest, limit: ClientLimit.connectionsMax)
     }
 
-    /// The clients in the order in which they came: whatever many of them are told happens in one order, so that a simulation repeats.
-    private var present: [ClientGuest] { guests.values.sorted { $0.number < $1.number } }
-
-    private func look(at key: UInt64) {
-        if key == 0 {
-            for order in orders.take() where !hasEnded { follow(order) }
-            return
-        }
-        if key <= listeners.count { return admit(at: Int(key) - 1) }
-        guard let guest = guests[key] else { return }
-        guard guest.connection.flush() else { return close(guest) }
-        receive(from: guest)
-        tell(guest)
-        watch(guest)
-    }
-
-    /// Waits for what the guest's connection waits for.
-    private func watch(_ guest: ClientGuest) {
-        guard guests[guest.number] != nil else { return }
-        if !ready.watch(.init(guest.connection.polled), as: guest.number) { close(guest) }
-    }
-
-    // MARK: - Coming and going
-
-    private func admit(at index: Int) {
-        let address = listeners[index].address
-        for socket in listeners[index].listener.acceptAll() {
-            guard let peer = try? socket.peer(), peer.user == getuid() else { continue }
-            guestsEver += 1
-            let connection = ClientConnection(
-                socket, as: .called, at: ClientConnection.place(of: address, in: cluster), key: key)
-            let guest = ClientGuest(
-                guestsEver, connection, silentUntil: lockstep_monotonic_ns() + ControlLimit.silenceNanoseconds)
-            guests[guestsEver] = guest
-            nextExpiry = min(nextExpiry, guest.deadline)
-            watch(guest)
-            makeRoom()
-        }
-    }
-
-    /// Closes a connection if there are too many, preferring one whose client has not introduced itself.
-    private func makeRoom() {
-        guard guests.count > ClientLimit.connectionsMax else { return }
-        let strangers = guests.values.filter { !$0.isKnown }
-        guard
-            let first = (strangers.isEmpty ? Array(guests.values) : strangers).min(by: {
-                $0.silentUntil < $1.silentUntil
-            })
-        else { return }
-        reject(first, "The node \"\(handler.node)\" has \(ClientLimit.connectionsMax) clients. Call another.")
-    }
-
-    private func reject(_ guest: ClientGuest, _ sentence: String) {
-        rejections.note(because: sentence)
-        _ = guest.connection.send(.reject(sentence: sentence))
-        close(guest)
-    }
-
-    private func close(_ guest: ClientGuest) {
-        _ = ready.watch(nil, as: guest.number)
+    func close(_ guest: ClientGuest) {
+        guard sockets.remove(guest) else { return }
         guest.close()
-        guests[guest.number] = nil
+        for (_, way) in guest.ways.sorted(by: { $0.key.name < $1.key.name }) { way.finish() }
     }
 
-    private func expire() {
-        let now = lockstep_monotonic_ns()
-        for index in listeners.indices { listeners[index].listener.rested(by: now) }
-        guard nextExpiry <= now else { return }
-        for guest in present where guest.deadline <= now { close(guest) }
-        nextExpiry = guests.values.map(\.deadline).min() ?? .max
-    }
+    // MARK: - Requests
 
-    /// When there is something to do if nothing comes.
-    var nextDeadline: Int64? {
-        let next = listeners.compactMap(\.listener.restsUntil).reduce(nextExpiry, min)
-        return next == .max ? nil : next
-    }
-
-    // MARK: - Hearing
-
-    private func receive(from guest: ClientGuest) {
-        // A bounded number, so that no client keeps the others waiting.
-        let messagesMax = 64
-        for _ in 0..<messagesMax where guests[guest.number] != nil {
-            switch guest.connection.receive() {
-            case .nothing: return
-            case .message(let message): understand(message, of: guest)
-            case .end(nil): return close(guest)
-            case .end(.otherKey?):
-                return reject(guest, "The client has another key than the cluster \"\(cluster)\".")
-            case .end(.otherVersion(let theirs)?):
-                return reject(
-                    guest,
-                    """
-                    The node "\(handler.node)" speaks version \(ControlLimit.wireVersion), and the client version \(theirs): run \
-                    one release of Lockstep.
-                    """)
-            case .end(.malformed(let flaw)?):
-                return reject(guest, "The node \"\(handler.node)\" cannot read a message of the client: \(flaw).")
-            }
-        }
-    }
-
-    private func understand(_ message: ClientMessage, of guest: ClientGuest) {
+    func receive(_ message: ClientMessage, _: Descriptor?, from guest: ClientGuest) throws(ControlFlaw) {
         switch message {
         case .hello(let cluster, let name) where !guest.isKnown:
-            guard cluster == self.cluster, guest.connection.socket?.mayBe(name) == true else {
+            guard cluster == self.cluster, guest.socket?.mayBe(name) == true else {
                 return reject(
-                    guest,
+                    guest, .cluster,
                     "The client \"\(name)\" of \"\(cluster)\" is at a node of \"\(self.cluster)\", or not who it says.")
             }
             guest.isKnown = true
-            say(members(), to: guest)
+            send(members(), on: guest)
         case .request(let number, let request) where guest.isKnown:
             begin(request, as: number, of: guest)
         case .ping where guest.isKnown:
-            say(.pong, to: guest)
+            send(.pong, on: guest)
         default:
-            reject(
-                guest,
-                "The node \"\(handler.node)\" cannot read a message of the client: it does not come at this time.")
+            throw .outOfTurn
         }
     }
 
@@ -184,7 +69,7 @@ final class ClientServerLoop {
     private func begin(_ request: ClientRequest, as number: UInt64, of guest: ClientGuest) {
         guard guest.unanswered < ClientLimit.requestsMax else {
             let error = LockstepError(.notExecuted, "The client has \(ClientLimit.requestsMax) unanswered requests.")
-            return say(.refusal(number, because: error), to: guest)
+            return send(.refusal(number, because: error), on: guest)
         }
         guest.unanswered += 1
         do {
@@ -206,7 +91,7 @@ final class ClientServerLoop {
     private func way(to group: GroupID, of guest: ClientGuest) -> AsyncStream<ClientGuest.Job>.Continuation {
         if let way = guest.ways[group] { return way }
         let (jobs, way) = AsyncStream.makeStream(of: ClientGuest.Job.self)
-        let (handler, orders, guestNumber) = (handler, orders, guest.number)
+        let (handler, orders, guestNumber) = (handler, sockets.orders, guest.number)
         Task {
             for await job in jobs {
                 await handler.begin(job.request, as: job.number) { orders.give(.reply(to: guestNumber, $0)) }
@@ -230,50 +115,44 @@ final class ClientServerLoop {
         guest.watches.append(ClientWatch(channel.queue.changes, type, for: session, after: version))
     }
 
-    // MARK: - Speaking
+    // MARK: - Replies
 
-    private func follow(_ order: ClientServerOrders.Order) {
+    func follow(_ order: Order) {
         switch order {
-        case .reply(let number, let message): if let guest = guests[number] { reply(message, to: guest) }
+        case .reply(let number, let message): if let guest = sockets[number] { reply(message, to: guest) }
         case .news(let session, let number, let reply):
-            guard let guest = guests[number] else { return }
+            guard let guest = sockets[number] else { return }
             guest.watches.first { $0.session == session }?.note(reply)
-            tell(guest)
+            resumeSending(on: guest)
         case .view:
             let members = members()
-            for guest in present where guest.isKnown { say(members, to: guest) }
+            for guest in sockets.links where guest.isKnown { send(members, on: guest) }
         case .stop(let isOrderly):
-            hasEnded = true
-            guard isOrderly else { return }
-            for guest in present {
-                _ = guest.connection.send(.reject(sentence: "The node \"\(handler.node)\" leaves."))
+            for guest in sockets.links where isOrderly {
+                _ = guest.send(.reject(.refused, sentence: "The node \"\(handler.node)\" leaves."))
             }
+            for guest in sockets.links { close(guest) }
+            sockets.close()
         }
     }
 
     private func reply(_ message: ClientMessage, to guest: ClientGuest) {
-        // Behind what one of all members has said, more comes.
+        // A request to all members stays open after one member's answer.
         if case .said = message {} else { guest.unanswered -= 1 }
-        say(message, to: guest)
+        send(message, on: guest)
     }
 
-    /// Sends a message, or closes the connection if the client has left too much unread.
-    private func say(_ message: ClientMessage, to guest: ClientGuest) {
-        guard guest.connection.send(message) else { return close(guest) }
-        watch(guest)
-    }
-
-    /// Tells what the groups have published that the client watches, as far as it reads.
-    private func tell(_ guest: ClientGuest) {
+    /// Sends the changes of the groups that a client watches, as fast as the client reads them.
+    func resumeSending(on guest: ClientGuest) {
         for watch in guest.watches where !watch.isWaiting {
             do {
-                let (orders, number) = (orders, guest.number)
-                while guests[number] != nil, guest.connection.waitingBytes < ClientLimit.changesBytesMax,
+                let (orders, number) = (sockets.orders, guest.number)
+                while guest.socket != nil, guest.waitingBytes < ClientLimit.changesBytesMax,
                     let message = try watch.next(news: { [session = watch.session] in
                         orders.give(.news(session, for: number, $0))
                     })
                 {
-                    say(message, to: guest)
+                    send(message, on: guest)
                 }
             } catch {
                 // The group has ended here: the client finds another member.

@@ -69,13 +69,11 @@ final class ClientCore: Sendable {
             ? try? StreamCaller(.plaintext, of: identity, logger: logger)
             : try StreamCaller(configuration.security, of: identity, logger: logger)
         let key = try configuration.key.load()
-        let orders = ClientOrders(wake: try PollWake())
-        _ = try BlockingThread.make(name: "lockstep-caller") {
-            ClientLoop(configuration, key, orders, logger) { address throws(RendezvousError) in
-                try caller?.connect(to: address, for: .clients)
-            }.run()
+        let loop = try ClientLoop(configuration, key, logger) { address throws(RendezvousError) in
+            try caller?.connect(to: address, for: .clients)
         }
-        self.init(configuration, orders)
+        self.init(configuration, loop.orders)
+        _ = try loop.start(thread: "lockstep-caller")
     }
 
     deinit { orders.give(.close(PendingReply())) }

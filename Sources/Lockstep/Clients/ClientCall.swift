@@ -139,50 +139,22 @@ final class ClientOrders: Sendable {
         case close(PendingReply)
     }
 
-    let wake: PollWake
-    private let state = Mutex(State())
+    private let queue: OrderQueue<Order>
+    private let lastMembers = Mutex<[View.Member]>([])
 
-    private struct State {
-        var orders: [Order] = []
-        var members: [View.Member] = []
-        var hasEnded = false
-    }
+    init(_ queue: OrderQueue<Order>) { self.queue = queue }
 
-    init(wake: PollWake) { self.wake = wake }
+    var members: [View.Member] { lastMembers.withLock { $0 } }
 
-    var members: [View.Member] { state.withLock(\.members) }
+    func note(_ members: [View.Member]) { lastMembers.withLock { $0 = members } }
 
+    /// Gives an order to the thread, or answers it at once if the client is closed.
     func give(_ order: Order) {
-        let hasEnded = state.withLock { state in
-            if !state.hasEnded { state.orders.append(order) }
-            return state.hasEnded
-        }
-        guard hasEnded else { return wake.wake() }
+        guard !queue.give(order) else { return }
         switch order {
         case .submit(let call): call.reply.fail(Self.closed)
         case .abandon: break
         case .close(let reply): reply.succeed(())
-        }
-    }
-
-    // MARK: - For the thread
-
-    func take() -> [Order] {
-        wake.clear()
-        return state.withLock { state in
-            defer { state.orders = [] }
-            return state.orders
-        }
-    }
-
-    func note(_ members: [View.Member]) { state.withLock { $0.members = members } }
-
-    /// Nothing more is done; returns what was not taken.
-    func end() -> [Order] {
-        state.withLock { state in
-            state.hasEnded = true
-            defer { state.orders = [] }
-            return state.orders
         }
     }
 

@@ -7,29 +7,26 @@ enum ClientPlace: Hashable {
 }
 
 /// A client's connection with a member. It belongs to the client's thread.
-final class ClientLink {
+final class ClientLink: Connection<ClientMessage> {
     /// Fewer than a member takes, so that none is refused.
     private static let requestsMax = 200
 
     let place: ClientPlace
-    let connection: ClientConnection
-    private let begunAt = lockstep_monotonic_ns()
     private(set) var member: UInt64?
     /// How long it took until the member was there, in nanoseconds.
     private(set) var distance: Int64?
-    private var hasGreeted = false
     private var pingedAt: Int64 = 0
-    /// When something was sent that the member has to say something to; it has if it was heard since.
+    /// The time of the first request or ping since the member was heard.
     private var askedAt: Int64 = 0
-    /// When something was last asked for.
-    private var usedAt: Int64
+    /// The time of the last request.
+    private var usedAt = lockstep_monotonic_ns()
     /// The calls that the member has not answered, by number.
     private(set) var calls: [UInt64: ClientCall] = [:]
 
-    init(_ place: ClientPlace, _ connection: ClientConnection) {
+    init(_ socket: any ControlSocket, to place: ClientPlace, in cluster: String, key: SecretKey) {
         self.place = place
-        self.connection = connection
-        usedAt = begunAt
+        let address = if case .local(let address) = place { address.text } else { ClientAddress.remote(in: cluster) }
+        super.init(socket, Handshake(as: .caller, at: address, key: key))
     }
 
     /// True if calls can be sent.
@@ -39,24 +36,17 @@ final class ClientLink {
 
     /// The member has said who it is.
     func note(member: UInt64) {
-        if self.member == nil { distance = lockstep_monotonic_ns() - begunAt }
+        if self.member == nil { distance = lockstep_monotonic_ns() - openedAt }
         self.member = member
     }
 
-    /// Says who the client is as soon as the member may know; false if the connection is broken.
-    func greet(cluster: String, name: String) -> Bool {
-        guard connection.isProven, !hasGreeted else { return true }
-        hasGreeted = true
-        return connection.send(.hello(cluster: cluster, name: name))
-    }
-
-    func send(_ request: ClientRequest, of call: ClientCall) -> Bool {
+    /// Records a call that is about to be sent.
+    func begin(_ call: ClientCall) {
         calls[call.number] = call
         usedAt = lockstep_monotonic_ns()
         call.sentAt = usedAt
         call.answers = []
         noteAsked(at: usedAt)
-        return connection.send(.request(call.number, request))
     }
 
     func end(_ number: UInt64) -> ClientCall? { calls.removeValue(forKey: number) }
@@ -79,31 +69,30 @@ final class ClientLink {
     // MARK: - Whether the member is there
 
     private func noteAsked(at time: Int64) {
-        if askedAt <= connection.heardAt { askedAt = time }
+        if askedAt <= heardAt { askedAt = time }
     }
 
     /// When the member is given up if nothing comes: it was asked, and has said nothing for so long.
-    private func end(silence: Int64) -> Int64 {
-        guard isReady else { return begunAt + silence }
-        return askedAt > connection.heardAt ? askedAt + silence : .max
+    func end(silence: Int64) -> Int64 {
+        guard isReady else { return openedAt + silence }
+        return askedAt > heardAt ? askedAt + silence : .max
     }
 
     /// When to ask whether it is there: at rest less often, since there may be many clients.
     private func nextPing(silence: Int64) -> Int64 {
         guard isReady else { return .max }
-        return max(connection.heardAt, pingedAt, calls.isEmpty ? 0 : askedAt) + (calls.isEmpty ? silence : silence / 3)
+        return max(heardAt, pingedAt, calls.isEmpty ? 0 : askedAt) + (calls.isEmpty ? silence : silence / 3)
     }
 
-    /// When something has to be done if nothing comes.
+    /// Returns the time of the next ping, or of giving the member up.
     func deadline(silence: Int64) -> Int64 { min(end(silence: silence), nextPing(silence: silence)) }
 
-    /// Asks whether the member is there, if it is time to; false if it has said nothing for too long.
-    func check(silence: Int64) -> Bool {
+    /// Returns true if a ping is due, and records it as sent.
+    func takePing(silence: Int64) -> Bool {
         let now = lockstep_monotonic_ns()
-        guard now < end(silence: silence) else { return false }
-        guard now >= nextPing(silence: silence) else { return true }
+        guard now >= nextPing(silence: silence) else { return false }
         pingedAt = now
         noteAsked(at: now)
-        return connection.send(.ping)
+        return true
     }
 }

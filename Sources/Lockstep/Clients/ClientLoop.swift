@@ -2,22 +2,26 @@ import CLockstep
 import Glibc
 import Logging
 
-/// The thread of a client: a loop that sleeps in poll until a task wants something or a member says something.
+/// The thread of a client.
 ///
 /// It keeps each call until there is an answer, and sends it again, with the same number, when the connection with its
 /// member is lost. So nothing that waits depends on one member.
-final class ClientLoop {
+final class ClientLoop: SocketLoop {
+    /// Each turn goes through all open calls, so it takes all answers that have arrived.
+    static let messagesPerTurn = Int.max
+
+    let sockets: SocketSet<ClientMessage, ClientLink, ClientOrders.Order>
+    let orders: ClientOrders
     private let configuration: ClientConfiguration
     private let key: SecretKey
     /// Connects to a member of another host; returns nil if this program cannot.
     private let connect: Connect
-    private let orders: ClientOrders
     private let logger: Logger
     private let silence: Int64
 
     private var map: ClientMap
     /// One for each place.
-    private var links: [ClientLink] = []
+    private var links: [ClientLink] { sockets.links }
     /// The calls that wait to be sent, in order.
     private var waiting: [ClientCall] = []
     private var callsEver: UInt64 = 0
@@ -30,35 +34,32 @@ final class ClientLoop {
     typealias Connect = (NodeAddress) throws(RendezvousError) -> (any ControlSocket)?
 
     init(
-        _ configuration: ClientConfiguration, _ key: SecretKey, _ orders: ClientOrders, _ logger: Logger,
+        _ configuration: ClientConfiguration, _ key: SecretKey, _ logger: Logger,
         connect: @escaping Connect
-    ) {
+    ) throws(RendezvousError) {
         self.configuration = configuration
         self.key = key
         self.connect = connect
-        self.orders = orders
+        sockets = try SocketSet(of: configuration.name, in: configuration.cluster, logger: logger)
+        orders = ClientOrders(sockets.orders)
         self.logger = logger
         silence = configuration.failureTimeout.nanoseconds
         map = ClientMap(cluster: configuration.cluster, seeds: configuration.seeds)
     }
 
-    func run() { while turn() {} }
-
-    /// Sleeps until there is something to do, and does it; false once the client is closed.
-    func turn() -> Bool {
-        let present = links
-        var polled = [pollfd(reading: orders.wake.reader)] + present.map(\.connection.polled)
-        pollDescriptors(&polled, until: nextDeadline())
-        if polled[0].revents != 0 { orders.take().forEach(follow) }
-        for (link, poll) in zip(present, polled.dropFirst()) where poll.revents != 0 { receive(from: link) }
-        for link in links where !link.check(silence: silence) { close(link, "it says nothing") }
+    func finishTurn() {
+        for link in links {
+            if link.end(silence: silence) <= now() {
+                close(link, "it says nothing")
+            } else if link.takePing(silence: silence) {
+                send(.ping, on: link)
+            }
+        }
         leaveIdle()
         expire()
         tellSessions()
         sendWaiting()
-        guard let closing, isSilent || closing.deadline <= now() else { return true }
-        end(closing.replies)
-        return false
+        if let closing, isSilent || closing.deadline <= now() { end(closing.replies) }
     }
 
     /// True if no call waits to be sent or answered.
@@ -67,22 +68,15 @@ final class ClientLoop {
     }
 
     private func end(_ replies: [PendingReply]) {
-        links = []
+        let unfollowed = sockets.close()
         for session in sessions { session.changes.feed.end(because: ClientOrders.closed) }
-        for order in orders.end() {
-            switch order {
-            case .submit(let call): call.reply.fail(ClientOrders.closed)
-            case .abandon: break
-            case .close(let reply): reply.succeed(())
-            }
-        }
-        orders.wake.close()
+        unfollowed.forEach(orders.give)
         for reply in replies { reply.succeed(()) }
     }
 
     // MARK: - Orders
 
-    private func follow(_ order: ClientOrders.Order) {
+    func follow(_ order: ClientOrders.Order) {
         switch order {
         case .submit(let call):
             if closing == nil { add(call) } else { call.reply.fail(ClientOrders.closed) }
@@ -219,7 +213,8 @@ final class ClientLoop {
             session.noteSent(sequence)
             session.updateLink = link
         }
-        if !link.send(call.request(session, configuration), of: call) { close(link, "it does not read") }
+        link.begin(call)
+        send(.request(call.number, call.request(session, configuration)), on: link)
         return true
     }
 
@@ -296,12 +291,7 @@ final class ClientLoop {
             map.noteFailure(of: place)
             return false
         }
-        let address: String? = if case .local(let address) = place { address.text } else { nil }
-        links.append(
-            ClientLink(
-                place,
-                ClientConnection(
-                    socket, as: .caller, at: ClientConnection.place(of: address, in: configuration.cluster), key: key)))
+        add(ClientLink(socket, to: place, in: configuration.cluster, key: key))
         return true
     }
 
@@ -324,25 +314,17 @@ final class ClientLoop {
         let time = now() - 3 * silence
         for link in links where links.count > 1 && link.isIdle(since: time) {
             guard !sessions.contains(where: { $0.watchLink === link }) else { continue }
-            links.removeAll { $0 === link }
-            link.connection.close()
+            if sockets.remove(link) { link.close() }
         }
     }
 
-    private func receive(from link: ClientLink) {
-        guard link.connection.flush() else { return close(link, "its connection is broken") }
-        while links.contains(where: { $0 === link }) {
-            let arrival = link.connection.receive()
-            guard link.greet(cluster: configuration.cluster, name: configuration.name) else {
-                return close(link, "its connection is broken")
-            }
-            switch arrival {
-            case .nothing: return
-            case .message(let message): understand(message, from: link)
-            case .end(let flaw): return close(link, flaw.map { describe($0) } ?? link.connection.socket?.flaw)
-            }
-        }
+    func introduce(on link: ClientLink) {
+        send(.hello(cluster: configuration.cluster, name: configuration.name), on: link)
     }
+
+    func object(to flaw: ControlFlaw, of link: ClientLink) { close(link, describe(flaw)) }
+
+    func close(_ link: ClientLink) { close(link, link.socket?.flaw ?? "it is gone, or does not read") }
 
     private func describe(_ flaw: ControlFlaw) -> String {
         switch flaw {
@@ -363,7 +345,7 @@ final class ClientLoop {
         }
     }
 
-    private func understand(_ message: ClientMessage, from link: ClientLink) {
+    func receive(_ message: ClientMessage, _: Descriptor?, from link: ClientLink) {
         switch message {
         case .members(let view, let speaker, let members):
             if links.allSatisfy({ !$0.isReady }) { map.forget() }
@@ -382,7 +364,7 @@ final class ClientLoop {
             for session in sessions where session.key == key && session.watchLink === link {
                 session.changes.take(version, bytes)
             }
-        case .reject(let sentence):
+        case .reject(_, let sentence):
             flaw = flaw ?? LockstepError(.rendezvousFailed, sentence)
             close(link, sentence, isOrderly: true)
         case .pong: break
@@ -407,15 +389,14 @@ final class ClientLoop {
     }
 
     /// - Parameter isOrderly: True if the member has said that it ends the connection.
-    private func close(_ link: ClientLink, _ reason: String?, isOrderly: Bool = false) {
-        guard let place = links.firstIndex(where: { $0 === link }) else { return }
-        links.remove(at: place)
+    private func close(_ link: ClientLink, _ reason: String, isOrderly: Bool = false) {
+        guard sockets.remove(link) else { return }
         let isOrderly = isOrderly || hasTakenLeave(link)
-        if let flaw = link.connection.socket?.flaw { self.flaw = LockstepError(.invalidConfiguration, flaw) }
-        link.connection.close()
+        if let flaw = link.socket?.flaw { self.flaw = LockstepError(.invalidConfiguration, flaw) }
+        link.close()
         map.noteFailure(of: link.place)
         logger.debug(
-            "a connection with a member has ended", metadata: ["at": "\(link.place)", "because": "\(reason ?? "")"])
+            "a connection with a member has ended", metadata: ["at": "\(link.place)", "because": "\(reason)"])
         for call in link.takeCalls() {
             if call.isQuery, !isOrderly {
                 fail(call, Self.goneWithQuery)
@@ -445,10 +426,10 @@ final class ClientLoop {
 
     /// Reads what a member has said before its connection broke; true if it has said that it ends the connection.
     private func hasTakenLeave(_ link: ClientLink) -> Bool {
-        while case .message(let message) = link.connection.receive() {
+        while case .message(let message, _) = link.receive() {
             switch message {
             case .reject: return true
-            case .answer, .refusal, .said: understand(message, from: link)
+            case .answer, .refusal, .said: receive(message, nil, from: link)
             default: break
             }
         }
@@ -535,8 +516,7 @@ final class ClientLoop {
         }
     }
 
-    /// When there is something to do if nothing comes.
-    func nextDeadline() -> Int64? {
+    var deadline: Int64? {
         let present = now()
         var deadlines = links.map { $0.deadline(silence: silence) }
         // One pass: cancelled callers answer their calls meanwhile, and a lazy filter that is counted first would differ.

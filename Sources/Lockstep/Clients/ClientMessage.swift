@@ -1,11 +1,12 @@
 /// One message between a client and a member of the cluster. `docs/clients.md` has the bytes.
-enum ClientMessage: Hashable, Sendable {
+@Wire
+enum ClientMessage: Hashable, Sendable, Codable {
     /// First in both directions.
     case handshake(HandshakeMessage)
     /// The client says who it is.
     case hello(cluster: String, name: String)
     /// The member does not serve the client, and ends the connection.
-    case reject(sentence: String)
+    case reject(RejectCode, sentence: String)
     /// The members of the cluster, and which of them sends this message; sent at the start and for each view.
     case members(view: UInt64, speaker: UInt64, [MeshNode])
     /// Something that the member is to do and to answer.
@@ -22,18 +23,34 @@ enum ClientMessage: Hashable, Sendable {
     /// Whether the other side is there.
     case ping
     case pong
-    /// A part of a message that is too long to travel at once. The last one completes it.
-    case part(isLast: Bool, [UInt8])
+}
 
-    /// The number that says on the wire which message it is.
-    enum Kind: UInt8 {
-        case handshake = 1
-        case hello, reject, members, request, answer, refusal, change, lag, ping, pong, said, part
+extension ClientMessage: ControlMessage {
+    static let bytesMax = ClientLimit.messageBytesMax
+    static let waitingBytesMax = ClientLimit.waitingBytesMax
+
+    var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
+    var isRejection: Bool { if case .reject = self { true } else { false } }
+
+    var isValid: Bool {
+        switch self {
+        case .handshake(let step): step.isValid
+        case .hello(let cluster, let name): cluster.fitsName && name.fitsName
+        case .reject(_, let sentence): sentence.fitsSentence
+        case .members(_, let speaker, let members): members.isValid && members.contains { $0.id == speaker }
+        case .request(_, let request): request.group.name.fitsName && request.isValid
+        case .answer(_, let answer): answer.outcome.isValid
+        case .refusal(_, let code, let sentence): code.fitsName && sentence.fitsSentence
+        case .said(_, let rank, let node, let outcome):
+            (0..<ControlLimit.membersMax).contains(rank) && node.isValid && outcome.isValid
+        case .change, .ping, .pong: true
+        }
     }
 }
 
 /// Something that a member does for a client.
-enum ClientRequest: Hashable, Sendable {
+@Wire
+enum ClientRequest: Hashable, Sendable, Codable {
     /// Opens a session with a group, if the client's actor goes together with the group's: this is its schema, encoded.
     case open(GroupID, nonce: UInt64, timeout: Int64, schema: [UInt8])
     /// Runs an update, once. It is given up after so many nanoseconds; the arguments are encoded, and so is what travels
@@ -53,9 +70,15 @@ enum ClientRequest: Hashable, Sendable {
     /// Asks for the outcome of an update.
     case outcome(GroupID, of: CallID)
 
-    enum Kind: UInt8 {
-        case open = 1
-        case update, query, watch, keep, close, all, outcome
+    fileprivate var isValid: Bool {
+        switch self {
+        case .update(_, let id, let patience, _, let baggage, _):
+            id.isPossible && patience >= 0 && baggage.count <= ClientLimit.baggageBytesMax
+        case .query(let call), .all(let call): call.isValid
+        case .outcome(_, let call):
+            if case .member(let message) = call.origin { UInt16(exactly: message.rank) != nil } else { true }
+        case .open, .watch, .keep, .close: true
+        }
     }
 
     var group: GroupID {

@@ -14,7 +14,7 @@ struct Handshake {
     static let nonceBytes = 32
     static let proofBytes = SHA256.byteCount
 
-    private let role: Role
+    let role: Role
     private let address: String
     private let key: SecretKey
     private let own: [UInt8]
@@ -59,7 +59,7 @@ struct Handshake {
         case (.called, .disagreement, _?) where !isProven:
             throw .otherKey
         default:
-            throw .malformed("it does not come at this time")
+            throw .outOfTurn
         }
     }
 

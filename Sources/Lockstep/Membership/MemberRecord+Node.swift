@@ -4,17 +4,13 @@ import LockstepProtocol
 // Beside its place, a member's record holds the details that the node introduced itself with.
 extension MemberRecord {
     init(_ peer: Peer, _ node: MeshNode) {
-        var writer = ControlWriter()
-        node.write(to: &writer)
-        self.init(peer: peer, incarnation: node.incarnation, votes: node.traits.role.votes, info: writer.bytes)
+        self.init(peer: peer, incarnation: node.incarnation, votes: node.traits.role.votes, info: node.bytes)
     }
 
     /// The node, as it introduced itself.
     var node: MeshNode {
         get throws(ControlFlaw) {
-            var reader = ControlReader(info)
-            let node = try MeshNode(from: &reader)
-            try reader.end()
+            let node = try MeshNode(checking: info)
             guard node.incarnation == incarnation else { throw .malformed("it is the introduction of another node") }
             return node
         }

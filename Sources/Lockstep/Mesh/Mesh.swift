@@ -1,6 +1,5 @@
 import LockstepFabric
 import Logging
-import Synchronization
 
 /// A node's connections to the others of its cluster: they exchange their memory when they meet, and then small
 /// messages, apart from the memory through which groups speak.
@@ -14,26 +13,16 @@ package final class Mesh: Sendable {
 
     /// This node, as the others know it.
     package let own: MeshNode
-    private let orders: MeshOrders
+    private let orders: OrderQueue<MeshLoop.Order>
     private let thread: BlockingThread
 
     /// Listens for the others.
     init(_ plan: MeshPlan) throws(RendezvousError) {
         own = plan.own
-        let listener = try Mesh.listen(plan)
-        let orders = MeshOrders(wake: try PollWake())
-        self.orders = orders
-        thread = try .make(name: "lockstep-mesh") { MeshLoop(plan, listener, orders).run() }
+        let loop = try MeshLoop(plan)
+        orders = loop.sockets.orders
+        thread = try loop.start(thread: "lockstep-mesh")
         plan.network?.endpoint.nodes.setOpen(true)
-    }
-
-    /// Where nodes of this host call.
-    private static func listen(_ plan: MeshPlan) throws(RendezvousError) -> LocalListener? {
-        guard plan.network?.sharesMemory ?? true else { return nil }
-        guard let listener = try LocalListener(at: plan.place(of: plan.own.id)) else {
-            throw .rejected("Another node has the incarnation \(plan.own.id): draw a new one for every start.")
-        }
-        return listener
     }
 
     deinit { close() }
@@ -89,13 +78,13 @@ struct MeshPlan: Sendable {
     let region: Descriptor
     /// Called on the mesh's own thread, one event at a time, until ``Mesh/close()``.
     let handler: Mesh.Handler
-    /// Hears of those who are turned away.
+    /// Logs rejected peers.
     let logger: Logger
     /// How nodes of other hosts are reached; nil if all are on this one.
     var network: MeshNetwork?
     /// How long a connection may say nothing before it has greeted; tests shorten it.
     var silenceNanoseconds = ControlLimit.silenceNanoseconds
-    /// Tests refuse to.
+    /// Maps a peer's region; tests make it fail.
     var map = MeshPlan.map
 
     static let map: @Sendable (_ region: Descriptor, _ size: Int) throws -> any PeerMemory = {
@@ -126,34 +115,4 @@ struct MeshNetwork: Sendable {
     /// True if nodes of one host share memory all the same.
     let sharesMemory: Bool
     let rdma: RDMAUse
-}
-
-/// The orders that the rest of the process gives the mesh's thread.
-final class MeshOrders: Sendable {
-    enum Order: Sendable {
-        case connect(MeshNode)
-        case connectAgain(MeshNode)
-        case renew(MeshNode)
-        case send(MeshMessage, Descriptor?, to: UInt64)
-        case disconnect(UInt64)
-        case close
-    }
-
-    private let orders = Mutex<[Order]>([])
-    let wake: PollWake
-
-    init(wake: PollWake) { self.wake = wake }
-
-    func give(_ order: Order) {
-        orders.withLock { $0.append(order) }
-        wake.wake()
-    }
-
-    func take() -> [Order] {
-        wake.clear()
-        return orders.withLock { orders in
-            defer { orders = [] }
-            return orders
-        }
-    }
 }

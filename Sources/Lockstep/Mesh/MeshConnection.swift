@@ -1,63 +1,48 @@
-import Glibc
+import CLockstep
 import LockstepFabric
 
-/// One connection of a mesh, and what is known of the node behind it.
-final class MeshConnection {
-    /// Nil once it is closed.
-    private(set) var socket: (any ControlSocket)?
-    let process: Int32
-    /// The node that this node has called; nil for an incoming connection.
+/// One connection of a mesh, and the state of the node behind it.
+final class MeshConnection: Connection<MeshMessage> {
+    /// The node that this node has called; nil for an incoming connection and for a branch.
     let called: MeshNode?
-    /// When the other side must have said who it is.
+    let branch: MeshBranch?
+    /// The time by which the connection must be whole, or the branch be handed to the fabric.
     var silentUntil: Int64
-    /// With which the connection begins.
-    var handshake: Handshake
-    /// Set when both have greeted.
+    /// The peer, once both nodes have introduced themselves.
     var node: MeshNode?
     /// The node's memory, if it is on another host, and the channels that are connected with it.
     var memory: (any RemoteMemory)?
     var channels: Set<FabricChannel> = []
-    /// Until when what was sent over RDMA has to have arrived; nil if nothing was.
+    /// The time by which the RDMA probe must have arrived; nil without a probe.
     var probedUntil: Int64?
-    /// Why this fabric moves the bytes.
+    /// The reason for the choice of fabric.
     var reason = ""
-    /// True when the node's memory is here, whole.
+    /// True once the node's memory is connected on all channels.
     var isWhole = false
     var ending = GoneReason.died
-    private var outbox = ControlOutbox()
 
-    init(socket: any ControlSocket, process: Int32, called: MeshNode?, handshake: Handshake, silentUntil: Int64) {
-        self.socket = socket
-        self.process = process
+    init(_ socket: any ControlSocket, called: MeshNode? = nil, branch: MeshBranch? = nil, _ plan: MeshPlan) {
         self.called = called
-        self.handshake = handshake
-        self.silentUntil = silentUntil
+        self.branch = branch
+        silentUntil = lockstep_monotonic_ns() + plan.silenceNanoseconds
+        let callee = called ?? branch?.trunk?.called
+        let id = (callee ?? plan.own).id
+        let address = socket.isOnOneHost ? plan.place(of: id) : plan.placeAbroad(of: id, for: branch?.channel)
+        super.init(socket, Handshake(as: callee == nil ? .called : .caller, at: address, key: plan.key))
     }
 
-    /// The node at the other end, also before it has greeted, if it was called.
+    /// The node at the other end; known from the start if it was called.
     var id: UInt64? { (node ?? called)?.id }
 
-    func close() {
-        socket = nil
-        memory?.close()
-        // Data from a node that said goodbye may still arrive. Otherwise both sides must see the same end.
-        if ending != .left { (memory as? any AgreedMemory)?.fence() }
-    }
+    override var expiry: Int64 { isWhole ? .max : silentUntil }
+}
 
-    // MARK: - Waiting
-
-    var polled: pollfd { socket?.polled(forRoom: outbox.wantsRoom) ?? pollfd(reading: -1) }
-
-    /// The time at which the connection needs attention even if no message arrives.
-    var deadline: Int64? { !isWhole ? min(silentUntil, outbox.restsUntil ?? .max) : outbox.restsUntil }
-
-    // MARK: - Sending
-
-    /// False if the connection is broken, or the other side has not read for too long.
-    func send(_ message: MeshMessage, with descriptor: Descriptor? = nil) -> Bool {
-        outbox.send(message.encoded(), with: descriptor, over: socket)
-    }
-
-    /// Sends what waits, as far as there is room. False if the connection is broken.
-    func flush() -> Bool { outbox.flush(over: socket) }
+/// The purpose of a connection to another host that is about to become a channel of the fabric.
+///
+/// When two nodes have introduced themselves, the caller opens a branch for each channel and names itself on it. The
+/// other node hands the branch to the fabric and answers. When all are answered, the caller sends ``MeshMessage/whole``.
+struct MeshBranch {
+    let channel: FabricChannel
+    /// The connection for which this node has opened the branch; nil for an incoming branch.
+    var trunk: MeshConnection?
 }

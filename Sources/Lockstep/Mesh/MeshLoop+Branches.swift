@@ -1,5 +1,3 @@
-import CLockstep
-import Glibc
 import LockstepFabric
 import Logging
 
@@ -7,19 +5,16 @@ import Logging
 extension MeshLoop {
     func callAbroad(_ node: MeshNode) {
         guard let network = plan.network, let address = node.address else {
-            return tell(.failed(node, .refused("The node \"\(node.name)\" does not listen for other hosts.")))
+            return plan.handler(.failed(node, .refused("The node \"\(node.name)\" does not listen for other hosts.")))
         }
         do {
             let socket = try network.endpoint.caller.connect(to: address, for: .mesh, node: node.name)
-            let connection = add(socket, 0, called: node)
-            send(.handshake(connection.handshake.greeting), on: connection)
+            add(MeshConnection(socket, called: node, plan))
         } catch {
             // No descriptors are free.
             recall(node)
         }
     }
-
-    // MARK: - Coming
 
     func callBranches(of connection: MeshConnection, _ node: MeshNode) {
         guard let network = plan.network, let address = node.address else { return }
@@ -30,75 +25,35 @@ extension MeshLoop {
             for channel in memory.channels(from: network.region) {
                 let socket = try network.endpoint.caller.connect(
                     to: address, for: StreamPurpose(channel), node: node.name)
-                let branch = add(socket, for: channel, called: connection, node)
-                branch.send(.handshake(branch.handshake.greeting))
+                add(MeshConnection(socket, branch: MeshBranch(channel: channel, trunk: connection), plan))
             }
         } catch {
             giveUp(connection, to: node, because: error)
         }
     }
 
-    func admit(_ socket: any StreamSocket, for channel: FabricChannel) {
-        guard branches.count < ControlLimit.connectionsMax else { return }
-        _ = add(socket, for: channel, called: nil, plan.own)
-    }
-
-    private func add(
-        _ socket: any StreamSocket, for channel: FabricChannel, called: MeshConnection?, _ node: MeshNode
-    ) -> MeshBranch {
-        let handshake = Handshake(
-            as: called == nil ? .called : .caller, at: plan.placeAbroad(of: node.id, for: channel), key: plan.key)
-        let branch = MeshBranch(
-            socket, channel, called: called, handshake, silentUntil: lockstep_monotonic_ns() + plan.silenceNanoseconds)
-        branches.append(branch)
-        return branch
-    }
-
-    func drop(_ branch: MeshBranch) {
-        branches.removeAll { $0 === branch }
-        // Without it the two nodes cannot be connected.
-        if let called = branch.called, !called.isWhole { close(called) }
-    }
-
-    // MARK: - Speaking
-
-    func receive(from branch: MeshBranch) {
-        switch branch.socket.receive() {
-        case .nothing: break
-        case .closed, .tooLong: drop(branch)
-        case .message(let bytes, _):
-            do throws(ControlFlaw) {
-                try follow(MeshMessage(decoding: bytes), on: branch)
-            } catch {
-                drop(branch)
-            }
-        }
-    }
-
-    private func follow(_ message: MeshMessage, on branch: MeshBranch) throws(ControlFlaw) {
-        switch message {
-        case .handshake(let step):
-            if let reply = try branch.handshake.take(step) { branch.send(.handshake(reply)) }
-            if branch.called != nil { branch.send(.branch(of: plan.own.id)) }
-        case .branch(let node) where branch.handshake.isProven && branch.called == nil:
+    func receive(_ message: MeshMessage, from connection: MeshConnection, as branch: MeshBranch) throws(ControlFlaw) {
+        switch (message, branch.trunk) {
+        case (.branch(let node), nil):
             let caller = connections.first { $0.node?.id == node && $0.called == nil }
-            guard let caller, branch.socket.mayBe(caller.node?.name ?? "") else {
+            guard let caller, connection.socket?.mayBe(caller.node?.name ?? "") == true else {
                 throw .malformed("it is of a node that is not connected")
             }
             try prepare(caller)
-            attach(branch, to: caller, answering: .attached)
-        case .attached where branch.handshake.isProven:
-            guard let called = branch.called, let node = called.node else { throw .malformed("nobody has called") }
-            attach(branch, to: called)
-            guard hasAllChannels(called) else { return }
-            send(.whole, on: called)
-            announce(node, called)
+            attach(connection, for: branch.channel, to: caller, answering: .attached)
+        case (.attached, let trunk?):
+            attach(connection, for: branch.channel, to: trunk)
+            guard let node = trunk.node, hasAllChannels(trunk) else { return }
+            send(.whole, on: trunk)
+            announce(node, trunk)
+        case (.reject, _):
+            close(connection)
         default:
-            throw .malformed("it does not come at this time")
+            throw .outOfTurn
         }
     }
 
-    /// The caller has chosen TCP.
+    /// Makes the memory of a caller that has chosen TCP.
     private func prepare(_ caller: MeshConnection) throws(ControlFlaw) {
         guard let node = caller.node, let network = plan.network, !caller.isWhole, !(caller.memory is any StreamMemory)
         else {
@@ -117,14 +72,17 @@ extension MeshLoop {
         }
     }
 
-    /// Makes a connection the fabric's.
-    private func attach(_ branch: MeshBranch, to connection: MeshConnection, answering answer: MeshMessage? = nil) {
-        branches.removeAll { $0 === branch }
-        guard let memory = connection.memory as? any StreamMemory, let network = plan.network,
-            memory.channels(from: network.region).contains(branch.channel),
-            connection.channels.insert(branch.channel).inserted
+    /// Hands the socket of a branch to the fabric.
+    private func attach(
+        _ branch: MeshConnection, for channel: FabricChannel, to trunk: MeshConnection,
+        answering answer: MeshMessage? = nil
+    ) {
+        defer { drop(branch) }
+        guard let socket = branch.socket as? any StreamSocket, let memory = trunk.memory as? any StreamMemory,
+            let region = plan.network?.region, memory.channels(from: region).contains(channel),
+            trunk.channels.insert(channel).inserted
         else { return }
-        branch.socket.hand(to: memory, for: branch.channel, of: network.region, sending: answer?.encoded())
+        socket.hand(to: memory, for: channel, of: region, sending: answer?.encoded())
     }
 
     func hasAllChannels(_ connection: MeshConnection) -> Bool {
@@ -132,7 +90,7 @@ extension MeshLoop {
         return memory is any AgreedMemory || connection.channels.count == memory.channels(from: network.region).count
     }
 
-    /// The memory of a node is here.
+    /// Reports a node whose memory is connected.
     func announce(_ node: MeshNode, _ connection: MeshConnection) {
         guard let memory = connection.memory else { return }
         connection.isWhole = true
@@ -143,6 +101,6 @@ extension MeshLoop {
                 "node": "\(node.name)", "over": "\(NodeStatus.Link(memory).rawValue)",
                 "because": "\(connection.reason)",
             ])
-        tell(.connected(node, memory, because: connection.reason))
+        plan.handler(.connected(node, memory, because: connection.reason))
     }
 }

@@ -64,7 +64,7 @@ extension MeshLoop {
         }
     }
 
-    /// Looks whether what was sent has arrived.
+    /// Checks whether the probes have arrived.
     func lookAtProbes() {
         for connection in connections {
             guard let deadline = connection.probedUntil, let node = connection.node,
@@ -100,7 +100,7 @@ extension MeshLoop {
         }
         plan.logger.warning("RDMA is not used", metadata: ["node": "\(other.name)", "because": "\(sentence)"])
         connection.silentUntil = lockstep_monotonic_ns() + plan.silenceNanoseconds
-        if node != nil { send(.noRDMA(sentence: sentence), on: connection) }
+        if node != nil { send(.noRDMA(sentence: sentence.cutToSentence), on: connection) }
         if connection.called != nil { callBranches(of: connection, other) }
     }
 }

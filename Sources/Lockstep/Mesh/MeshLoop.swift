@@ -2,60 +2,38 @@ import CLockstep
 import Glibc
 import LockstepFabric
 
-/// The thread of a mesh: a loop that sleeps in poll until a message or an order arrives.
-final class MeshLoop {
+/// The thread of a ``Mesh``.
+final class MeshLoop: SocketLoop {
+    enum Order: Sendable {
+        case connect(MeshNode)
+        case connectAgain(MeshNode)
+        case renew(MeshNode)
+        case send(MeshMessage, Descriptor?, to: UInt64)
+        case disconnect(UInt64)
+        case close
+    }
+
     let plan: MeshPlan
-    private let orders: MeshOrders
-    /// Where nodes of this host call, if any does.
-    private var listener: LocalListener?
-    private var isClosed = false
-    private(set) var connections: [MeshConnection] = []
-    /// Connections that are about to be the fabric's.
-    var branches: [MeshBranch] = []
+    let sockets: SocketSet<MeshMessage, MeshConnection, Order>
     /// Nodes to call again, and when.
     private var recalls: [(node: MeshNode, due: Int64)] = []
-    private var rejections: RejectionLog
 
-    init(_ plan: MeshPlan, _ listener: LocalListener?, _ orders: MeshOrders) {
+    init(_ plan: MeshPlan) throws(RendezvousError) {
+        var listeners: [any ControlListener] = []
+        if plan.network?.sharesMemory ?? true {
+            guard let listener = try LocalListener(at: plan.place(of: plan.own.id)) else {
+                throw .rejected("Another node has the incarnation \(plan.own.id): draw a new one for every start.")
+            }
+            listeners.append(listener)
+        }
+        if let network = plan.network { listeners.append(network.endpoint.nodes) }
         self.plan = plan
-        self.listener = listener
-        self.orders = orders
-        rejections = RejectionLog(plan.logger)
+        sockets = try SocketSet(of: plan.own.name, in: plan.cluster, listeners: listeners, logger: plan.logger)
     }
 
-    func run() {
-        while !isClosed { turn() }
-        for connection in connections where connection.node != nil { _ = connection.send(.goodbye) }
-        orders.wake.close()
-    }
+    var connections: [MeshConnection] { sockets.links }
 
-    private func turn() {
-        let (watched, watchedBranches) = (connections, branches)
-        let nobody = pollfd(reading: -1)
-        let listeners = [listener?.polled ?? nobody, plan.network?.endpoint.nodes.polled ?? nobody]
-        var polled = [pollfd(reading: orders.wake.reader)] + listeners
-        polled += watched.map(\.polled) + watchedBranches.map(\.polled)
-        pollDescriptors(&polled, until: nextDeadline())
-        // Connections before new ones: a node that comes back must not find its former connection.
-        let news = polled.dropFirst(1 + listeners.count)
-        for (connection, poll) in zip(watched, news) where poll.revents != 0 {
-            // Between hosts something to read may be room to send.
-            if !connection.flush() { close(connection) }
-            if poll.revents != Int16(POLLOUT) { receive(from: connection) }
-        }
-        for (branch, poll) in zip(watchedBranches, news.dropFirst(watched.count)) where poll.revents != 0 {
-            receive(from: branch)
-        }
-        if polled[1].revents != 0 { listener?.acceptAll().forEach(admit) }
-        if polled[2].revents != 0 { admitFromAbroad() }
-        for order in orders.take() { follow(order) }
-        lookAtProbes()
-        expire()
-    }
-
-    private func follow(_ order: MeshOrders.Order) {
-        // A closed mesh ignores all further orders.
-        guard !isClosed else { return }
+    func follow(_ order: Order) {
         switch order {
         case .connect(let node):
             call(node)
@@ -76,34 +54,26 @@ final class MeshLoop {
                 drop(connection)
             }
         case .close:
-            isClosed = true
+            for connection in connections where connection.node != nil { _ = connection.send(.goodbye) }
+            sockets.close()
         }
     }
 
-    private func nextDeadline() -> Int64? {
-        var deadlines = connections.compactMap(\.deadline) + branches.map(\.silentUntil) + recalls.map(\.due)
-        if let rest = listener?.restsUntil { deadlines.append(rest) }
-        if connections.contains(where: { $0.probedUntil != nil }) {
-            deadlines.append(lockstep_monotonic_ns() + ControlLimit.probeNanoseconds)
-        }
-        return deadlines.min()
+    var deadline: Int64? {
+        let isProbing = connections.contains { $0.probedUntil != nil }
+        return isProbing ? lockstep_monotonic_ns() + ControlLimit.probeNanoseconds : recalls.map(\.due).min()
     }
 
-    private func expire() {
+    func finishTurn() {
+        lookAtProbes()
         let now = lockstep_monotonic_ns()
-        listener?.rested(by: now)
-        for connection in connections where connection.deadline.map({ $0 <= now }) == true {
-            let isSilent = !connection.isWhole && connection.silentUntil <= now
-            if isSilent || !connection.flush() { close(connection) }
-        }
-        for branch in branches where branch.silentUntil <= now { drop(branch) }
         let due = recalls.filter { $0.due <= now }
         recalls.removeAll { $0.due <= now }
         for recall in due { call(recall.node) }
     }
 }
 
-// MARK: - Coming
+// MARK: - Connecting
 
 extension MeshLoop {
     private func call(_ node: MeshNode) {
@@ -113,46 +83,25 @@ extension MeshLoop {
         case .failure(let failure) where [EAGAIN, EMFILE, ENFILE].contains(failure.errno):
             recall(node)
         case .failure:
-            tell(.failed(node, .unreachable))
+            plan.handler(.failed(node, .unreachable))
         case .success(let socket):
-            guard let peer = try? socket.peer(), peer.user == getuid() else {
-                return tell(.failed(node, .refused("The address of node \"\(node.name)\" is another user's.")))
+            guard (try? socket.peer().user) == getuid() else {
+                return plan.handler(.failed(node, .refused("The address of node \"\(node.name)\" is another user's.")))
             }
-            let connection = add(socket, peer.process, called: node)
-            send(.handshake(connection.handshake.greeting), on: connection)
+            add(MeshConnection(socket, called: node, plan))
         }
     }
 
-    private func admitFromAbroad() {
-        for stream in plan.network?.endpoint.nodes.takeAll() ?? [] {
-            if let channel = stream.purpose.channel { admit(stream.socket, for: channel) } else { admit(stream.socket) }
+    func accept(_ incoming: IncomingSocket) {
+        let branch = incoming.channel.map { MeshBranch(channel: $0) }
+        // Branches have a limit of their own: each node opens up to nine at once.
+        admit(MeshConnection(incoming.socket, branch: branch, plan), limit: ControlLimit.connectionsMax) {
+            ($0.branch == nil) == (branch == nil)
         }
     }
 
-    private func admit(_ socket: any ControlSocket) {
-        guard let peer = try? socket.peer() else { return }
-        let connection = add(socket, peer.process, called: nil)
-        if peer.user != getuid() {
-            reject(connection, "The nodes of a cluster belong to one user: run this process as user \(getuid()).")
-        } else if connections.count > ControlLimit.connectionsMax {
-            // An incoming connection that has not proved the key is closed first, to free its slot.
-            let stranger = connections.first { $0.called == nil && !$0.handshake.isProven } ?? connection
-            reject(stranger, "This node has too many connections: end the processes that are too many.")
-        }
-    }
-
-    func add(_ socket: any ControlSocket, _ process: Int32, called: MeshNode?) -> MeshConnection {
-        let id = (called ?? plan.own).id
-        let address = socket.isOnOneHost ? plan.place(of: id) : plan.placeAbroad(of: id)
-        let connection = MeshConnection(
-            socket: socket, process: process, called: called,
-            handshake: Handshake(as: called == nil ? .called : .caller, at: address, key: plan.key),
-            silentUntil: lockstep_monotonic_ns() + plan.silenceNanoseconds)
-        connections.append(connection)
-        return connection
-    }
-
-    func greet(_ connection: MeshConnection) {
+    func introduce(on connection: MeshConnection) {
+        guard connection.branch == nil else { return send(.branch(of: plan.own.id), on: connection) }
         let region = connection.socket?.isOnOneHost == true ? plan.region : nil
         send(.hello(cluster: plan.cluster, plan.own), with: region, on: connection)
     }
@@ -162,37 +111,27 @@ extension MeshLoop {
     }
 }
 
-// MARK: - Speaking and going
+// MARK: - Closing
 
 extension MeshLoop {
-    func tell(_ event: MeshEvent) {
-        if !isClosed { plan.handler(event) }
-    }
-
-    func send(_ message: MeshMessage, with descriptor: Descriptor? = nil, on connection: MeshConnection) {
-        if !connection.send(message, with: descriptor) { close(connection) }
-    }
-
-    func reject(_ connection: MeshConnection, _ sentence: String) {
-        rejections.note(process: connection.process, told: sentence)
-        _ = connection.send(.reject(.refused, sentence: sentence))
-        close(connection)
-    }
-
-    /// Lets go of a connection without a word to this node.
+    /// Closes a connection without an event.
     func drop(_ connection: MeshConnection) {
+        _ = sockets.remove(connection)
         connection.close()
-        connections.removeAll { $0 === connection }
+        connection.memory?.close()
+        // Data from a node that said goodbye may still arrive. Otherwise both sides must see the same end.
+        if connection.ending != .left { (connection.memory as? any AgreedMemory)?.fence() }
     }
 
-    /// Lets go of a connection that has ended or is broken.
     func close(_ connection: MeshConnection) {
         guard let socket = connection.socket else { return }
         drop(connection)
         if let node = connection.node, connection.isWhole {
-            tell(.disconnected(node.id, connection.ending))
+            plan.handler(.disconnected(node.id, connection.ending))
         } else if let called = connection.called {
-            tell(.failed(called, socket.flaw.map { .refused($0) } ?? .unreachable))
+            plan.handler(.failed(called, socket.flaw.map { .refused($0) } ?? .unreachable))
+        } else if let trunk = connection.branch?.trunk, !trunk.isWhole {
+            close(trunk)
         }
     }
 }

@@ -1,9 +1,10 @@
 /// A node of a cluster, as it introduces itself to the others.
-package struct MeshNode: Sendable, Hashable {
+@Wire
+package struct MeshNode: Sendable, Hashable, Codable {
     package let name: String
     /// A random number, never used twice: the node's identity.
     package let incarnation: UInt64
-    package let process: Int32
+    package private(set) var process: Int32
     package let regionSize: Int
     package let traits: NodeTraits
     /// Where it listens for nodes of other hosts, nil if it does not.
@@ -23,21 +24,19 @@ package struct MeshNode: Sendable, Hashable {
 
     package var id: UInt64 { incarnation }
 
-    init(from reader: inout ControlReader) throws(ControlFlaw) {
-        name = try reader.name()
-        incarnation = try reader.integer(UInt64.self)
-        process = try reader.integer(Int32.self)
-        regionSize = try reader.size()
-        traits = try NodeTraits(from: &reader)
-        address = try reader.address()
+    /// Returns the node with the process ID from the kernel, if there is one, in place of the ID that it has reported.
+    func seen(as process: Int32) -> MeshNode {
+        var node = self
+        if process > 0 { node.process = process }
+        return node
     }
+}
 
-    func write(to writer: inout ControlWriter) {
-        writer.write(name: name)
-        writer.write(incarnation)
-        writer.write(process)
-        writer.write(UInt64(regionSize))
-        traits.write(to: &writer)
-        writer.write(address)
-    }
+extension MeshNode: ControlValue {
+    var isValid: Bool { name.fitsName && regionSize > 0 && traits.isValid && address?.isValid != false }
+}
+
+extension [MeshNode] {
+    /// True if the nodes can be the members of a view.
+    var isValid: Bool { (1...ControlLimit.membersMax).contains(count) && allSatisfy(\.isValid) }
 }

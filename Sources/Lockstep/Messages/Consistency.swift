@@ -19,7 +19,8 @@ public enum Consistency: Sendable, Hashable {
 }
 
 /// How a query comes to see what it has to.
-enum QueryWay: Sendable {
+@Wire
+enum QueryWay: UInt8, Sendable, Codable {
     /// A message without payload marks its place in the order of the shard.
     case marked
     /// The query waits for the delivery of all messages that this member has received. That alone does not show that

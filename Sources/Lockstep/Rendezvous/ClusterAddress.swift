@@ -4,9 +4,9 @@ import Synchronization
 final class ClusterAddress: Sendable {
     private enum State {
         case free
-        /// Not answered at.
+        /// The node keeps the address taken, but does not answer there.
         case held(any ControlListener)
-        case answered(RegistrarThread)
+        case answered(OrderQueue<Registrar.Order>, BlockingThread)
     }
 
     private let request: RendezvousRequest
@@ -16,9 +16,9 @@ final class ClusterAddress: Sendable {
 
     /// Holds a copy of it that came with a proposal or from a cluster that runs, or its own port. The registrar has it
     /// already. False if none came.
-    func hold(_ copies: [Descriptor]) -> Bool {
+    func hold(_ copy: Descriptor?) -> Bool {
         let network = request.network
-        guard let listener: any ControlListener = network?.endpoint.visitors ?? copies.first.map({ LocalListener($0) })
+        guard let listener: any ControlListener = network?.endpoint.visitors ?? copy.map({ LocalListener($0) })
         else { return false }
         state.withLock { state in
             if case .answered = state { return }
@@ -38,7 +38,7 @@ final class ClusterAddress: Sendable {
     func gather() throws(RendezvousError) -> Bool {
         giveUp()
         guard let listener = try listen() else { return false }
-        try state.withLock { state throws(RendezvousError) in state = .answered(try answer(at: listener)) }
+        try state.withLock { state throws(RendezvousError) in state = try answer(at: listener) }
         return true
     }
 
@@ -49,10 +49,11 @@ final class ClusterAddress: Sendable {
 
     private func answer(
         at listener: any ControlListener, with running: RunningCluster? = nil
-    ) throws(RendezvousError) -> RegistrarThread {
-        let thread = try RegistrarThread(listener: listener, for: request, running: running)
+    ) throws(RendezvousError) -> State {
+        let registrar = try Registrar(at: listener, for: request, running: running)
+        let state = State.answered(registrar.sockets.orders, try registrar.start(thread: "registrar"))
         request.network?.endpoint.visitors.setOpen(true)
-        return thread
+        return state
     }
 
     /// Answers for a cluster that this node is in.
@@ -60,19 +61,21 @@ final class ClusterAddress: Sendable {
         try state.withLock { state throws(RendezvousError) in
             switch state {
             case .free: break
-            case .held(let listener): state = .answered(try answer(at: listener, with: cluster))
-            case .answered(let thread): thread.answer(with: cluster)
+            case .held(let listener): state = try answer(at: listener, with: cluster)
+            case .answered(let orders, _): orders.give(.answer(cluster))
             }
         }
     }
 
-    /// Lets go of it.
+    /// Releases the address, and waits for the end of the registrar.
     func giveUp() {
         let former = state.withLock { state in
             defer { state = .free }
             return state
         }
         request.network?.endpoint.visitors.setOpen(false)
-        if case .answered(let thread) = former { thread.stop() }
+        guard case .answered(let orders, let thread) = former else { return }
+        orders.give(.stop)
+        thread.finish()
     }
 }

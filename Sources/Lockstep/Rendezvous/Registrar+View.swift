@@ -2,27 +2,19 @@ import CLockstep
 import Glibc
 
 extension Registrar {
-    func handle(
-        _ message: RendezvousMessage, _ descriptors: [Descriptor],
-        from connection: RegistrarConnection
+    func receive(
+        _ message: RendezvousMessage, _ region: Descriptor?, from connection: RegistrarConnection
     ) throws(ControlFlaw) {
         switch message {
-        case .handshake(let step):
-            if let reply = try connection.handshake.take(step) { send(.handshake(reply), to: connection) }
-        case _ where !connection.handshake.isProven:
-            throw .malformed("a handshake has to come first")
         case .hello(let hello):
             guard connection.hello == nil else { throw .malformed("it says hello twice") }
-            let isOnOneHost = connection.socket?.isOnOneHost ?? true
-            guard descriptors.count == (isOnOneHost ? 1 : 0) else {
-                throw .malformed("its hello came with \(descriptors.count) descriptors")
+            guard (region != nil) == connection.socket?.isOnOneHost else {
+                throw .malformed("its hello came without memory")
             }
-            guard connection.socket?.mayBe(hello.name) == true else {
-                throw .malformed("it says that it is \"\(hello.name)\", and its certificate says another")
+            guard connection.socket?.mayBe(hello.node.name) == true else {
+                throw .malformed("it says that it is \"\(hello.node.name)\", and its certificate says another")
             }
-            if let (code, sentence) = objection(to: hello)
-                ?? descriptors.lazy.compactMap({ self.objection(to: $0, of: hello) }).first
-            {
+            if let (code, sentence) = objection(to: hello) ?? region.flatMap({ objection(to: $0, of: hello) }) {
                 return reject(connection, code, sentence)
             }
             connection.hello = hello
@@ -30,11 +22,9 @@ extension Registrar {
             isPresenceNews = true
         case .ready(let attempt):
             // An answer to a proposal that was abandoned meanwhile means nothing.
-            if case .proposed(let proposal) = phase, proposal.attempt == attempt {
-                connection.isReady = true
-            }
+            if case .proposed = phase, attempt == self.attempt { connection.isReady = true }
         case .failed:
-            // It ends with its error; the others cannot wait for it.
+            // The node ends with its error; the others cannot wait for it.
             close(connection)
         default:
             throw .malformed("only a registrar says that")
@@ -46,12 +36,12 @@ extension Registrar {
     /// Returns an objection to a region that cannot be mapped, which would end the join of all other nodes.
     private func objection(to region: Descriptor, of hello: RendezvousHello) -> (RejectCode, String)? {
         var base: UnsafeRawPointer?
-        let result = lockstep_mirror_map(region.number, hello.regionSize, &base)
+        let result = lockstep_mirror_map(region.number, hello.node.regionSize, &base)
         guard result == 0 else {
             let reason = String(cString: strerror(-result))
-            return (.malformed, "The memory of \"\(hello.name)\" cannot be mapped: \(reason).")
+            return (.malformed, "The memory of \"\(hello.node.name)\" cannot be mapped: \(reason).")
         }
-        lockstep_unmap(base, hello.regionSize)
+        lockstep_unmap(base, hello.node.regionSize)
         return nil
     }
 
@@ -64,10 +54,10 @@ extension Registrar {
             )
         }
         if case .running(let cluster) = phase { return objection(to: hello, in: cluster) }
-        if let other = connections.first(where: { $0.hello?.name == hello.name }) {
+        if let other = sockets.links.first(where: { $0.node?.name == hello.node.name }) {
             return (
                 .nameTaken,
-                "Process \(other.process) has joined cluster \"\(host.cluster)\" as \"\(hello.name)\": "
+                "Process \(other.process) has joined cluster \"\(host.cluster)\" as \"\(hello.node.name)\": "
                     + "end it or give this node another name."
             )
         }
@@ -83,12 +73,13 @@ extension Registrar {
 
     /// Refuses a name only while its process runs: a restarted process may join before the others notice the death.
     private func objection(to hello: RendezvousHello, in cluster: RunningCluster) -> (RejectCode, String)? {
-        guard let other = cluster.members.first(where: { $0.name == hello.name }), other.process != hello.process,
-            ClientAddress.all(in: hello.cluster).contains(where: { $0.node == hello.name })
+        guard let other = cluster.members.first(where: { $0.name == hello.node.name }),
+            other.process != hello.node.process,
+            ClientAddress.all(in: hello.cluster).contains(where: { $0.node == hello.node.name })
         else { return nil }
         return (
             .nameTaken,
-            "Process \(other.process) is a member of cluster \"\(host.cluster)\" as \"\(hello.name)\": "
+            "Process \(other.process) is a member of cluster \"\(host.cluster)\" as \"\(hello.node.name)\": "
                 + "end it or give this node another name."
         )
     }
@@ -97,31 +88,31 @@ extension Registrar {
     private func refer(_ connection: RegistrarConnection, to cluster: RunningCluster) {
         let message = RendezvousMessage.formed(view: cluster.view, members: cluster.members)
         // Without room for it the node finds its connection ended, and comes again.
-        _ = connection.socket?.send(message, with: listener.copies)
+        _ = connection.send(message, with: address)
         close(connection)
     }
 
     private var candidates: [RegistrarConnection] {
-        connections.filter { $0.hello != nil }
+        sockets.links.filter { $0.hello != nil }
     }
 
     private var expected: Int? {
-        connections.lazy.compactMap(\.hello?.expected).first
+        sockets.links.lazy.compactMap(\.hello?.expected).first
     }
 
-    /// Tells those who wait who is here, once a turn, however many came in it.
+    /// Sends the names of the waiting nodes to each of them, at most once a turn.
     func announcePresence() {
         guard case .gathering = phase, isPresenceNews, let expected else { return }
         isPresenceNews = false
         let waiting = candidates
-        let names = waiting.compactMap(\.hello?.name).sorted(by: precedes).prefix(ControlLimit.membersMax)
+        let names = waiting.compactMap(\.node?.name).sorted(by: precedes).prefix(ControlLimit.membersMax)
         let message = RendezvousMessage.waiting(present: Array(names), expected: expected)
-        for connection in waiting { send(message, to: connection) }
+        for connection in waiting { send(message, on: connection) }
     }
 
     // MARK: - Proposing
 
-    /// Chooses the members: the host, without whom there would be no registrar, then the seeds, and then who came first.
+    /// Chooses the members: the registrar's own node, then the seeds, and then the others in order of arrival.
     func proposeIfComplete() {
         let waiting = candidates
         guard let expected, waiting.count >= expected, let own = waiting.first(where: isHost), hasSeeds(waiting) else {
@@ -129,12 +120,14 @@ extension Registrar {
         }
         let others = waiting.filter { $0 !== own }
         let chosen = [own] + (others.filter(isSeed) + others.filter { !isSeed($0) }).prefix(expected - 1)
-        let members = chosen.sorted { precedes($0.hello?.name ?? "", $1.hello?.name ?? "") }
-        for member in members { member.isReady = false }
-        attempts += 1
-        let proposal = Proposal(attempt: attempts, members: members)
-        phase = .proposed(proposal)
-        advance(proposal)
+        let members = chosen.sorted { precedes($0.node?.name ?? "", $1.node?.name ?? "") }
+        attempt += 1
+        phase = .proposed(members)
+        let nodes = members.compactMap(\.node)
+        for (rank, member) in members.enumerated() {
+            member.isReady = false
+            send(.propose(attempt: attempt, rank: rank, members: nodes), with: address, on: member)
+        }
     }
 
     private func hasSeeds(_ waiting: [RegistrarConnection]) -> Bool {
@@ -143,73 +136,33 @@ extension Registrar {
     }
 
     private func isSeed(_ connection: RegistrarConnection) -> Bool {
-        guard let address = connection.hello?.address else { return false }
+        guard let address = connection.node?.address else { return false }
         return host.network?.seeds.contains(address) ?? false
     }
 
-    func advance(_ proposal: Proposal) {
-        sendOn(proposal)
-        if departures.isEmpty, proposal.unsent.isEmpty, proposal.members.allSatisfy(\.isReady) {
-            install(proposal)
-        }
-    }
-
-    private func sendOn(_ proposal: Proposal) {
-        let members = proposal.members.compactMap(\.asMember)
-        while departures.isEmpty, let next = proposal.unsent.first,
-            let rank = proposal.members.firstIndex(where: { $0 === next })
-        {
-            let message = RendezvousMessage.propose(attempt: proposal.attempt, rank: rank, members: members)
-            let result = next.socket?.send(message, with: listener.copies) ?? -EPIPE
-            // Many descriptors are on their way: some must arrive before more may leave.
-            if result == -ETOOMANYREFS { return }
-            proposal.unsent.removeFirst()
-            if result != 0 { close(next) }
-        }
-    }
-
-    private func install(_ proposal: Proposal) {
-        let cluster = RunningCluster(view: 1, members: proposal.members.compactMap(\.asMember))
+    func install(_ members: [RegistrarConnection]) {
+        let cluster = RunningCluster(view: 1, members: members.compactMap(\.node))
         phase = .running(cluster)
-        for member in proposal.members { send(.install(attempt: proposal.attempt), to: member) }
-        for spare in candidates where !proposal.members.contains(where: { $0 === spare }) {
-            refer(spare, to: cluster)
-        }
+        for member in members { send(.install(attempt: attempt), on: member) }
+        for spare in candidates where !members.contains(where: { $0 === spare }) { refer(spare, to: cluster) }
     }
 
     private func isHost(_ connection: RegistrarConnection) -> Bool {
-        connection.hello?.name == host.name && connection.hello?.incarnation == host.incarnation
+        connection.node?.name == host.name && connection.node?.incarnation == host.incarnation
     }
 
-    // MARK: - Seeing off
-
-    func seeOff(_ connection: RegistrarConnection) {
-        if connection.hello != nil { isPresenceNews = true }
-        if case .proposed(let proposal) = phase, proposal.members.contains(where: { $0 === connection }) {
-            abandon(proposal, without: connection)
-        }
-    }
-
-    private func abandon(_ proposal: Proposal, without lost: RegistrarConnection) {
+    /// Notes that a connection has ended, and abandons the proposal that its node was in.
+    func seeOff(_ lost: RegistrarConnection) {
+        guard let node = lost.node else { return }
+        isPresenceNews = true
+        guard case .proposed(let members) = phase, members.contains(where: { $0 === lost }) else { return }
         phase = .gathering
-        let name = lost.hello?.name ?? ""
-        let sentence = "Node \"\(name)\" (process \(lost.process)) was lost before the view was installed."
-        for member in proposal.members where !proposal.unsent.contains(where: { $0 === member }) {
-            send(.abandon(attempt: proposal.attempt, sentence: sentence), to: member)
-        }
+        let sentence = "Node \"\(node.name)\" (process \(lost.process)) was lost before the view was installed."
+        for member in members { send(.abandon(attempt: attempt, sentence: sentence), on: member) }
     }
 }
 
-extension RegistrarConnection {
-    fileprivate var asMember: MeshNode? {
-        guard let hello else { return nil }
-        return MeshNode(
-            name: hello.name, incarnation: hello.incarnation, process: process > 0 ? process : hello.process,
-            regionSize: hello.regionSize, traits: hello.traits, address: hello.address)
-    }
-}
-
-/// By bytes: the same on every node, whatever its language.
+/// Compares by bytes, so that all nodes agree whatever their locale.
 private func precedes(_ first: String, _ second: String) -> Bool {
     first.utf8.lexicographicallyPrecedes(second.utf8)
 }

@@ -1,34 +1,4 @@
 import CLockstep
-import Glibc
-import Synchronization
-
-/// The thread of a registrar, as the node that runs it holds it.
-final class RegistrarThread: Sendable {
-    private let orders: RegistrarOrders
-    private let thread: BlockingThread
-
-    /// Gathers the nodes of a cluster, or answers for a cluster that runs.
-    init(
-        listener: any ControlListener, for host: RendezvousRequest, running: RunningCluster? = nil
-    ) throws(RendezvousError) {
-        let orders = RegistrarOrders(wake: try PollWake(), running: running)
-        self.orders = orders
-        thread = try .make(name: "registrar") {
-            Registrar(listener, orders, host: host).run()
-        }
-    }
-
-    /// From now on it answers with another view.
-    func answer(with cluster: RunningCluster) {
-        orders.give { $0.running = cluster }
-    }
-
-    /// Returns when the thread has ended and lets go of the address.
-    func stop() {
-        orders.give { $0.hasEnded = true }
-        thread.finish()
-    }
-}
 
 /// The view and members of a running cluster, which a joining node must know.
 struct RunningCluster: Sendable, Equatable {
@@ -36,113 +6,90 @@ struct RunningCluster: Sendable, Equatable {
     let members: [MeshNode]
 }
 
-/// The orders that the rest of the process gives the registrar's thread.
-final class RegistrarOrders: Sendable {
-    struct Wanted {
-        var running: RunningCluster?
-        var hasEnded = false
+/// One connection to the registrar, and the state of the node behind it.
+final class RegistrarConnection: Connection<RendezvousMessage> {
+    /// The time by which the node must have introduced itself.
+    private let silentUntil: Int64
+    var hello: RendezvousHello?
+    /// True once the node is connected to the other members of the current proposal.
+    var isReady = false
+
+    init(_ socket: any ControlSocket, to host: RendezvousRequest) {
+        silentUntil = lockstep_monotonic_ns() + host.silenceNanoseconds
+        super.init(socket, Handshake(as: .called, at: host.place, key: host.key))
     }
 
-    let wake: PollWake
-    private let wanted: Mutex<Wanted>
+    var node: MeshNode? { hello?.node.seen(as: process) }
 
-    init(wake: PollWake, running: RunningCluster?) {
-        self.wake = wake
-        wanted = Mutex(Wanted(running: running))
-    }
-
-    var current: Wanted { wanted.withLock { $0 } }
-
-    func give(_ change: (inout Wanted) -> Void) {
-        wanted.withLock { change(&$0) }
-        wake.wake()
-    }
+    override var expiry: Int64 { hello == nil ? silentUntil : .max }
 }
 
-/// Brings the nodes of one cluster together: a loop that sleeps in poll until a message arrives.
-///
-/// No node can block the loop: it never waits for one connection, and a node that breaks a rule is disconnected.
-final class Registrar {
+/// The thread that gathers the nodes of a new cluster, or answers for a running one.
+final class Registrar: SocketLoop {
+    enum Order: Sendable {
+        case answer(RunningCluster)
+        case stop
+    }
+
     enum Phase {
         /// Some expected nodes are missing.
         case gathering
         /// All expected nodes are present, and connect to each other.
-        case proposed(Proposal)
+        case proposed([RegistrarConnection])
         case running(RunningCluster)
     }
 
-    final class Proposal {
-        let attempt: UInt64
-        let members: [RegistrarConnection]
-        /// The connections that have not been sent the proposal yet.
-        var unsent: ArraySlice<RegistrarConnection>
-
-        init(attempt: UInt64, members: [RegistrarConnection]) {
-            self.attempt = attempt
-            self.members = members
-            unsent = members[...]
-        }
-    }
-
-    private let orders: RegistrarOrders
     let host: RendezvousRequest
-    var listener: any ControlListener
-    var phase = Phase.gathering
-    var attempts: UInt64 = 0
-    /// In the order in which they came.
-    var connections: [RegistrarConnection] = []
-    /// Closed, but the others do not know it yet.
-    var departures: [RegistrarConnection] = []
+    let sockets: SocketSet<RendezvousMessage, RegistrarConnection, Order>
+    var phase: Phase
+    /// The number of the latest proposal.
+    var attempt: UInt64 = 0
     var isPresenceNews = false
-    var rejections: RejectionLog
+    /// The closed connections that the other nodes have not been told of.
+    private var departures: [RegistrarConnection] = []
+    /// The turns that remain after the order to stop, in which earlier messages are still answered.
+    private var turnsLeft: Int?
 
-    init(_ listener: any ControlListener, _ orders: RegistrarOrders, host: RendezvousRequest) {
-        self.listener = listener
-        self.orders = orders
+    init(at listener: any ControlListener, for host: RendezvousRequest, running: RunningCluster?)
+        throws(RendezvousError)
+    {
         self.host = host
-        rejections = RejectionLog(host.logger)
+        phase = running.map { .running($0) } ?? .gathering
+        sockets = try SocketSet(of: host.name, in: host.cluster, listeners: [listener], logger: host.logger)
     }
 
-    func run() {
-        while isWanted() { turn(until: nextDeadline()) }
-        // Messages that the nodes sent before the end are still answered.
-        let lastTurnsMax = 16
-        for _ in 0..<lastTurnsMax { turn(until: 0) }
-        orders.wake.close()
+    /// The listening socket, which members hand each other to keep the address taken; nil between hosts.
+    var address: Descriptor? { (sockets.listeners.first as? LocalListener)?.descriptor }
+
+    var deadline: Int64? { turnsLeft == nil ? nil : 0 }
+
+    func accept(_ incoming: IncomingSocket) {
+        admit(RegistrarConnection(incoming.socket, to: host), limit: ControlLimit.connectionsMax)
     }
 
-    /// Takes the orders; whatever is ordered later wakes the next turn.
-    private func isWanted() -> Bool {
-        orders.wake.clear()
-        let wanted = orders.current
-        if let running = wanted.running { phase = .running(running) }
-        return !wanted.hasEnded
+    func close(_ connection: RegistrarConnection) {
+        guard sockets.remove(connection) else { return }
+        connection.close()
+        departures.append(connection)
     }
 
-    private func turn(until deadline: Int64?) {
-        let watched = connections
-        var polled = [pollfd(reading: orders.wake.reader), listener.polled]
-        polled += watched.map { $0.socket?.polled(forRoom: false) ?? pollfd(reading: -1) }
-        pollDescriptors(&polled, until: deadline)
-        // Connections before new ones: a node that comes back must not find its former self.
-        for (connection, poll) in zip(watched, polled.dropFirst(2)) where poll.revents != 0 {
-            receive(from: connection)
+    func follow(_ order: Order) {
+        switch order {
+        case .answer(let cluster): phase = .running(cluster)
+        case .stop: turnsLeft = 16
         }
-        if polled[1].revents != 0 { listener.acceptAll().forEach(admit) }
-        expire()
-        settle()
     }
 
-    /// Acts on what has changed until nothing does.
-    private func settle() {
+    func finishTurn() {
         repeat {
             while !departures.isEmpty { seeOff(departures.removeFirst()) }
             switch phase {
             case .gathering: proposeIfComplete()
-            case .proposed(let proposal): advance(proposal)
+            case .proposed(let members): if members.allSatisfy(\.isReady) { install(members) }
             case .running: break
             }
             announcePresence()
         } while !departures.isEmpty
+        if turnsLeft == 0 { sockets.close() } else { turnsLeft? -= 1 }
     }
 }

@@ -8,9 +8,9 @@ private enum NextStep {
 
 extension RendezvousClient {
     /// The outcome, or nil if the connection ended before there was one.
-    func converse(over socket: any ControlSocket) throws -> Rendezvous.Outcome? {
-        while let (message, descriptors) = try next(from: socket) {
-            switch try follow(message, descriptors) {
+    func converse(over link: Link) throws -> Rendezvous.Outcome? {
+        while case .message(let message, let copy) = try next(from: link) {
+            switch try follow(message, copy) {
             case .goOn: continue
             case .startOver: return nil
             case .joined(let outcome): return outcome
@@ -19,13 +19,13 @@ extension RendezvousClient {
         return nil
     }
 
-    private func follow(_ message: RendezvousMessage, _ descriptors: [Descriptor]) throws -> NextStep {
+    private func follow(_ message: RendezvousMessage, _ copy: Descriptor?) throws -> NextStep {
         switch message {
         case .waiting(let present, _):
             report(present)
             return .goOn
         case .propose(let attempt, let rank, let members):
-            return take(Proposal(attempt: attempt, rank: rank, members: members), descriptors) ? .goOn : .startOver
+            return take(Proposal(attempt: attempt, rank: rank, members: members), copy) ? .goOn : .startOver
         case .abandon(let attempt, _):
             if proposal?.attempt == attempt { withdraw() }
             return .goOn
@@ -33,7 +33,7 @@ extension RendezvousClient {
             guard let proposal, proposal.isReady, proposal.attempt == attempt else { return .startOver }
             return .joined(try found(rank: proposal.rank, proposal.members))
         case .formed(let view, let members):
-            return try meet(members, of: view, descriptors).map { .joined($0) } ?? .startOver
+            return try meet(members, of: view, copy).map { .joined($0) } ?? .startOver
         case .reject(let code, let sentence):
             throw error(code, sentence)
         default:
@@ -52,10 +52,10 @@ extension RendezvousClient {
 
 extension RendezvousClient {
     /// False if the proposal makes no sense.
-    private func take(_ offer: Proposal, _ copies: [Descriptor]) -> Bool {
+    private func take(_ offer: Proposal, _ copy: Descriptor?) -> Bool {
         let mine = offer.members[offer.rank]
         guard proposal == nil, offer.members.count == request.expected, mine.name == request.name,
-            mine.incarnation == request.incarnation, address.hold(copies)
+            mine.incarnation == request.incarnation, address.hold(copy)
         else { return false }
         report(offer.members.map(\.name))
         control.forgetFailures()
@@ -66,10 +66,10 @@ extension RendezvousClient {
     }
 
     /// Tells the registrar when this node is connected to all others. False if it does not listen any more.
-    func sayIfReady(over socket: any ControlSocket) throws -> Bool {
+    func sayIfReady(over link: Link) throws -> Bool {
         guard let proposal, !proposal.isReady else { return true }
         if case .unmappable(let error)? = control.failures.values.first(where: \.isUnmappable) {
-            _ = socket.send(.failed(attempt: proposal.attempt, sentence: "\(error)"))
+            _ = link.send(.failed(attempt: proposal.attempt, sentence: "\(error)".cutToSentence))
             throw RendezvousError.mappingFailed(error)
         }
         let others = Set(proposal.members.map(\.id)).subtracting([request.incarnation])
@@ -80,7 +80,7 @@ extension RendezvousClient {
             return true
         }
         self.proposal?.isReady = true
-        return socket.send(.ready(attempt: proposal.attempt)) == 0
+        return link.send(.ready(attempt: proposal.attempt))
     }
 
     private func found(rank: Int, _ members: [MeshNode]) throws -> Rendezvous.Outcome {
@@ -94,12 +94,12 @@ extension RendezvousClient {
 extension RendezvousClient {
     /// Connects to the members of a cluster; nil if none of them can be reached.
     private func meet(
-        _ members: [MeshNode], of view: UInt64, _ copies: [Descriptor]
+        _ members: [MeshNode], of view: UInt64, _ copy: Descriptor?
     ) throws -> Rendezvous.Outcome? {
         proposal = nil
         let others = members.filter { $0.id != request.incarnation }
         let ids = Set(others.map(\.id))
-        guard address.hold(copies) else { return nil }
+        guard address.hold(copy) else { return nil }
         control.forgetFailures()
         others.forEach(mesh.connect)
         while !ids.isSubset(of: control.connected.union(control.failures.keys)) {

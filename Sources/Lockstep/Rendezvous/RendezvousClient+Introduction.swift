@@ -2,78 +2,43 @@ import Glibc
 import LockstepFabric
 
 extension RendezvousClient {
-    /// Proves to the registrar that this node knows the key, wants the same of it, and says who this node is. False to
-    /// try again in a moment.
-    func introduce(over socket: any ControlSocket) throws -> Bool {
-        try prove(over: socket) && sayHello(over: socket)
-    }
+    typealias Link = Connection<RendezvousMessage>
 
-    private func prove(over socket: any ControlSocket) throws -> Bool {
-        var handshake = Handshake(as: .caller, at: request.place, key: request.key)
-        guard try say(.handshake(handshake.greeting), over: socket) else { return false }
-        switch try next(from: socket) {
-        case (.handshake(let step), _)?:
-            do {
-                guard let reply = try handshake.take(step) else { return false }
-                return try say(.handshake(reply), over: socket)
-            } catch ControlFlaw.otherKey {
-                _ = try say(.handshake(.disagreement), over: socket)
-                let registrar = try socket.peer().process
-                throw RendezvousError.otherKey(detail: RendezvousError.otherKey(in: request.cluster, than: registrar))
-            } catch is ControlFlaw {
-                return false
-            }
-        case (.reject(let code, let sentence), _)?: throw error(code, sentence)
-        default: return false
+    /// Goes through the handshake with the registrar, and introduces this node. Returns nil to try again in a moment.
+    func introduce(over socket: any ControlSocket) throws -> Link? {
+        let link = Link(socket, Handshake(as: .caller, at: request.place, key: request.key))
+        switch try next(from: link) {
+        case .proven:
+            let hello = RendezvousHello(cluster: request.cluster, expected: request.expected, node: mesh.own)
+            let region = socket.isOnOneHost ? try Descriptor(copying: request.region.descriptor) : nil
+            _ = link.send(.hello(hello), with: region)
+            return link
+        case .message(.reject(let code, let sentence), _): throw error(code, sentence)
+        default: return nil
         }
     }
 
-    private func sayHello(over socket: any ControlSocket) throws -> Bool {
-        let hello = RendezvousHello(
-            cluster: request.cluster, name: request.name, incarnation: request.incarnation,
-            expected: request.expected, regionSize: request.region.region.size, process: getpid(),
-            address: request.network?.endpoint.address, traits: request.traits)
-        return try say(
-            .hello(hello), with: socket.isOnOneHost ? [request.region.descriptor] : [], over: socket)
-    }
-
-    private func say(
-        _ message: RendezvousMessage, with numbers: [Int32] = [], over socket: any ControlSocket
-    ) throws -> Bool {
-        switch -socket.send(message.encoded(), numbers: numbers) {
-        // A registrar that closes first may have said why: that is still to be read.
-        case 0, EPIPE, ECONNRESET: return true
-        case EAGAIN, ETOOMANYREFS: return false
-        case let errno: throw RendezvousError.system(call: "sendmsg", errno: errno)
-        }
-    }
-
-    // MARK: - Listening
-
-    /// Returns the registrar's next message; nil if no more come, or if it is one that no registrar would send.
-    func next(from socket: any ControlSocket) throws -> (RendezvousMessage, [Descriptor])? {
+    /// Waits for the next arrival from the registrar.
+    func next(from link: Link) throws -> Link.Arrival {
         while true {
-            switch socket.receive() {
+            switch link.receive() {
             case .nothing:
                 try checkOrders()
-                guard try sayIfReady(over: socket) else { return nil }
-                wait(for: socket, until: request.deadline)
-            case .closed, .tooLong:
-                return nil
-            case .message(let bytes, let descriptors):
-                if control.isCancelled { throw CancellationError() }
-                return try understand(bytes).map { ($0, descriptors) }
+                // A registrar that closes first may have sent its reason, which is still to be read.
+                if !link.flush(), let errno = link.sendError, errno != EPIPE, errno != ECONNRESET {
+                    throw RendezvousError.system(call: "sendmsg", errno: errno)
+                }
+                guard try sayIfReady(over: link) else { return .end(nil) }
+                wait(for: link, until: min(request.deadline, link.retryAt))
+            case _ where control.isCancelled:
+                throw CancellationError()
+            case .end(.otherVersion(let theirs)):
+                throw RendezvousError.versionMismatch(ours: Int(ControlLimit.wireVersion), theirs: Int(theirs))
+            case .end(.otherKey):
+                throw error(.otherKey, RendezvousError.otherKey(in: request.cluster, than: link.process))
+            case let arrival:
+                return arrival
             }
-        }
-    }
-
-    private func understand(_ bytes: [UInt8]) throws -> RendezvousMessage? {
-        do {
-            return try RendezvousMessage(decoding: bytes)
-        } catch {
-            guard case .otherVersion(let theirs) = error else { return nil }
-            throw RendezvousError.versionMismatch(
-                ours: Int(ControlLimit.wireVersion), theirs: Int(theirs))
         }
     }
 
@@ -84,7 +49,7 @@ extension RendezvousClient {
         case .expected: .expectedMismatch(detail: sentence)
         case .otherUser: .otherUser(detail: sentence)
         case .otherKey: .otherKey(detail: sentence)
-        case .version, .malformed, .cluster, .tooMany: .rejected(sentence)
+        case .version, .malformed, .cluster, .tooMany, .crossed, .refused: .rejected(sentence)
         }
     }
 }

@@ -50,7 +50,7 @@ final class RendezvousClient {
         var pause = ControlLimit.retryNanoseconds
         while true {
             try checkOrders()
-            if let socket = try connect(), let outcome = try converse(over: socket) {
+            if let link = try connect(), let outcome = try converse(over: link) {
                 try control.join()
                 return outcome
             }
@@ -71,7 +71,7 @@ final class RendezvousClient {
 
 extension RendezvousClient {
     /// A connection on which this node has introduced itself, or nil to try again in a moment.
-    private func connect() throws -> (any ControlSocket)? {
+    private func connect() throws -> Link? {
         if let network = request.network { return try connect(through: network) }
         let place = request.place
         var result = LocalSocket.connect(to: place)
@@ -87,16 +87,16 @@ extension RendezvousClient {
         case .success(let socket):
             let owner = try socket.peer()
             guard owner.user == getuid() else { throw foreign(owner) }
-            return try introduce(over: socket) ? socket : nil
+            return try introduce(over: socket)
         }
     }
 
     /// A connection to the first of the seeds that answers, which may be this node itself.
-    private func connect(through network: NodeNetwork) throws -> (any ControlSocket)? {
+    private func connect(through network: NodeNetwork) throws -> Link? {
         var found: String?
         for seed in network.others {
             let socket = try network.endpoint.caller.connect(to: seed, for: .rendezvous)
-            if try introduce(over: socket) { return socket }
+            if let link = try introduce(over: socket) { return link }
             found = socket.flaw ?? found
         }
         flaw = found ?? flaw
@@ -107,7 +107,7 @@ extension RendezvousClient {
         }
         let socket = try network.endpoint.caller.connect(
             to: network.endpoint.address, for: .rendezvous, node: request.name)
-        return try introduce(over: socket) ? socket : nil
+        return try introduce(over: socket)
     }
 
     private func foreign(_ owner: (user: UInt32, process: Int32)) -> RendezvousError {
@@ -129,9 +129,9 @@ extension RendezvousClient {
     }
 
     /// Sleeps until the connection has something, the process or the mesh has, or the deadline passes.
-    func wait(for socket: (any ControlSocket)?, until deadline: Int64) {
-        var polled = [pollfd(reading: control.wake.reader), socket?.polled(forRoom: false) ?? pollfd(reading: -1)]
-        withExtendedLifetime(socket) { pollDescriptors(&polled, until: deadline) }
+    func wait(for link: Link?, until deadline: Int64) {
+        var polled = [pollfd(reading: control.wake.reader), link?.polled ?? pollfd(reading: -1)]
+        withExtendedLifetime(link) { pollDescriptors(&polled, until: deadline) }
         if polled[0].revents != 0 { control.wake.clear() }
     }
 

@@ -1,24 +1,15 @@
 /// A node's introduction; the descriptor of its region comes with it.
-struct RendezvousHello: Equatable, Sendable {
+@Wire
+struct RendezvousHello: Equatable, Sendable, Codable {
     var cluster: String
-    var name: String
-    var incarnation: UInt64
+    /// The number of nodes in the first view.
     var expected: Int
-    var regionSize: Int
-    /// Its own number, and where it listens for other hosts.
-    var process: Int32 = 0
-    var address: NodeAddress?
-    var traits = NodeTraits()
-}
-
-/// Why the registrar turned a connection down.
-enum RejectCode: UInt8 {
-    case version = 1
-    case malformed, cluster, otherUser, nameTaken, expected, tooMany, otherKey
+    var node: MeshNode
 }
 
 /// One message between a node and the registrar.
-enum RendezvousMessage: Equatable {
+@Wire
+enum RendezvousMessage: Equatable, Codable {
     /// First in both directions.
     case handshake(HandshakeMessage)
     case hello(RendezvousHello)
@@ -31,34 +22,27 @@ enum RendezvousMessage: Equatable {
     case failed(attempt: UInt64, sentence: String)
     case install(attempt: UInt64)
     case abandon(attempt: UInt64, sentence: String)
-    /// The cluster runs, with these; with its address, as ``propose(attempt:rank:members:)``.
+    /// The members of a running cluster. Its address comes with them, as in ``propose(attempt:rank:members:)``.
     case formed(view: UInt64, members: [MeshNode])
-
-    /// The number that says on the wire which message it is.
-    enum Kind: UInt8 {
-        case handshake = 1
-        case hello, reject, waiting, propose, ready, failed, install, abandon, formed
-    }
-
-    var kind: Kind {
-        switch self {
-        case .handshake: .handshake
-        case .hello: .hello
-        case .reject: .reject
-        case .waiting: .waiting
-        case .propose: .propose
-        case .ready: .ready
-        case .failed: .failed
-        case .install: .install
-        case .abandon: .abandon
-        case .formed: .formed
-        }
-    }
 }
 
-extension ControlSocket {
-    /// 0, or a negated errno.
-    func send(_ message: RendezvousMessage, with descriptors: [Descriptor] = []) -> Int32 {
-        withExtendedLifetime(descriptors) { send(message.encoded(), numbers: descriptors.map(\.number)) }
+extension RendezvousMessage: ControlMessage {
+    static let waitingBytesMax = 2 * ControlLimit.messageBytesMax
+    private static let viewSizes = 1...ControlLimit.membersMax
+
+    var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
+    var isRejection: Bool { if case .reject = self { true } else { false } }
+
+    var isValid: Bool {
+        switch self {
+        case .handshake(let step): step.isValid
+        case .hello(let hello): hello.cluster.fitsName && Self.viewSizes ~= hello.expected && hello.node.isValid
+        case .reject(_, let sentence), .failed(_, let sentence), .abandon(_, let sentence): sentence.fitsSentence
+        case .waiting(let present, let expected):
+            Self.viewSizes ~= expected && Self.viewSizes ~= present.count && present.allSatisfy(\.fitsName)
+        case .propose(_, let rank, let members): members.isValid && members.indices.contains(rank)
+        case .formed(_, let members): members.isValid
+        case .ready, .install: true
+        }
     }
 }

@@ -1,4 +1,5 @@
 /// The outcome of a client's update, as the replicas keep and send it.
+@Wire
 enum ClientOutcome: Codable, Sendable, Hashable {
     /// It returned this, encoded.
     case result([UInt8])
@@ -35,7 +36,15 @@ enum ClientOutcome: Codable, Sendable, Hashable {
         code: LockstepError.Code.noAnswer.description,
         message: "The update has run, and the replicas had no room to keep its result until it was asked for again.")
 
-    /// How much memory it takes, about.
+    var isValid: Bool {
+        switch self {
+        case .result: true
+        case .failed(let code, let message): code.fitsName && message.fitsSentence
+        case .threw(let error, let message): error.type.fitsSentence && message.fitsSentence
+        }
+    }
+
+    /// The approximate size in memory.
     var byteCount: Int {
         switch self {
         case .result(let bytes): bytes.count
@@ -68,6 +77,7 @@ enum ClientOutcome: Codable, Sendable, Hashable {
 }
 
 /// An error of a user's type, on its way to another process.
+@Wire
 struct ThrownError: Codable, Sendable, Hashable {
     /// The name by which the language finds the type.
     let type: String
@@ -78,7 +88,7 @@ struct ThrownError: Codable, Sendable, Hashable {
     /// Nil if it cannot be encoded, or is too large to be worth it.
     init?(_ error: any Error) {
         guard let error = error as? any Error & Codable, let type = _mangledTypeName(Swift.type(of: error)),
-            let bytes = TypeDescriber.encoded(error), bytes.count <= Self.bytesMax
+            let bytes = TypeDescriber.encoded(error), bytes.count <= Self.bytesMax, type.fitsSentence
         else { return nil }
         self.init(type: type, bytes: bytes)
     }
@@ -98,7 +108,8 @@ struct ThrownError: Codable, Sendable, Hashable {
 }
 
 /// A member's answer to a client's request, with its place in the group's order.
-struct ClientAnswer: Sendable, Hashable {
+@Wire
+struct ClientAnswer: Sendable, Hashable, Codable {
     /// The version of the group there; 0 if it went through no order.
     let version: UInt64
     let outcome: ClientOutcome

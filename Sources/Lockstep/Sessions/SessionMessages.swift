@@ -8,7 +8,8 @@ import CLockstep
 /// | 16–23 | the number of the update in its session, from 0 |
 /// | 24–31 | below this, the client has the outcomes, or does not wait for them any more |
 /// | 32–39 | the update that has to run before this one; this one itself if there is none |
-struct ClientCallID: Sendable, Hashable {
+@Wire
+struct ClientCallID: Sendable, Hashable, Codable {
     static let size = 40
 
     let session: SessionKey
@@ -36,7 +37,7 @@ struct ClientCallID: Sendable, Hashable {
     /// False if its numbers contradict each other.
     var isPossible: Bool { settled <= previous && previous <= sequence }
 
-    func write(to writer: inout WireWriter) {
+    func writeFixed(to writer: inout WireWriter) {
         for word in [session.opened, session.nonce, sequence, settled, previous] { writer.writeFixed(word) }
     }
 }
@@ -64,7 +65,7 @@ extension CallArguments {
         var call = CallArguments()
         let size = ClientCallID.size + baggage.count
         call.begin(CallHeader(.clientCall, method: method, baggageSize: size, stamp: stamp))
-        call.withWriter { id.write(to: &$0) }
+        call.withWriter { id.writeFixed(to: &$0) }
         call.add(encodedBytes: baggage)
         call.add(encodedBytes: arguments)
         return call

@@ -19,10 +19,9 @@ package final class SimulatedClient {
     ) throws {
         process = SimulatedProcess(seed: seed)
         process.enter(at: time)
-        let orders = ClientOrders(wake: try PollWake())
-        core = ClientCore(configuration, orders)
         let logger = Logger(label: "lockstep.simulated") { _ in SwiftLogNoOpLogHandler() }
-        loop = ClientLoop(configuration, SimulatedMember.key, orders, logger) { connect($0) }
+        loop = try ClientLoop(configuration, SimulatedMember.key, logger) { connect($0) }
+        core = ClientCore(configuration, loop.orders)
     }
 
     /// Waits until there is a member, as ``Client/connect(_:logger:)`` does.
@@ -40,5 +39,5 @@ package final class SimulatedClient {
     }
 
     /// When the thread wakes up by itself, by the client's clock; nil if it does not.
-    package var deadline: Int64? { runs ? loop.nextDeadline() : nil }
+    package var deadline: Int64? { runs ? loop.nextDeadline : nil }
 }

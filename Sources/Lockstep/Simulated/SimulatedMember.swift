@@ -25,7 +25,7 @@ package final class SimulatedMember: @unchecked Sendable {
     /// The host of all nodes, if they share their memory.
     private let host: HostIdentity
     /// The thread that serves clients; nil as long as none has come.
-    private var clients: (listener: SimulatedListener, orders: ClientServerOrders, loop: ClientServerLoop)?
+    private var clients: (listener: SimulatedListener, loop: ClientServerLoop)?
     /// The key shared by the simulated nodes and clients.
     static let key = SecretKey([1, 2, 3])
     package static let cluster = "simulated"
@@ -203,7 +203,8 @@ package final class SimulatedMember: @unchecked Sendable {
     ) {
         let view = View(simulated: installation.view, me: me, on: host, after: installation)
         keep(only: view)
-        pollers.install(view, installation, connect: connect) { [present, orders = clients?.orders] isWhole in
+        pollers.install(view, installation, connect: connect) {
+            [present, orders = clients?.loop.sockets.orders] isWhole in
             present.view = view
             orders?.give(.view)
             then(isWhole)
@@ -230,7 +231,7 @@ package final class SimulatedMember: @unchecked Sendable {
         pollers.runInOrder { $0.fail(LockstepError(exclusion), deliversTheRest: exclusion == .left) }
         registry.leave(because: LockstepError(exclusion))
         calls.end(because: LockstepError(exclusion))
-        clients?.orders.give(.stop(isOrderly: true))
+        clients?.loop.sockets.orders.give(.stop(isOrderly: true))
         serveClients()
     }
 
@@ -316,15 +317,15 @@ package final class SimulatedMember: @unchecked Sendable {
     package func admit(_ socket: SimulatedSocket) throws {
         let clients = try self.clients ?? makeServer()
         self.clients = clients
-        clients.listener.add(socket)
+        clients.listener.waiting.give(socket)
     }
 
-    private func makeServer() throws -> (SimulatedListener, ClientServerOrders, ClientServerLoop) {
-        let (listener, orders) = (try SimulatedListener(), ClientServerOrders(wake: try PollWake()))
-        let loop = ClientServerLoop(
+    private func makeServer() throws -> (SimulatedListener, ClientServerLoop) {
+        let listener = SimulatedListener(waiting: try OrderQueue())
+        let loop = try ClientServerLoop(
             ClientRequestHandler(node: present.view.me.name, registry: registry), cluster: Self.cluster, Self.key,
-            [ClientListener(listener: listener, address: nil)], orders, try ReadySet(), Self.logger)
-        return (listener, orders, loop)
+            [listener], Self.logger)
+        return (listener, loop)
     }
 
     /// Lets the thread that serves clients go on as far as it can without sleeping.

@@ -46,31 +46,14 @@ package final class SimulatedSocket: ControlSocket, @unchecked Sendable {
     package var isOnOneHost: Bool { false }
 }
 
-/// Where simulated clients come in.
-///
-/// `@unchecked Sendable`: one thread steps all of a simulation.
-final class SimulatedListener: ControlListener, @unchecked Sendable {
-    private let wake: PollWake
-    private var waiting: [SimulatedSocket] = []
+/// The listener at which simulated clients connect.
+struct SimulatedListener: ControlListener {
+    let waiting: OrderQueue<SimulatedSocket>
 
-    init() throws(RendezvousError) { wake = try PollWake() }
+    var polled: pollfd { pollfd(reading: waiting.wake.reader) }
 
-    func add(_ socket: SimulatedSocket) {
-        waiting.append(socket)
-        wake.wake()
+    func acceptAll() -> [IncomingSocket] {
+        waiting.wake.clear()
+        return waiting.take().map { IncomingSocket(socket: $0) }
     }
-
-    func acceptAll() -> [any ControlSocket] {
-        defer { waiting = [] }
-        wake.clear()
-        return waiting
-    }
-
-    var polled: pollfd { pollfd(reading: wake.reader) }
-
-    var restsUntil: Int64? { nil }
-
-    func rested(by now: Int64) {}
-
-    var copies: [Descriptor] { [] }
 }

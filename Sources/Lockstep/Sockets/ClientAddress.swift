@@ -13,6 +13,9 @@ struct ClientAddress: Hashable {
     /// The names have no `/` in them.
     var text: String { Self.prefix + "\(cluster)/\(node)" }
 
+    /// Returns the address that the handshake names when a client calls from another host.
+    static func remote(in cluster: String) -> String { "tcp-clients/\(cluster)" }
+
     private static var prefix: String { "lockstep-clients/\(getuid())/" }
 
     /// The nodes of a cluster on this host, by name.

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepFabric
 
 /// One end of a connection on which two processes send each other whole messages; it never blocks.
 package protocol ControlSocket {
@@ -40,20 +41,29 @@ package enum ControlArrival {
     case closed
 }
 
-/// Where connections come in.
+/// A socket that a listener has accepted.
+struct IncomingSocket {
+    let socket: any ControlSocket
+    /// The channel of the fabric that the caller wants the socket for, if any.
+    var channel: FabricChannel?
+}
+
+/// A source of incoming connections.
 protocol ControlListener: Sendable {
     /// The entry to poll for incoming connections.
     var polled: pollfd { get }
 
     /// Takes a bounded number, so that a flood of connections cannot keep others waiting.
-    mutating func acceptAll() -> [any ControlSocket]
+    mutating func acceptAll() -> [IncomingSocket]
 
     /// Set while connections wait that this process has no room for.
     var restsUntil: Int64? { get }
 
-    /// Lets a resting listener go on.
-    mutating func rested(by now: Int64)
+    mutating func endRestIfDue()
+}
 
-    /// The descriptors that members hand each other to keep the address taken; empty where each has its own address.
-    var copies: [Descriptor] { get }
+extension ControlListener {
+    var restsUntil: Int64? { nil }
+
+    func endRestIfDue() {}
 }

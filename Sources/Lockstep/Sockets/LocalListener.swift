@@ -16,19 +16,21 @@ struct LocalListener: ControlListener {
         self.init(try Descriptor(result, of: "bind"))
     }
 
-    var copies: [Descriptor] { [descriptor] }
+    /// Listens at an address that must be free.
+    init(atFree address: String) throws(RendezvousError) {
+        self.init(try Descriptor(lockstep_listen(address, address.utf8.count), of: "listen"))
+    }
 
     /// The entry to poll for incoming connections.
     var polled: pollfd { pollfd(reading: restsUntil == nil ? descriptor.number : -1) }
 
-    /// Lets a resting listener go on.
-    mutating func rested(by now: Int64) {
-        if let restsUntil, restsUntil <= now { self.restsUntil = nil }
+    mutating func endRestIfDue() {
+        if let restsUntil, restsUntil <= lockstep_monotonic_ns() { self.restsUntil = nil }
     }
 
     /// Takes a bounded number, so that a flood of connections cannot keep others waiting.
-    mutating func acceptAll() -> [any ControlSocket] {
-        var sockets: [any ControlSocket] = []
+    mutating func acceptAll() -> [IncomingSocket] {
+        var sockets: [IncomingSocket] = []
         let acceptedMax = 64
         for _ in 0..<acceptedMax {
             let result = lockstep_accept(descriptor.number)
@@ -39,7 +41,7 @@ struct LocalListener: ControlListener {
                 restsUntil = lockstep_monotonic_ns() + ControlLimit.retryNanosecondsMax
                 break
             }
-            sockets.append(LocalSocket(descriptor: Descriptor(owning: result)))
+            sockets.append(IncomingSocket(socket: LocalSocket(descriptor: Descriptor(owning: result))))
         }
         return sockets
     }

@@ -5,7 +5,8 @@
 /// let same: NodeAddress = "10.0.0.7:7400"
 /// let six: NodeAddress = "[fd00::7]:7400"
 /// ```
-public struct NodeAddress: Sendable, Hashable {
+@Wire
+public struct NodeAddress: Sendable, Hashable, Codable {
     /// A name that the system can resolve, or an address of IPv4 or IPv6.
     public var host: String
     /// 0 lets the system choose one, where a node listens.
@@ -31,6 +32,9 @@ public struct NodeAddress: Sendable, Hashable {
         guard !host.isEmpty else { return nil }
         self.init(String(host), port: port)
     }
+
+    /// True if the host fits a name of the DNS, and the port 16 bits.
+    var isValid: Bool { (1...255).contains(host.utf8.count) && (0...65_535).contains(port) }
 }
 
 extension NodeAddress: CustomStringConvertible {

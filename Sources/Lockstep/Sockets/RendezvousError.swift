@@ -58,6 +58,20 @@ extension RendezvousError {
     }
 }
 
+extension Descriptor {
+    /// Takes the result of a C call that gives a descriptor or a negated errno.
+    convenience init(_ result: Int32, of call: String) throws(RendezvousError) {
+        guard result >= 0 else { throw .system(call: call, errno: -result) }
+        self.init(owning: result)
+    }
+
+    /// Duplicates a descriptor that was opened elsewhere.
+    convenience init(copying number: Int32) throws(RendezvousError) {
+        let copy = fcntl(number, F_DUPFD_CLOEXEC, 0)
+        try self.init(copy >= 0 ? copy : -errno, of: "fcntl")
+    }
+}
+
 /// The names in one sentence.
 func listed(_ names: [String]) -> String {
     names.isEmpty ? "nobody" : names.joined(separator: ", ")

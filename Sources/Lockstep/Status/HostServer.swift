@@ -1,4 +1,3 @@
-import CLockstep
 import Glibc
 import Synchronization
 
@@ -38,7 +37,7 @@ final class HostServer: Sendable {
     init(_ services: [Service]) throws(RendezvousError) {
         // The thread alone keeps the listeners, so that the addresses are free when it ends.
         let listeners = try services.map { service throws(RendezvousError) in
-            try Descriptor(lockstep_listen(service.address, service.address.utf8.count), of: "listen")
+            try LocalListener(atFree: service.address)
         }
         wake = try PollWake()
         _ = try BlockingThread.make(name: "lockstep-status") { self.run(listeners, services) }
@@ -50,26 +49,19 @@ final class HostServer: Sendable {
         wake.wake()
     }
 
-    private func run(_ listeners: [Descriptor], _ services: [Service]) {
+    /// Only accepts: the connections belong to their tasks, so there is nothing for a ``SocketLoop`` to serve.
+    private func run(_ listeners: [LocalListener], _ services: [Service]) {
+        var listeners = listeners
         while true {
-            var polled = (listeners.map(\.number) + [wake.reader]).map {
-                pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
-            }
-            pollDescriptors(&polled, until: nil)
+            var polled = listeners.map(\.polled) + [pollfd(reading: wake.reader)]
+            pollDescriptors(&polled, until: listeners.compactMap(\.restsUntil).min())
             if isStopped.load(ordering: .sequentiallyConsistent) { return wake.close() }
-            for (index, service) in services.enumerated() where polled[index].revents != 0 {
-                accept(from: listeners[index], for: service)
+            for (index, service) in services.enumerated() {
+                listeners[index].endRestIfDue()
+                for case let socket as LocalSocket in listeners[index].acceptAll().map(\.socket) {
+                    service.serve(socket)
+                }
             }
         }
-    }
-
-    private func accept(from listener: Descriptor, for service: Service) {
-        let result = lockstep_accept(listener.number)
-        guard result >= 0 else {
-            // Without a free descriptor, polling would report it again at once, for ever.
-            if result != -EAGAIN { usleep(100_000) }
-            return
-        }
-        service.serve(LocalSocket(descriptor: Descriptor(owning: result)))
     }
 }

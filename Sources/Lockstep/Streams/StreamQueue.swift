@@ -42,13 +42,9 @@ final class StreamQueue: ControlListener, Sendable {
         }
     }
 
-    func acceptAll() -> [any ControlSocket] { takeAll().map(\.socket) }
-
-    var restsUntil: Int64? { nil }
-
-    func rested(by now: Int64) {}
-
-    var copies: [Descriptor] { [] }
+    func acceptAll() -> [IncomingSocket] {
+        takeAll().map { IncomingSocket(socket: $0.socket, channel: $0.purpose.channel) }
+    }
 }
 
 /// A connection that has come in, and what it is for.

@@ -2,7 +2,8 @@ import Glibc
 
 /// Tells apart the hosts on which nodes can share memory: processes of one user, on one running kernel and in one network
 /// namespace, where they reach each other's local addresses.
-struct HostIdentity: Sendable, Hashable {
+@Wire
+struct HostIdentity: Sendable, Hashable, Codable {
     /// 0 if it is not known, or does not matter.
     let value: UInt64
 

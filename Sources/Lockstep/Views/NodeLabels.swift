@@ -8,6 +8,7 @@ import Glibc
 ///
 /// Ready-made placements look at `zone`, `rack` and `host`, and keep the replicas of a group apart by them. Without a `host`
 /// a node takes the name of its machine.
+@Wire
 public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLiteral, CustomStringConvertible {
     private var values: [String: String]
 
@@ -55,6 +56,8 @@ public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLi
         if labels.host == nil { labels["host"] = Self.machineName }
         return labels
     }
+
+    var isValid: Bool { values.count <= Self.countMax && byteCount <= Self.bytesMax && values[""] == nil }
 
     func check() throws(LockstepError) {
         guard values.count <= Self.countMax, byteCount <= Self.bytesMax else {

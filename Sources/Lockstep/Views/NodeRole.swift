@@ -1,4 +1,5 @@
 /// A node's role in its cluster.
+@Wire
 public enum NodeRole: String, Sendable, Hashable, Codable, CaseIterable {
     /// It votes on views, and groups may have replicas on it.
     case member

@@ -1,7 +1,7 @@
 /// The description of an RDMA port that nodes exchange to learn whether they can reach each other.
-package struct RDMAReach: Sendable, Hashable {
+package struct RDMAReach: Sendable, Hashable, Codable {
     /// In what network an address is. Nothing leads from one to another.
-    package enum Network: UInt8, Sendable, CaseIterable {
+    package enum Network: UInt8, Sendable, Codable, CaseIterable {
         case infiniBand = 1
         case roceOverIPv4
         case roceOverIPv6

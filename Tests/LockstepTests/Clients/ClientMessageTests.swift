@@ -8,7 +8,7 @@ let clientKey = SessionKey(opened: 5, nonce: .max)
 let clientMessages: [ClientMessage] = [
     .handshake(.greeting(nonce: handshakeBytes)),
     .hello(cluster: "shop", name: "é"),
-    .reject(sentence: "no"),
+    .reject(.refused, sentence: "no"),
     .members(
         view: 7, speaker: 2,
         [
@@ -42,8 +42,6 @@ let clientMessages: [ClientMessage] = [
     .change(clientKey, version: 6, nil),
     .ping,
     .pong,
-    .part(isLast: false, [1, 2]),
-    .part(isLast: true, []),
 ]
 
 private var query: MemberCallBytes {

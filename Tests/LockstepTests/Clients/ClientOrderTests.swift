@@ -98,7 +98,7 @@ private final class ScriptedMember {
     let node: MeshNode
     let address: NodeAddress
     private unowned let stage: Stage
-    private var connection: ClientConnection?
+    private var connection: Connection<ClientMessage>?
     private var view: ClientMessage?
     /// The client's requests, with the numbers of their updates, in order of arrival.
     private var requests: [(number: UInt64, sequence: UInt64)] = []
@@ -132,9 +132,8 @@ private final class ScriptedMember {
             let near = try SimulatedSocket { ends.far?.arrive($0) }
             let far = try SimulatedSocket { ends.near?.arrive($0) }
             (ends.near, ends.far) = (near, far)
-            connection = ClientConnection(
-                far, as: .called, at: ClientConnection.place(of: nil, in: SimulatedMember.cluster),
-                key: SimulatedMember.key)
+            let address = ClientAddress.remote(in: SimulatedMember.cluster)
+            connection = Connection(far, Handshake(as: .called, at: address, key: SimulatedMember.key))
             return near
         } catch {
             preconditionFailure("a test needs a few descriptors: \(error)")
@@ -147,7 +146,7 @@ private final class ScriptedMember {
     }
 
     func listen() {
-        while case .message(let message)? = connection?.receive() {
+        while case .message(let message, _)? = connection?.receive() {
             switch message {
             case .hello: if let view { _ = connection?.send(view) }
             case .request(let number, .open):

@@ -41,7 +41,7 @@ struct ClientServerTests {
                 let raw = try await RawClient(
                     to: address, in: cluster.name, greets: message != .ping && message != .pong)
                 _ = raw.connection.send(message)
-                guard case .reject(let sentence)? = try await raw.next() else {
+                guard case .reject(.malformed, let sentence)? = try await raw.next() else {
                     Issue.record("\(message) was not refused")
                     continue
                 }

@@ -2,24 +2,23 @@
 
 /// A client that does only what a test says.
 final class RawClient {
-    let connection: ClientConnection
+    let connection: Connection<ClientMessage>
     private(set) var key = SessionKey(opened: 0, nonce: 1)
     private var asked: UInt64 = 0
 
     /// Connects with a member, and says who it is if it is to.
     init(to address: ClientAddress, in cluster: String, greets: Bool = true) async throws {
         let socket = try LocalSocket.connect(to: address.text).get()
-        connection = ClientConnection(
-            socket, as: .caller, at: address.text, key: try ClusterKey.ofThisUser.load())
+        connection = Connection(socket, Handshake(as: .caller, at: address.text, key: try ClusterKey.ofThisUser.load()))
         guard greets else { return }
-        while !connection.isProven { if case .end = try await poll() { throw Gone() } }
+        while !connection.handshake.isProven { if case .end = try await poll() { throw Gone() } }
         _ = connection.send(.hello(cluster: cluster, name: "raw"))
         guard case .members? = try await next() else { throw Gone() }
     }
 
     struct Gone: Error {}
 
-    private func poll() async throws -> ClientConnection.Arrival {
+    private func poll() async throws -> Connection<ClientMessage>.Arrival {
         try await Task.sleep(for: .milliseconds(1))
         _ = connection.flush()
         return connection.receive()
@@ -29,9 +28,9 @@ final class RawClient {
     func next() async throws -> ClientMessage? {
         while true {
             switch try await poll() {
-            case .message(let message): return message
+            case .message(let message, _): return message
             case .end: return nil
-            case .nothing: continue
+            case .nothing, .proven: continue
             }
         }
     }

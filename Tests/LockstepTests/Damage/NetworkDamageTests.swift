@@ -6,8 +6,6 @@ import Testing
 
 @Suite("Damaged messages of other nodes are refused or read as something, and never end the process")
 struct NetworkDamageTests {
-    private struct Refused: Error {}
-
     private let nodes = [
         MeshNode(name: "a", incarnation: 1, process: 10, regionSize: 1 << 20),
         MeshNode(
@@ -24,9 +22,7 @@ struct NetworkDamageTests {
     ]
 
     @Test func ofTheRendezvous() throws {
-        let hello = RendezvousHello(
-            cluster: "shop", name: "a", incarnation: 7, expected: 3, regionSize: 1 << 20, process: 5,
-            address: NodeAddress("host.example:7400"), traits: nodes[1].traits)
+        let hello = RendezvousHello(cluster: "shop", expected: 3, node: nodes[1])
         let messages: [RendezvousMessage] =
             handshakes.map { .handshake($0) } + [
                 .hello(hello),
@@ -90,7 +86,7 @@ struct NetworkDamageTests {
         let call = MemberCallBytes(
             group: "bank", view: 4, way: .leased, patience: 1_000_000, payload: arguments.bytes)
         try Damage().check([call.bytes]) { bytes in
-            guard let call = MemberCallBytes(bytes) else { throw Refused() }
+            let call = try MemberCallBytes(checking: bytes)
             call.payload.withUnsafeBytes { payload in
                 guard let header = CallHeader(payload) else { return }
                 _ = (header.baggage(in: payload), header.arguments(in: payload))
@@ -107,8 +103,8 @@ struct NetworkDamageTests {
             .refused("It left."),
         ]
         try Damage().check(replies.map { MemberReplyBytes(question: 6, $0).bytes }) { bytes in
-            guard let reply = MemberReplyBytes(bytes) else { throw Refused() }
-            return reply.bytes
+            let reply = try MemberReplyBytes(checking: bytes)
+            return MemberReplyBytes(question: reply.question, reply.reply).bytes
         }
     }
 

@@ -29,13 +29,10 @@ struct MeshRobustnessTests {
     func messagesSurviveTheWire(_ message: MeshMessage) throws {
         let bytes = message.encoded()
         #expect(try MeshMessage(decoding: bytes) == message)
-        guard case .post = message else {
-            for length in 0..<bytes.count {
-                #expect(throws: ControlFlaw.self) { try MeshMessage(decoding: Array(bytes.prefix(length))) }
-            }
-            #expect(throws: ControlFlaw.self) { try MeshMessage(decoding: bytes + [0]) }
-            return
+        for length in 0..<bytes.count {
+            #expect(throws: ControlFlaw.self) { try MeshMessage(decoding: Array(bytes.prefix(length))) }
         }
+        #expect(throws: ControlFlaw.self) { try MeshMessage(decoding: bytes + [0]) }
     }
 
     @Test func garbageClosesOnlyItsOwnConnection() async throws {
@@ -60,15 +57,21 @@ struct MeshRobustnessTests {
 
     @Test func strangersAreToldWhy() async throws {
         let member = try MeshMember("a", in: cluster)
-        for (bytes, why) in [
-            (try await RawMeshPeer(to: member, in: cluster).hello(in: "other"), "belongs to cluster"),
-            (try await RawMeshPeer(to: member, in: cluster).hello(in: cluster, id: member.mesh.own.id), "identity"),
-            (MeshMessage.post(kind: 1, []).encoded(), "does not come at this time"),
-            ([1, 2, 3], "ends too early"),
+        for (bytes, code, why) in [
+            (
+                try await RawMeshPeer(to: member, in: cluster).hello(in: "other"), RejectCode.cluster,
+                "belongs to cluster"
+            ),
+            (
+                try await RawMeshPeer(to: member, in: cluster).hello(in: cluster, id: member.mesh.own.id), .malformed,
+                "identity"
+            ),
+            (MeshMessage.post(kind: 1, []).encoded(), .malformed, "does not come at this time"),
+            ([1, 2, 3], .malformed, "ends too early"),
         ] {
             let raw = try await RawMeshPeer(to: member, in: cluster)
             raw.say(bytes, descriptors: 1)
-            guard case .reject(.refused, let sentence)? = try await raw.next() else {
+            guard case .reject(code, let sentence)? = try await raw.next() else {
                 Issue.record("it was not refused: \(why)")
                 continue
             }
@@ -124,7 +127,7 @@ struct MeshRobustnessTests {
         for _ in 0...ControlLimit.connectionsMax {
             strangers.append(try await RawMeshPeer(to: pair[0], in: cluster, isProven: false))
         }
-        guard case .reject(.refused, let sentence)? = try await strangers.first?.next() else {
+        guard case .reject(.tooMany, let sentence)? = try await strangers.first?.next() else {
             throw RendezvousError.rejected("the first stranger has not made room")
         }
         #expect(sentence.contains("too many"))

@@ -108,6 +108,22 @@ extension Rendezvous {
     }
 }
 
+extension RendezvousMessage {
+    /// Returns the message with the header of another release.
+    func encoded(version: UInt16) -> [UInt8] {
+        var bytes = encoded()
+        (bytes[4], bytes[5]) = (UInt8(version & 0xFF), UInt8(version >> 8))
+        return bytes
+    }
+}
+
+extension LocalSocket {
+    /// Returns 0, or a negated errno.
+    func send(_ message: RendezvousMessage, with descriptors: [Descriptor] = []) -> Int32 {
+        withExtendedLifetime(descriptors) { send(message.encoded(), numbers: descriptors.map(\.number)) }
+    }
+}
+
 /// A connection that says whatever the test wants.
 struct RawPeer {
     let socket: LocalSocket
@@ -138,10 +154,8 @@ struct RawPeer {
     }
 
     static func hello(_ name: String, in cluster: String, expecting expected: Int) -> RendezvousMessage {
-        .hello(
-            RendezvousHello(
-                cluster: cluster, name: name, incarnation: 7, expected: expected,
-                regionSize: SharedMemoryRegion.testSize))
+        let node = MeshNode(name: name, incarnation: 7, process: 0, regionSize: SharedMemoryRegion.testSize)
+        return .hello(RendezvousHello(cluster: cluster, expected: expected, node: node))
     }
 
     /// Goes through the handshake of a caller.

@@ -40,7 +40,7 @@ struct RendezvousRobustnessTests {
     }
 
     @Test func longSentencesAreCutBetweenCharacters() throws {
-        let message = RendezvousMessage.reject(.malformed, sentence: String(repeating: "€", count: 9000))
+        let message = RendezvousMessage.reject(.malformed, sentence: String(repeating: "€", count: 9000).cutToSentence)
         guard case .reject(_, let sentence) = try RendezvousMessage(decoding: message.encoded()) else {
             Issue.record("a reject is decoded as something else")
             return
@@ -79,7 +79,7 @@ struct RendezvousRobustnessTests {
                 let peer = try await RawPeer(to: node.request.cluster)
                 if isProven { try await peer.prove(at: LocalSocket.address(of: node.request.cluster)) }
                 #expect(peer.socket.send(bytes) == 0)
-                #expect(try await peer.next { $0.kind != .reject } == nil)
+                #expect(try await peer.next { !$0.isRejection } == nil)
             }
         }
         try await formsWithTwoMore(node, joining)
@@ -91,7 +91,7 @@ struct RendezvousRobustnessTests {
         let joining = Task { try await node.join() }
         let peer = try await RawPeer(to: node.request.cluster)
         for message in said { _ = peer.socket.send(.handshake(message)) }
-        #expect(try await peer.next { $0.kind != .handshake } == nil)
+        #expect(try await peer.next { $0.handshakeStep == nil } == nil)
         try await formsWithTwoMore(node, joining)
     }
 

@@ -72,7 +72,7 @@ struct RendezvousTests {
         let joining = Task { try await pair[0].join() }
         var raw: RawPeer? = try await RawPeer(to: cluster)
         try await raw?.introduce("b", to: cluster, expecting: 2)
-        _ = try await raw?.next { $0.kind == .propose }
+        _ = try await raw?.next { if case .propose = $0 { true } else { false } }
         raw = nil
         let second = try await pair[1].join()
         #expect(second.members.map(\.name) == ["a", "c"])

@@ -97,7 +97,7 @@ struct RunningClusterTests {
         let joining = pair.map { node in Task { try await node.join() } }
         var met: [String: RawPeer] = [:]
         for _ in pair {
-            if let (peer, hello) = try await registrar?.greet() { met[hello.name] = peer }
+            if let (peer, hello) = try await registrar?.greet() { met[hello.node.name] = peer }
         }
         let members = pair.map {
             MeshNode(

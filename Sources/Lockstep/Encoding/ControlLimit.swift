@@ -1,14 +1,14 @@
 /// The bounds on everything that a peer can send or hold.
 package enum ControlLimit {
-    /// The version of the messages; any change to their layout raises it, or to that of the memory that members read of each
-    /// other.
-    package static let wireVersion: UInt16 = 18
+    /// The version of the messages and of the memory that members share. Any change to either raises it: names of cases
+    /// and fields are part of a message.
+    package static let wireVersion: UInt16 = 19
     /// The largest payload of a mesh message.
     package static let payloadBytesMax = 65_536
     package static let messageBytesMax = payloadBytesMax + 256
     package static let nameBytesMax = 128
     package static let sentenceBytesMax = 8192
-    /// How queue pairs are reached.
+    /// The largest description of RDMA queue pairs.
     package static let offerBytesMax = 1024
     package static let membersMax = 64
     package static let connectionsMax = 256
@@ -17,7 +17,7 @@ package enum ControlLimit {
     package static let waitingBytesMax = 4 << 20
     /// The pause between two attempts to reach a peer.
     package static let retryNanoseconds: Int64 = 3_000_000
-    /// Between two looks whether what was sent over RDMA has arrived.
+    /// The pause between two checks of an RDMA probe.
     package static let probeNanoseconds: Int64 = 200_000
     package static let retryNanosecondsMax: Int64 = 50_000_000
 }

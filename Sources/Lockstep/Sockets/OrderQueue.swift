@@ -1,0 +1,31 @@
+import Synchronization
+
+/// The orders that any thread gives to a ``SocketLoop``.
+final class OrderQueue<Order: Sendable>: Sendable {
+    let wake: PollWake
+    /// Nil once the queue is closed.
+    private let orders = Mutex<[Order]?>([])
+
+    init() throws(RendezvousError) { wake = try PollWake() }
+
+    /// Adds an order and wakes the loop. Returns false if the loop has ended.
+    @discardableResult
+    func give(_ order: Order) -> Bool {
+        let count = orders.withLock { orders in
+            orders?.append(order)
+            return orders?.count
+        }
+        // Later orders are taken together with the first.
+        if count == 1 { wake.wake() }
+        return count != nil
+    }
+
+    /// Removes and returns all orders. The loop clears ``wake`` before this call, never after it.
+    func take() -> [Order] { orders.withLock { $0 == nil ? nil : exchange(&$0, with: []) } ?? [] }
+
+    /// Refuses further orders, and returns those that were not taken.
+    func close() -> [Order] {
+        wake.close()
+        return orders.withLock { $0.take() } ?? []
+    }
+}
