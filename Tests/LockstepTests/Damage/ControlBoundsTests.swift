@@ -1,0 +1,67 @@
+import LockstepFabric
+import LockstepProtocol
+import Testing
+
+@testable import Lockstep
+
+@Suite("The bounds of control messages")
+struct ControlBoundsTests {
+    private let name = String(repeating: "n", count: ControlLimit.nameBytesMax)
+
+    @Test("The largest nodes fit their records and one proposal")
+    func largestNodes() throws {
+        var traits = NodeTraits(.witness, [:])
+        for index in 0..<NodeLabels.countMax { traits.labels["label \(10 + index)"] = "12345678" }
+        traits.host = HostIdentity(value: .max)
+        traits.rdma = RDMAReach(network: .infiniBand, subnet: .max, interface: .max)
+        let node = MeshNode(
+            name: name, incarnation: .max, process: .max, regionSize: .max, traits: traits,
+            address: NodeAddress(String(repeating: "h", count: 255), port: 65_535))
+        #expect(node.bytes.count <= MemberRecord.infoMax)
+        let members = Array(repeating: node, count: ControlLimit.membersMax)
+        let proposal = RendezvousMessage.propose(attempt: .max, rank: 0, members: members)
+        #expect(try RendezvousMessage(decoding: proposal.encoded()) == proposal)
+    }
+
+    @Test("The largest call to one member and the largest result fit a message of the mesh")
+    func largestCalls() {
+        let payload = [UInt8](repeating: 0, count: MemberCallBytes.payloadMax(in: GroupID(name)))
+        let call = MemberCallBytes(group: GroupID(name), view: .max, way: .local, patience: .max, payload: payload)
+        #expect(call.bytes.count <= ControlLimit.payloadBytesMax)
+        let reply = MemberReplyBytes.result(.max, [UInt8](repeating: 0, count: MemberReplyBytes.resultBytesMax))
+        #expect(reply.bytes.count <= ControlLimit.payloadBytesMax)
+    }
+
+    @Test("A message with a value out of bounds is refused")
+    func valuesOutOfBounds() {
+        let node = MeshNode(name: "a", incarnation: 1, process: 1, regionSize: 1)
+        let messages: [RendezvousMessage] = [
+            .handshake(.greeting(nonce: [1])),
+            .hello(RendezvousHello(cluster: name + "n", expected: 1, node: node)),
+            .hello(RendezvousHello(cluster: name, expected: 0, node: node)),
+            .propose(attempt: 1, rank: -1, members: [node]),
+            .propose(attempt: 1, rank: 1, members: [node]),
+            .formed(view: 1, members: []),
+            .formed(view: 1, members: [MeshNode(name: "a", incarnation: 1, process: 1, regionSize: -1)]),
+        ]
+        for message in messages {
+            #expect(throws: ControlFlaw.self) { try RendezvousMessage(decoding: message.encoded()) }
+        }
+    }
+
+    @Test("Parts end the connection before the handshake, when short, and when too many")
+    func badParts() throws {
+        let full = ControlHeader.continued + [UInt8](repeating: 0, count: ControlLimit.payloadBytesMax)
+        for (isProven, parts) in [(false, [full]), (true, [ControlHeader.continued]), (true, [full, full])] {
+            var caller = Handshake(as: .caller, at: "here", key: .test)
+            var called = Handshake(as: .called, at: "here", key: .test)
+            if isProven, let answer = try called.take(caller.greeting), let proof = try caller.take(answer) {
+                _ = try called.take(proof)
+            }
+            let socket = try SimulatedSocket { _ in }
+            for part in parts { socket.arrive(part) }
+            if case .end(.malformed) = Connection<MeshMessage>(socket, called).receive() { continue }
+            Issue.record("\(parts.count) parts were kept")
+        }
+    }
+}
