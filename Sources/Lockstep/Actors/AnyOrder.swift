@@ -1,8 +1,8 @@
 extension Set {
     /// The set itself, where an update says that the order of its elements does not matter.
     ///
-    /// A set iterates in another order on every replica. ``Replicated(level:)`` refuses what could make the replicas
-    /// differ, unless the order was said not to matter:
+    /// A set iterates in a different order on every replica. ``Replicated(level:)`` refuses code that could make the
+    /// replicas differ, unless the order was said not to matter:
     ///
     /// ```swift
     /// for member in members.anyOrder { seats[member] = nil }
@@ -13,8 +13,8 @@ extension Set {
 extension Dictionary {
     /// The dictionary itself, where an update says that the order of its elements does not matter.
     ///
-    /// A dictionary iterates in another order on every replica. ``Replicated(level:)`` refuses what could make the
-    /// replicas differ, unless the order was said not to matter:
+    /// A dictionary iterates in a different order on every replica. ``Replicated(level:)`` refuses code that could make
+    /// the replicas differ, unless the order was said not to matter:
     ///
     /// ```swift
     /// total = stock.anyOrder.values.reduce(0, +)

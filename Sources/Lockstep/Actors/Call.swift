@@ -34,7 +34,7 @@ public struct Call<Value>: Sendable {
 extension Call where Value: Sendable {
     /// The result of this node's replica, or of a client's member.
     ///
-    /// Cancelling a task that waits here ends the call for all who wait for it, with
+    /// Cancelling a task that waits here ends the call for every task that waits for it, with
     /// ``LockstepError/Code/outcomeUnknown``; it may be executed all the same.
     ///
     /// - Throws: The method's error, or a ``LockstepError``.

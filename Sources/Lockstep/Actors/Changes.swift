@@ -16,7 +16,7 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     /// Reads from where the sequence begins.
     public func makeAsyncIterator() -> Iterator { Iterator(feed: feed, position: start, known: start.version) }
 
-    /// Reads what is published, one after the other.
+    /// An iterator over the published changes, in order.
     public struct Iterator: AsyncIteratorProtocol {
         fileprivate let feed: ChangeFeed
         fileprivate var position: ChangeFeed.Position
@@ -48,8 +48,9 @@ public enum Publication<Change: Sendable>: Sendable {
     /// An update has published this. Its ``UpdateContext/version`` is the same on all members; one update may publish
     /// several changes.
     case change(Change, version: UInt64)
-    /// The reader was too slow, or has asked for what this node never had: some changes of this version and of those
-    /// before are missing. The next ones are of later versions; the state, asked now, has all of it.
+    /// The reader was too slow, or has asked for changes that this node never had: some changes of this version and of
+    /// earlier versions are missing. The next changes have later versions; a query made now sees the effect of the
+    /// missing changes.
     case lagged(version: UInt64)
 }
 
@@ -58,7 +59,8 @@ extension Publication: Equatable where Change: Equatable {}
 extension Group {
     /// The changes that updates publish on this node, starting when this property is read, not when iteration begins.
     ///
-    /// In a client it is what comes behind the last update whose result it has, and then goes on though members die.
+    /// In a client, the sequence starts after the last update whose result the client has, and continues when members
+    /// fail.
     public var changes: Changes<Replica> {
         let feed =
             switch way {
@@ -83,7 +85,7 @@ extension Group {
 }
 
 extension ReplicatedActor {
-    /// Publishes something for those who read ``Group/changes``: on every member, at the place of this update.
+    /// Publishes a change to the readers of ``Group/changes``, on every member, at this update's position.
     ///
     /// ```swift
     /// distributed func close() {
@@ -92,11 +94,11 @@ extension ReplicatedActor {
     /// }
     /// ```
     ///
-    /// The actor's type `Change` says what it may be. It is no state: it is kept for a while where it was published, and is
-    /// in no snapshot. Only an update may publish.
+    /// The value has the actor's `Change` type. It is not state: each node keeps it for a while, and no snapshot
+    /// contains it. Only an update may publish.
     public func publish(_ change: Change) { actorSystem.publish(change) }
 
-    /// Publishes something that concerns only these clients: no others are told of it. All who read on members are.
+    /// Publishes a change to the given clients and no other client. Every reader on a member receives it too.
     ///
     /// ```swift
     /// distributed func free(_ seat: Int) {

@@ -1,4 +1,4 @@
-/// A replicated actor that hears when the session of a client has ended: what the client held can be given to others.
+/// A replicated actor that is notified when a client's session ends, so that it can release the client's resources.
 ///
 /// ```swift
 /// @Replicated

@@ -1,5 +1,5 @@
 extension Group {
-    /// Runs a method on every replica and returns what each member says, in rank order.
+    /// Runs a method on every replica and returns each member's answer, in rank order.
     ///
     /// The methods of the handle's `all` call this. A query runs at one point of the order on all of them.
     ///

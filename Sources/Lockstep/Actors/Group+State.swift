@@ -1,5 +1,5 @@
 extension Group {
-    /// Waits until something is true of this node's replica.
+    /// Waits until a condition is true of this node's replica.
     ///
     /// ```swift
     /// try await inventory.group.wait { $0.quantity(of: "bolt") >= 5 }
@@ -27,7 +27,7 @@ extension Group {
     /// let seat = try await flight.group.wait { $0.firstFreeSeat() }
     /// ```
     ///
-    /// It is as ``wait(timeout:until:)``, but for the value.
+    /// Behaves like ``wait(timeout:until:)``, and returns the value.
     public func wait<Value: Sendable>(
         timeout: Duration? = nil, for value: @escaping @Sendable (Replica.Queries) throws -> Value?
     ) async throws -> Value {

@@ -3,8 +3,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     let way: GroupWay
     /// The consistency of this handle's queries: which updates they may miss.
     public internal(set) var consistency: Consistency
-    /// How long a call through this handle may take, in nanoseconds. `Int64.max` stands for the time that the node or the client allows:
-    /// an optional would make each copy of a handle slower.
+    /// How long a call through this handle may take, in nanoseconds. `Int64.max` means the time that the node or the
+    /// client allows: an optional would make each copy of a handle slower.
     var timeout = Int64.max
     /// The way of a member, for its present incarnation.
     var channel: CallChannel { get throws(LockstepError) { try way.channel } }
@@ -21,9 +21,9 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The group's name.
     public var id: GroupID { way.group }
 
-    /// For how long the others may have gone on without this process: on a member, what ``Node/timeSinceLeaseExpired`` says; in a
-    /// client, the time since it sent the last that the group has heard of it. The group keeps the client's session for
-    /// ``ClientConfiguration/sessionTimeout`` after that, by the clocks of the members.
+    /// For how long the others may have gone on without this process: on a member, ``Node/timeSinceLeaseExpired``; in a
+    /// client, the time since it sent the last message that the group received. The group keeps the client's session
+    /// for ``ClientConfiguration/sessionTimeout`` after that, by the clocks of the members.
     public var timeSinceLeaseExpired: Duration {
         switch way {
         case .member(let channel): .nanoseconds(channel.current.registry.pollers.lease.age)
@@ -37,7 +37,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         if case .client(let client) = way { client.abandon() }
     }
 
-    /// How the group stands here. The hash and the count belong together: no update runs between them.
+    /// Returns the group's status on this node. The hash and the count belong together: no update runs between them.
     ///
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
     public func status() async throws -> GroupStatus {
@@ -49,7 +49,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         try await channel.onReplica { $0.restoringFailure }
     }
 
-    /// From now on this member does what updates leave to be done, or another one does.
+    /// Sets whether this member runs the group's effects.
     package func setRunsEffects(_ runsEffects: Bool) async throws {
         try await channel.onPoller { loop, shard in loop.setRunsEffects(runsEffects, shard: shard) }
     }
@@ -183,7 +183,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         }
     }
 
-    /// Asks for something without a result, which may still throw.
+    /// Runs a query that has no result but may throw.
     public nonisolated(nonsending) func query(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {

@@ -36,7 +36,7 @@ public struct LockstepInvocationEncoder: DistributedTargetInvocationEncoder {
 
 /// Required by the language and never used: a number from outside is looked up, a name is never executed.
 public struct LockstepInvocationDecoder: DistributedTargetInvocationDecoder {
-    /// As for the encoder.
+    /// The requirement on the types of decoded arguments.
     public typealias SerializationRequirement = any Codable & Sendable
 
     /// Always throws.
@@ -58,7 +58,7 @@ public struct LockstepInvocationDecoder: DistributedTargetInvocationDecoder {
 
 /// Required by the language and never used.
 public struct LockstepResultHandler: DistributedTargetInvocationResultHandler {
-    /// As for the encoder.
+    /// The requirement on the types of results.
     public typealias SerializationRequirement = any Codable & Sendable
 
     /// Does nothing.

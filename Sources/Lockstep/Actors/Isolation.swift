@@ -1,5 +1,5 @@
 extension ReplicatedActor {
-    /// Runs something in the isolation of the actor, on the thread of its poller or dedicated thread.
+    /// Runs `body` in the isolation of the actor, on the thread of its poller or dedicated thread.
     ///
     /// `assumeIsolated` does the same, but asks the language's runtime which executor this is, and that takes longer than
     /// a call. A poller knows it by comparing two words.

@@ -93,7 +93,7 @@ public final class LockstepSystem: DistributedActorSystem {
         if let dedicatedThread { dedicatedThread.checkIsolated() } else { poller.checkIsolated() }
     }
 
-    /// Lets an update leave something for later, by the identity that it is given.
+    /// Lets an update schedule an effect or a timer under a new ID.
     func leave(_ body: (EffectID, Timestamp, inout Effects) throws -> Void) throws -> EffectID {
         checkMayLeave()
         let context = running.value.context
@@ -105,14 +105,14 @@ public final class LockstepSystem: DistributedActorSystem {
         return id
     }
 
-    /// Takes back a timer; false if it does not stand.
+    /// Cancels a timer; returns false if it is not pending.
     func cancel(_ timer: EffectID) -> Bool {
         checkMayLeave()
         return timer.group == running.value.context.group
             && running.value.effects.timers.take(timer.place) != nil
     }
 
-    /// Hands something that an update says of itself to those who read it on this node.
+    /// Publishes an update's change to the readers on this node.
     func publish(_ change: some Codable & Sendable, to clients: Set<SessionKey>? = nil) {
         checkMayLeave()
         guard let changes else { return }

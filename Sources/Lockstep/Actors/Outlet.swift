@@ -39,11 +39,11 @@ public struct Outlet: Sendable {
 
 /// The updates of an actor as another update leaves them for later. ``Replicated(level:)`` makes it.
 public protocol DeferredCalls: Sendable {
-    /// Makes what encodes the calls for an outlet.
+    /// Creates a value that encodes calls for an outlet.
     init(_ outlet: Outlet)
 }
 
-/// A group of a certain actor, for those whose updates call it: a value that may be a constant or a part of the state.
+/// A typed reference through which updates call a group. It may be a constant or part of the state.
 ///
 /// ```swift
 /// let ledger = GroupReference<Ledger>("ledger")

@@ -5,7 +5,7 @@ public protocol ReplicaQueries {
     /// The actor that is asked.
     associatedtype Replica: ReplicatedActor
 
-    /// Makes what asks a replica.
+    /// Creates the query interface of a replica.
     init(_ replica: QueriedReplica<Replica>)
 }
 

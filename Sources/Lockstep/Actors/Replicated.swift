@@ -29,16 +29,17 @@ import Distributed
 ///
 /// A `distributed func` in an extension is not replicated: the macro sees only the actor's own body.
 ///
-/// Each replica runs the code for itself, so it must not ask for what differs between them: the time, random
-/// numbers, the machine, or the order of a set or a dictionary. The macro reports what it recognizes in the bodies of
-/// updates, of other methods and computed properties; not in queries, which run on one replica, and not in what is
-/// `static`, `nonisolated` or `async`. See ``Swift/Dictionary/anyOrder`` for code in which the order does not matter.
+/// Each replica runs the code for itself, so it must not read values that differ between them: the time, random
+/// numbers, the machine, or the order of a set or a dictionary. The macro reports the cases that it recognizes in the
+/// bodies of updates, of other methods and computed properties; not in queries, which run on one replica, and not in
+/// code that is `static`, `nonisolated` or `async`. See ``Swift/Dictionary/anyOrder`` for code in which the order does
+/// not matter.
 ///
 /// The macro adds the actor system, the executor, the dispatch by number and `Handle`, through which the group
 /// is called. It does not change the methods.
 ///
-/// - Parameter level: The release of the actor, from 1, as an integer literal. Raise it with what members of an earlier
-///   release cannot do: see ``Since(_:)``, ``Migration(to:)`` and ``UpdateContext/level``.
+/// - Parameter level: The release of the actor, from 1, as an integer literal. Raise it when you add behavior that an
+///   earlier release lacks: see ``Since(_:)``, ``Migration(to:)`` and ``UpdateContext/level``.
 @attached(
     member,
     names: named(ActorSystem),
@@ -76,15 +77,15 @@ public macro Query() = #externalMacro(module: "LockstepMacros", type: "QueryMacr
 ///
 /// try await cache.on(member).warm("index")   // at this member
 /// try await cache.next?.warm("index")        // at the next one in rank
-/// try await cache.all.warm("index")          // at each, with what each of them says
+/// try await cache.all.warm("index")          // at each, returning every answer
 /// ```
 ///
-/// It runs between two updates, apart from their order, so that other replicas do not see what it does: it may change
-/// what is ``Local()``, and nothing else. In debug builds a change of the replicated state is the error
+/// It runs between two updates, apart from their order, so that other replicas do not see its changes: it may change
+/// ``Local()`` properties, and nothing else. In debug builds a change of the replicated state is the error
 /// ``LockstepError/Code/queryChangedState``. Its `context` names the caller.
 ///
 /// A call runs at most once, and in the caller's view or a later one in which the caller is still a member.
-/// ``GroupMember`` says what its errors mean.
+/// ``GroupMember`` explains its errors.
 @attached(peer)
 public macro Direct() = #externalMacro(module: "LockstepMacros", type: "DirectMacro")
 
@@ -127,10 +128,10 @@ public macro Renamed(from oldName: String) = #externalMacro(module: "LockstepMac
 @attached(peer)
 public macro Since(_ level: Int) = #externalMacro(module: "LockstepMacros", type: "SinceMacro")
 
-/// Marks a static function of a replicated actor that brings what an earlier release has saved to a level.
+/// Marks a static function of a replicated actor that migrates the saved state of an earlier release to a level.
 ///
-/// It runs when a replica is given the state of one of a lower level. Those of several levels run one after the other,
-/// and what they have written is then read as if it had been saved so.
+/// The function runs when a replica receives state of a lower level. Migrations of several levels run in order, and
+/// their result is read as the saved state.
 ///
 /// ```swift
 /// @Migration(to: 2)
@@ -179,7 +180,7 @@ where ActorSystem == LockstepSystem {
     /// Adds every replicated property, by name, to a snapshot.
     func writeState(to writer: inout StateWriter)
 
-    /// Replaces the replicated properties by those of a snapshot.
+    /// Replaces the replicated properties with the values in a snapshot.
     ///
     /// A property that the snapshot lacks keeps its value, one that the actor lacks is passed over, and a `let`
     /// must have the value that it has here. Observers of properties run.

@@ -1,7 +1,7 @@
 import Distributed
 
-// An update cannot call out: it would do so on every replica, and wait. It leaves what is to be done in the state of
-// its group, and one member does it.
+// An update cannot call out: it would do so on every replica, and wait. It records an effect in the state of its group,
+// and one member runs it.
 
 extension ReplicatedActor {
     /// Leaves a call of this actor for later, as an update in the group's order.
@@ -10,8 +10,8 @@ extension ReplicatedActor {
     /// let timer = try after(.seconds(5)).expire(lock: id)
     /// ```
     ///
-    /// It comes due when ``UpdateContext/now`` of this update is so long past, and runs once, soon after that. Only an
-    /// update may leave something.
+    /// The timer is due `delay` after this update's ``UpdateContext/now``, and runs once, soon after that. Only an
+    /// update may set a timer.
     public func after(_ delay: Duration) -> Deferred {
         Deferred(Outlet(actorSystem, due: actorSystem.context.now.later(by: delay)))
     }
@@ -32,10 +32,10 @@ extension ReplicatedActor {
         Target.Deferred(Outlet(actorSystem, group))
     }
 
-    /// Leaves something to be done outside: one member gives it to the closure that its `host` was given, again and
-    /// again until that does not throw.
+    /// Schedules an external effect. One member passes it to the closure given to `host`, and retries while the closure
+    /// throws.
     ///
-    /// It may be done more than once; the identity tells. Only an update may leave something.
+    /// The effect may run more than once; use its ID to detect repeats. Only an update may schedule an effect.
     ///
     /// - Throws: ``LockstepError/Code/outboxFull`` or ``LockstepError/Code/encodingFailed``; then nothing was left.
     @discardableResult

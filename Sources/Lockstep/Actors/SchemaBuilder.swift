@@ -1,4 +1,4 @@
-/// Collects what a replicated actor is. Code that ``Replicated(level:)`` generates fills it.
+/// Collects the schema of a replicated actor. Code that ``Replicated(level:)`` generates fills it.
 public struct SchemaBuilder {
     private let type: String
     private let level: Int
@@ -36,7 +36,7 @@ public struct SchemaBuilder {
         methods.append(method)
     }
 
-    /// Adds a replicated property: its name, and what has its type and is never called.
+    /// Adds a replicated property. The closure only supplies the type and is never called.
     public mutating func add<Actor: ReplicatedActor, Value>(property name: String, _ value: (isolated Actor) -> Value) {
         properties[name] = describer.describe(Value.self)
     }

@@ -102,7 +102,7 @@ public struct UniqueID: Sendable, Hashable, Codable, CustomStringConvertible {
     /// The other eight.
     public let low: UInt64
 
-    /// Such as `3f2504e0-4f89-41d3-9a0c-0305e82c3301`.
+    /// A text form, such as `3f2504e0-4f89-41d3-9a0c-0305e82c3301`.
     public var description: String {
         let digits = [high, low].map { word in
             let hex = String(word, radix: 16)

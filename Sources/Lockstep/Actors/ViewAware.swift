@@ -21,11 +21,11 @@ public protocol ViewAware: ReplicatedActor {
     /// The group goes on with other replicas than before, or with the same in another view.
     ///
     /// The call is an update of its own, which no member sends: it runs on every replica that has the state, behind
-    /// every update of the view before and before any of the new one. So it may change what updates change, and leave
-    /// effects. Its `context` has the time at which the change was proposed, a ``UpdateContext/version`` of its own,
-    /// and the first replica as caller. A replica that is new gets a state in which it has run already.
+    /// every update of the view before and before any of the new one. So it may change the replicated state and
+    /// schedule effects. Its `context` has the time at which the change was proposed, a ``UpdateContext/version`` of
+    /// its own, and the first replica as caller. A replica that is new gets a state in which it has run already.
     ///
-    /// It runs from the second view of a group on, and in those views only in which every replica's release has it.
+    /// The method runs from the second view of a group on, and only in views in which every replica's release has it.
     func viewChanged(_ view: GroupView)
 }
 

@@ -31,11 +31,11 @@ struct MessageID: Sendable, Hashable, Codable {
 
 /// The fate of an update.
 public enum CallOutcome: Sendable, Hashable, Codable {
-    /// It has been executed here, and is or will be on every member that stays.
+    /// The call has been executed here, and is or will be on every member that stays.
     case executed
-    /// It is on its way.
+    /// The call is still in progress.
     case pending
-    /// It was not executed and will not be, so it is safe to make the call again.
+    /// The call was not executed and will not be, so it is safe to make the call again.
     case notExecuted
     /// The group cannot tell: it was sent too long ago, its client's session has ended, or the group has stopped before it came.
     case unknown

@@ -2,7 +2,7 @@ extension LockstepError {
     /// The code for a process to end with because of this error, so that its supervisor, such as systemd or Kubernetes,
     /// knows whether to start it again. The numbers are those of `sysexits.h`.
     ///
-    /// | code | name | errors | what helps |
+    /// | code | name | errors | remedy |
     /// | --- | --- | --- | --- |
     /// | 75 | `EX_TEMPFAIL` | ``Code/excluded``, ``Code/notMember``, ``Code/joinTimedOut``, and what else passes | to start the process again |
     /// | 78 | `EX_CONFIG` | ``Code/invalidConfiguration``, ``Code/nameTaken``, ``Code/incompatible``, ``Code/schemaMismatch`` | another configuration or release |

@@ -34,7 +34,7 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
 
         /// A setting is out of its bounds, or the cluster's key or a certificate cannot be had or does not fit the others'.
         public static let invalidConfiguration = Code("invalidConfiguration")
-        /// This host lacks what Lockstep needs: a newer kernel, memory or descriptors.
+        /// This host lacks a resource that Lockstep needs: a newer kernel, memory or descriptors.
         public static let unsupportedHost = Code("unsupportedHost")
         /// Another node of the cluster has this name.
         public static let nameTaken = Code("nameTaken")
@@ -102,13 +102,13 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let stateLost = Code("stateLost")
         /// This node has left its cluster. The call was not executed.
         public static let notMember = Code("notMember")
-        /// A peer's memory holds what no correct peer writes. The group has stopped on this node.
+        /// A peer's memory holds data that no correct peer writes. The group has stopped on this node.
         public static let corruptMemory = Code("corruptMemory")
         /// The group has delivered as much as one view can count, and has stopped.
         public static let countersExhausted = Code("countersExhausted")
         /// An update left more for later than its group can keep. Nothing was left.
         public static let outboxFull = Code("outboxFull")
-        /// The language asked for something that replicated actors do not have.
+        /// The Swift runtime requested a feature that replicated actors do not support.
         public static let unsupported = Code("unsupported")
     }
 }

@@ -11,6 +11,6 @@ public struct SessionKey: Sendable, Hashable, Codable, CustomStringConvertible {
 
     func precedes(_ other: SessionKey) -> Bool { (opened, nonce) < (other.opened, other.nonce) }
 
-    /// Such as `812/3f2504e04f8941d3`.
+    /// The key as text, such as `812/3f2504e04f8941d3`.
     public var description: String { "\(opened)/\(String(nonce, radix: 16))" }
 }

@@ -19,6 +19,6 @@ public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringCo
     /// True if the first comes before the second.
     public static func < (one: Timestamp, other: Timestamp) -> Bool { one.nanoseconds < other.nanoseconds }
 
-    /// In nanoseconds.
+    /// The timestamp as text, in nanoseconds.
     public var description: String { "\(nanoseconds) ns" }
 }

@@ -1,4 +1,4 @@
-/// A generator of random numbers that gives every replica the same ones.
+/// A random number generator that returns the same sequence on every replica.
 ///
 /// They are good for choices and identifiers, and no secret: every member can compute them.
 public struct UpdateRandom: RandomNumberGenerator, Sendable {

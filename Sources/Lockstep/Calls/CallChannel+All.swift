@@ -1,7 +1,8 @@
 extension CallChannel {
-    /// Runs a method on every replica, and returns what each of them says, by rank.
+    /// Runs a method on every replica, and returns their answers, by rank.
     ///
-    /// - Throws: Why it was not sent. After that there are answers, and errors for those who did not give one.
+    /// - Throws: An error if the call was not sent. Once it is sent, each member has an answer or an error in the
+    ///   result.
     nonisolated(nonsending) func askAll(
         _ number: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [MemberAnswer] {
@@ -11,7 +12,7 @@ extension CallChannel {
             to: beginAsking(number, baggage: CallBaggage.current(), deadline: deadline, arguments))
     }
 
-    /// Asks every replica for what a client wants to hear of them.
+    /// Sends a client's call to every replica.
     ///
     /// - Throws: Why it was not sent.
     nonisolated(nonsending) func beginAsking(_ bytes: MemberCallBytes) async throws -> AskedMembers {
@@ -27,7 +28,7 @@ extension CallChannel {
         }
     }
 
-    /// Asks every replica; returns when that has its place among what this member sends.
+    /// Asks every replica; returns when the call has its place in this member's send order.
     private nonisolated(nonsending) func beginAsking(
         _ number: UInt32, baggage: [UInt8]?, deadline: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> AskedMembers {

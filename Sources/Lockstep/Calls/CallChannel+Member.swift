@@ -1,7 +1,7 @@
 extension CallChannel {
     /// Runs a query or a direct method at one replica.
     ///
-    /// - Throws: Why it did not run, or why it is not known what it came to.
+    /// - Throws: An error if the call did not run or its outcome is unknown.
     nonisolated(nonsending) func ask(
         _ member: View.Member, _ number: UInt32, _ consistency: Consistency, within timeout: Int64,
         _ arguments: (inout CallArguments) throws -> Void

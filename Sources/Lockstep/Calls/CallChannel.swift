@@ -44,7 +44,7 @@ final class CallChannel: Sendable {
             group, shard: shard, on: poller, ringSize: ringSize, changesKept: options.changesKept)
     }
 
-    /// The replicas of the present view, in rank order; before the group is active, those who are awaited.
+    /// The replicas of the present view, in rank order; before the group is active, all members of the view.
     var members: [View.Member] {
         let replicas = queue.replicas
         return replicas.isEmpty ? registry.view.members : replicas
@@ -62,7 +62,7 @@ final class CallChannel: Sendable {
         isSuperseded.store(true, ordering: .releasing)
     }
 
-    /// For people.
+    /// The actor's type name, for messages.
     var typeName: String { schema.type }
 
     /// The calls of this node to single members.
@@ -155,13 +155,13 @@ final class CallChannel: Sendable {
         try call.addAll(arguments)
     }
 
-    /// Runs something between two updates, on the poller.
+    /// Runs `body` between two updates, on the poller.
     func onPoller<Value: Sendable>(_ body: @escaping @Sendable (PollerLoop, Int) -> Value?) async throws -> Value {
         let shard = shard
         return try await registry.on(queue.poller) { loop in body(loop, shard) }
     }
 
-    /// Runs something between two updates, on the thread of the replica.
+    /// Runs `body` between two updates, on the thread of the replica.
     func onReplica<Value: Sendable>(_ body: @escaping @Sendable (any ReplicaState) -> Value) async throws -> Value {
         let shard = shard
         return try await registry.on(queue.poller) { loop, answer in
@@ -170,7 +170,6 @@ final class CallChannel: Sendable {
         }
     }
 
-    /// How the group stands here.
     func status() async throws -> GroupStatus {
         let replica = try await onReplica { ReplicaStatus($0) }
         // Of much state that takes long: the replica goes on meanwhile, and so do other tasks.

@@ -2,7 +2,7 @@ import LockstepFabric
 import Logging
 import Synchronization
 
-/// The groups that a node hosts, for those who call them from any thread.
+/// The groups that a node hosts, accessible from any thread.
 final class GroupRegistry: Sendable {
     let pollers: Pollers
     let callTimeout: Duration
@@ -106,7 +106,7 @@ final class GroupRegistry: Sendable {
         state.withLock { _ = $0.reserved.remove(group) }
     }
 
-    /// Forgets every group, because the node has left, and returns those that there were.
+    /// Forgets every group, because the node has left, and returns their channels.
     @discardableResult
     func leave(because error: LockstepError) -> [CallChannel] {
         state.withLock { state in
@@ -132,7 +132,7 @@ final class GroupRegistry: Sendable {
     /// Takes back memory that no member knows of.
     func giveBack(_ place: ShardPlace, near home: PollerHome) { state.withLock { $0.spare.append((place, home)) } }
 
-    /// Memory for a group's line and ring.
+    /// Returns memory for a group's counter row and ring.
     func takePlace(ringSize: Int, isReadInPlace: Bool, near home: PollerHome) throws -> ShardPlace {
         let spare = state.withLock { state in
             state.spare.firstIndex { spare in
@@ -147,7 +147,7 @@ final class GroupRegistry: Sendable {
         }
     }
 
-    /// Runs something between two turns of a poller; without a value, or after the poller's end, the node has left.
+    /// Runs `body` between two turns of a poller; without a value, or after the poller's end, the node has left.
     func on<Value: Sendable>(
         _ poller: Poller, _ body: @escaping @Sendable (PollerLoop) -> Value?
     ) async throws -> Value {

@@ -4,25 +4,26 @@ import Synchronization
 
 /// The calls of this node to single members, and theirs to it, on their way over the mesh.
 ///
-/// So many of one group to one member may be on their way; others wait for their turn here. So a member that does not
-/// answer costs a bounded amount of memory on both sides, and what has not left this node can be told not to have run.
+/// The calls in flight from one group to one member are limited; further calls wait here. So a member that does not
+/// answer costs a bounded amount of memory on both sides, and a call that has not left this node is known not to have
+/// run.
 final class MemberCalls: Sendable {
-    /// With the longest results this fills half of what the mesh keeps for a node that does not read.
+    /// With the longest results this fills half of the mesh's buffer for a node that does not read.
     fileprivate static let onTheirWayMax = 32
 
     private let pollers: Pollers
     /// The question counter. It starts at random, so that no node takes the answer to another node's question.
     private let asked = Atomic<UInt64>(randomNumber() / 2)
-    /// When the first poller looks next who has waited too long.
+    /// The time at which the first poller next checks for expired calls.
     private let alarm = Atomic<Int64>(.max)
     private let state = Mutex(State())
 
     fileprivate struct State {
         /// Nil before this node is a member, and after.
         var mesh: (any MeshPort)?
-        /// Those of the present view.
+        /// The members of the present view.
         var members: Set<UInt64> = []
-        /// Those without a connection.
+        /// The members without a connection.
         var lost: Set<UInt64> = []
         var open: [UInt64: OpenCall] = [:]
         var ways: [Way: Traffic] = [:]
@@ -102,7 +103,7 @@ final class MemberCalls: Sendable {
         sendWaiting(Way(call))
     }
 
-    /// Sends what waits for its turn, as far as it has come.
+    /// Sends waiting calls, up to the limit of calls in flight.
     private func sendWaiting(_ way: Way) {
         while let (call, question, mesh) = state.withLock({ $0.takeNext(way) }) {
             if way.member == mesh.own.id {
@@ -189,7 +190,7 @@ final class MemberCalls: Sendable {
         if alarm.min(deadline, ordering: .relaxed).oldValue > deadline { pollers.first.run { _ in } }
     }
 
-    /// Fails those whose deadline has passed.
+    /// Fails the calls whose deadline has passed.
     func expire(at now: Int64) {
         guard alarm.load(ordering: .relaxed) <= now else { return }
         alarm.store(.max, ordering: .relaxed)
@@ -308,7 +309,7 @@ extension MemberCalls.State {
 }
 
 extension MemberCalls.OpenCall {
-    /// Why there is no answer to what was sent.
+    /// Returns the error for a call that was sent and not answered.
     fileprivate func lost(_ reason: String) -> LockstepError {
         call.isQuery
             ? LockstepError(.noAnswer, "\(reason). A query changes nothing: ask again.")

@@ -1,4 +1,4 @@
-/// Does what clients ask a member for.
+/// Executes clients' requests on a member.
 struct ClientRequestHandler: Sendable {
     let node: String
     let registry: GroupRegistry

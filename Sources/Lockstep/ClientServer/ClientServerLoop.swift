@@ -87,7 +87,7 @@ final class ClientServerLoop: SocketLoop {
         }
     }
 
-    /// Requests to one group begin in their order, and do not wait for those to another.
+    /// Requests to one group begin in their order, and do not wait for requests to another.
     private func way(to group: GroupID, of guest: ClientGuest) -> AsyncStream<ClientGuest.Job>.Continuation {
         if let way = guest.ways[group] { return way }
         let (jobs, way) = AsyncStream.makeStream(of: ClientGuest.Job.self)

@@ -6,7 +6,7 @@ final class ClientWatch {
     /// The version that the client already has, perhaps from a member that was ahead of this one.
     private let known: UInt64
     private var position: ChangeFeed.Position
-    /// Answered when there may be something to tell; nil if there may be already.
+    /// Answered when a change may be available; nil if one may be available already.
     private var news: PendingReply?
     /// True while there is nothing to tell.
     var isWaiting: Bool { news != nil }
@@ -23,8 +23,8 @@ final class ClientWatch {
         if let news { feed.endWait(news, of: session) }
     }
 
-    /// The next thing to tell; nil if there is none now. Then `news` is called when there may be, with what
-    /// ``note(_:)`` is to be told.
+    /// Returns the next message for the client, or nil. After nil, `news` is called when a change may be available,
+    /// with the reply to pass to ``note(_:)``.
     ///
     /// - Throws: ``LockstepError`` when there will be nothing more here.
     func next(news: @escaping @Sendable (PendingReply) -> Void) throws -> ClientMessage? {
@@ -42,9 +42,9 @@ final class ClientWatch {
         }
     }
 
-    /// There may be something to tell.
+    /// Records that a change may be available.
     func note(_ reply: PendingReply) {
-        // It may be what another watch of the session has waited for.
+        // The reply may belong to another watch of the session.
         guard news === reply, let position = try? reply.outcome(as: ChangeFeed.Position.self) else { return }
         (self.position, news) = (position, nil)
     }

@@ -11,7 +11,7 @@ import Logging
 /// ```
 ///
 /// When its member dies the client goes on with another one, and every update runs once: the replicas know which of a
-/// client's updates have run, and what they came to.
+/// client's updates have run, and their outcomes.
 public final class Client: Sendable {
     /// The configuration that the client connected with.
     public let configuration: ClientConfiguration
@@ -29,7 +29,7 @@ public final class Client: Sendable {
     ///
     /// - Parameters:
     ///   - configuration: The cluster's name, and how to reach and trust its members.
-    ///   - logger: Gets what happens to the connections, at `debug`.
+    ///   - logger: Receives connection events, at `debug`.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/joinTimedOut`` if no member was found, and
     ///   ``LockstepError/Code/invalidConfiguration`` if they do not trust this client; or `CancellationError`.
     public static func connect(

@@ -1,8 +1,8 @@
 import Synchronization
 
-/// Something that a client wants of a member, until it has it.
+/// A client's request to a member, until it is answered.
 final class ClientCall: @unchecked Sendable {
-    // Unchecked because after it was submitted the client's thread alone looks at what varies.
+    // Unchecked because, after submission, only the client's thread accesses the mutable properties.
 
     enum Content {
         /// There is a member.
@@ -24,7 +24,7 @@ final class ClientCall: @unchecked Sendable {
     let deadline: Int64
     /// The session that it belongs to.
     let session: ClientSession?
-    /// Its place among all calls of the client.
+    /// The call's place among all calls of the client.
     var number: UInt64 = 0
     /// When it was sent last.
     var sentAt: Int64 = 0
@@ -77,7 +77,7 @@ final class ClientSession: @unchecked Sendable {
     let policy: MemberPolicy
     /// Encoded.
     let schema: [UInt8]
-    /// Takes what the group publishes.
+    /// Receives the group's published changes.
     let changes: ClientChanges
 
     /// Nil until the session is open. Any task may read it from then on.
@@ -92,7 +92,7 @@ final class ClientSession: @unchecked Sendable {
     var isTelling = false
     /// The connection over which its last update was sent.
     weak var updateLink: ClientLink?
-    /// Over which the group tells what it publishes.
+    /// The connection that carries the group's published changes.
     weak var watchLink: ClientLink?
     /// When the last word of the client was sent that the group has heard. Any task looks at it.
     private let heardAt = Atomic<Int64>(0)
@@ -107,7 +107,7 @@ final class ClientSession: @unchecked Sendable {
     /// For how long the group may not have heard of the client.
     var silence: Int64 { max(0, now() - heardAt.load(ordering: .acquiring)) }
 
-    /// The group has heard what was sent at a time.
+    /// Records that the group has received a message sent at `time`.
     func note(heard time: Int64) { heardAt.store(max(time, heardAt.load(ordering: .relaxed)), ordering: .releasing) }
 
     /// Returns the number below which no outcome is awaited, when an update is sent.

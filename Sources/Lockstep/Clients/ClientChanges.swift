@@ -11,7 +11,7 @@ final class ClientChanges: Sendable {
         var version: UInt64 = 0
         /// The last change that came: its version, and how many of that version there were.
         var last: (version: UInt64, count: Int)?
-        /// How many of the next ones have come already.
+        /// The number of upcoming changes to skip because they were already received.
         var skipped = 0
     }
 

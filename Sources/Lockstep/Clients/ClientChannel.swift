@@ -10,7 +10,7 @@ final class ClientChannel: Sendable {
     let group: GroupID
     let session: ClientSession
     private let schema: ActorSchema
-    /// Those that were begun and not waited for.
+    /// The calls that were begun and not yet awaited.
     private let begun = Mutex<Deque<PendingReply>>([])
     /// The number of the next update.
     private let nextSequence = Mutex<UInt64>(0)

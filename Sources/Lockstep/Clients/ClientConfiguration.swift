@@ -7,7 +7,7 @@
 public struct ClientConfiguration: Sendable, Hashable {
     /// The cluster's name, as in ``NodeConfiguration/cluster``.
     public var cluster: String
-    /// The client's name, for logs, and for its certificate: clients need not have different ones.
+    /// The client's name, for logs, and for its certificate: it need not be unique.
     public var name = "client"
     /// The key shared by all nodes and clients of the cluster.
     public var key = ClusterKey.ofThisUser
@@ -24,11 +24,11 @@ public struct ClientConfiguration: Sendable, Hashable {
     /// How long the groups keep the client's session when they do not hear of it: from a tenth of a second to a day. After
     /// that, calls fail with ``LockstepError/Code/sessionExpired``.
     public var sessionTimeout: Duration = .seconds(30)
-    /// A member that was asked for something and says nothing for so long is given up, and another one is called: at least 20
-    /// milliseconds. If nothing is asked for, that takes up to twice as long. The death of a process of this host is noticed
-    /// at once.
+    /// How long a member may stay silent after a request before the client switches to another: at least 20
+    /// milliseconds. Without requests, detection takes up to twice as long. The death of a process on this host is
+    /// noticed at once.
     public var failureTimeout: Duration = .seconds(3)
-    /// How many of the last changes that a group publishes are kept for those who read ``Group/changes``.
+    /// How many of the last changes that a group publishes are kept for readers of ``Group/changes``.
     public var changesKept = 1024
 
     /// A configuration with the defaults for everything else.

@@ -34,7 +34,7 @@ final class ClientLink: Connection<ClientMessage> {
 
     var hasRoom: Bool { calls.count < Self.requestsMax }
 
-    /// The member has said who it is.
+    /// Records the member's identity.
     func note(member: UInt64) {
         if self.member == nil { distance = lockstep_monotonic_ns() - openedAt }
         self.member = member

@@ -93,7 +93,7 @@ final class ClientLoop: SocketLoop {
         waiting.append(call)
     }
 
-    /// Ends what waits, and every session in its group.
+    /// Ends the waiting calls, and every session in its group.
     private func close() {
         let patience = min(silence, configuration.callTimeout.nanoseconds)
         closing = ([], now().deadline(after: patience))
@@ -172,7 +172,7 @@ final class ClientLoop: SocketLoop {
         waiting = []
         var held: Set<ObjectIdentifier> = []
         var left: [ClientCall] = []
-        // Those whose link breaks meanwhile are in `waiting` again, and nothing may overtake them on another one.
+        // Calls whose link breaks meanwhile are in `waiting` again, and nothing may overtake them on another link.
         for call in calls where !waiting.isEmpty || !trySending(call, &held) { left.append(call) }
         waiting = (left + waiting).sorted { $0.number < $1.number }
     }
@@ -197,7 +197,7 @@ final class ClientLoop: SocketLoop {
             return true
         }
         if session.key == nil, !call.opens {
-            // It was never open.
+            // The session was never open.
             fail(call, ClientOrders.closed)
             return true
         }
@@ -220,7 +220,7 @@ final class ClientLoop: SocketLoop {
 
     private func chooseLink(for call: ClientCall, _ session: ClientSession) -> ClientLink? {
         if call.isUpdate, session.policy.keepsOrder, let link = session.updateLink, link.carriesUpdate(of: session) {
-            // Over another connection this update might run before those.
+            // Over another connection this update might run before the updates in flight.
             return link.member.map(call.avoided.contains) == false ? link : nil
         }
         if session.policy.comparesDistances { map.members.forEach { _ = reach($0) } }
@@ -424,7 +424,7 @@ final class ClientLoop: SocketLoop {
         for session in sessions where session.watchLink === link { watch(session) }
     }
 
-    /// Reads what a member has said before its connection broke; true if it has said that it ends the connection.
+    /// Reads the messages received before the connection broke; returns true if the member announced its end.
     private func hasTakenLeave(_ link: ClientLink) -> Bool {
         while case .message(let message, _) = link.receive() {
             switch message {
@@ -538,7 +538,7 @@ final class ClientLoop: SocketLoop {
 }
 
 extension LockstepError {
-    /// True if another member may do what this one did not.
+    /// True if the request may succeed on another member.
     fileprivate var mayGoWellElsewhere: Bool {
         let codes: [Code] = [
             .groupNotHosted, .notReplica, .notSender, .notMember, .excluded, .outcomeUnknown, .notExecuted, .noAnswer,
@@ -598,7 +598,7 @@ extension ClientCall {
             var call = CallArguments()
             call.begin(question.method, as: .askedQuery, question: number, baggage: baggage)
             call.add(encodedBytes: question.arguments)
-            // There must be time to tell who of all has not answered.
+            // Leave time to report which members have not answered.
             let asksAll = question.target == .all
             let bytes = MemberCallBytes(
                 group: session.group, view: 0, way: question.way, patience: asksAll ? patience / 4 * 3 : patience,

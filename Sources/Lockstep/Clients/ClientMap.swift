@@ -20,15 +20,15 @@ struct ClientMap {
 
     init(cluster: String, seeds: [NodeAddress]) { (self.cluster, self.seeds) = (cluster, seeds) }
 
-    /// Those that groups may be called on.
+    /// The members that groups may be called on.
     var members: [View.Member] { all.filter(\.role.hosts) }
 
-    /// True if some member has told who is in the cluster.
+    /// True once a member has reported a view.
     var isKnown: Bool { view > 0 }
 
     // MARK: - Members
 
-    /// The member with which the client is connected at a place tells who is in a view; false if that is no news.
+    /// Records the view reported by the member connected at `place`; returns false if the view is not newer.
     mutating func take(_ nodes: [MeshNode], of number: UInt64, on place: ClientPlace, _ speaker: UInt64) -> Bool {
         met[speaker] = place
         guard number > view else { return false }
@@ -85,6 +85,6 @@ struct ClientMap {
 }
 
 extension View.Member {
-    /// As clients know it, who have no tables of a fabric.
+    /// Creates a member for a client, which has no fabric tables.
     init(_ node: MeshNode, rank: Int) { self.init(node, rank: rank, peer: Peer(rank)) }
 }

@@ -3,13 +3,13 @@
 enum ClientMessage: Hashable, Sendable, Codable {
     /// First in both directions.
     case handshake(HandshakeMessage)
-    /// The client says who it is.
+    /// The client identifies itself.
     case hello(cluster: String, name: String)
     /// The member does not serve the client, and ends the connection.
     case reject(RejectCode, sentence: String)
     /// The members of the cluster, and which of them sends this message; sent at the start and for each view.
     case members(view: UInt64, speaker: UInt64, [MeshNode])
-    /// Something that the member is to do and to answer.
+    /// A request that the member executes and answers.
     case request(UInt64, ClientRequest)
     /// The outcome of a request.
     case answer(UInt64, ClientAnswer)
@@ -48,24 +48,23 @@ extension ClientMessage: ControlMessage {
     }
 }
 
-/// Something that a member does for a client.
+/// A client's request to a member.
 @Wire
 enum ClientRequest: Hashable, Sendable, Codable {
     /// Opens a session with a group, if the client's actor goes together with the group's: this is its schema, encoded.
     case open(GroupID, nonce: UInt64, timeout: Int64, schema: [UInt8])
-    /// Runs an update, once. It is given up after so many nanoseconds; the arguments are encoded, and so is what travels
-    /// with them for those who trace it (``CallBaggage``), if anything does.
+    /// Runs an update, once. It is given up after `patience` nanoseconds; the arguments are encoded, and so is the
+    /// tracing context (``CallBaggage``), if any.
     case update(GroupID, ClientCallID, patience: Int64, method: UInt32, baggage: [UInt8], arguments: [UInt8])
-    /// Asks for something that changes nothing, as one member asks another (``MemberCallBytes``).
+    /// Runs a query, as one member asks another (``MemberCallBytes``).
     case query(MemberCallBytes)
-    /// Asks every replica for something that is no update.
+    /// Runs a method that is not an update on every replica.
     case all(MemberCallBytes)
-    /// Says from now on what the group publishes behind a version that concerns the client, for as long as there is this
-    /// connection.
+    /// Subscribes to the changes after a version that concern the client, for the life of this connection.
     case watch(GroupID, SessionKey, after: UInt64)
     /// The client is still there.
     case keep(GroupID, SessionKey)
-    /// It needs the session no more.
+    /// Ends the session.
     case close(GroupID, SessionKey)
     /// Asks for the outcome of an update.
     case outcome(GroupID, of: CallID)

@@ -1,8 +1,8 @@
 /// Which member of the cluster a client calls. If that one cannot be reached, or has no replica of the group, it is the next
 /// one by the same rule.
 ///
-/// Calls that wait for each other keep their order whatever the policy. Those of a pipeline keep it with one that stays with a
-/// member as long as it lives: ``first``, ``nearest``, ``key(_:)`` and ``named(_:)``.
+/// Calls that wait for each other keep their order whatever the policy. The calls of a pipeline keep it with a policy
+/// that stays with a member as long as it lives: ``first``, ``nearest``, ``key(_:)`` and ``named(_:)``.
 public enum MemberPolicy: Sendable, Hashable {
     /// The member of the lowest rank.
     case first

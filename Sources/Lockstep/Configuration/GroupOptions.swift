@@ -3,8 +3,8 @@ import LockstepProtocol
 
 /// How this node takes part in a group. Each member chooses for itself.
 public struct GroupOptions: Sendable, Hashable {
-    /// The size of the group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message
-    /// is a quarter of it. Nil stands for ``NodeConfiguration/ringBytes``.
+    /// The size of the group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message is
+    /// a quarter of it. Nil means ``NodeConfiguration/ringBytes``.
     public var ringBytes: Int?
     /// False for a member that only receives: it has no ring, no member waits for its turn in the order, and its own
     /// updates throw ``LockstepError/Code/notSender``.
@@ -12,8 +12,8 @@ public struct GroupOptions: Sendable, Hashable {
     /// Updates between two comparisons of the replicas' states, by hash; 0 for none. While hashing takes more than a
     /// hundredth of the time, some are left out. A difference is logged, and is in ``GroupStatus/divergence``.
     public var auditInterval = 1024
-    /// How often an effect outside is tried before it has failed, nil for ever. It counts for what this member tries: of
-    /// those that send, the one of the lowest rank.
+    /// How often an external effect is attempted before it fails; nil means no limit. The value applies while this
+    /// member runs the effects, as the sender of the lowest rank.
     public var effectAttemptsMax: Int?
 
     /// The thread that runs this node's replica. A raw group's receiver always runs ``Execution/inline``.
@@ -21,9 +21,9 @@ public struct GroupOptions: Sendable, Hashable {
     /// Which of a node's pollers moves the group's messages and runs its replica, from 0 to 7, modulo the number of pollers
     /// that the node has; the same at all members. Nil leaves it to the group's name. See ``NodeConfiguration/pollers``.
     public var poller: Int?
-    /// With ``Execution/dedicatedThread``: how many bytes of calls may wait for the replica, each with 64 more. When there are as
-    /// many, this node takes no more of the group's, and those who send in it get no room in their rings, until the
-    /// replica has caught up.
+    /// With ``Execution/dedicatedThread``: how many bytes of calls may wait for the replica, each with 64 more. When
+    /// there are as many, this node takes no more of the group's messages, and its senders get no room in their rings,
+    /// until the replica has caught up.
     public var backlogBytes = 1 << 20
 
     /// Runs each update on one replica, the **canary**, before the others. An update that ends its process, by a trap or by using
@@ -35,7 +35,7 @@ public struct GroupOptions: Sendable, Hashable {
     public var usesCanary = false
 
     /// How many of the changes that updates publish this node keeps, for readers of ``Group/changes`` that are slow or
-    /// come back. Of large ones it keeps fewer: 16 MiB.
+    /// come back. It keeps fewer if they exceed 16 MiB.
     public var changesKept = 1024
 
     /// The identity of the actor's code; nil for that of this program (``BuildID``).

@@ -34,12 +34,12 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// of any of them. Updates in a ``GroupOptions/Execution/dedicatedThread`` count only while a change of views waits for a canary.
     public var stallTimeout: Duration = .seconds(10)
     /// A member that is not heard for so long is left out of the next view: at least 20 milliseconds. On one host the
-    /// death of a process is noticed at once, so this is for those that hang or are stopped; one that only gets no
-    /// processor, because the host is busy, is given up to twenty times as long. All members should have the same.
+    /// death of a process is noticed at once, so this is for processes that hang or are stopped; one that only gets no
+    /// processor, because the host is busy, is given up to twenty times as long. All members should use the same value.
     public var failureTimeout: Duration = .milliseconds(100)
     /// The node's role in its cluster. ``expecting`` counts nodes of all roles, and at least one must vote.
     public var role = NodeRole.member
-    /// Where the node is, and what else placements may ask for: at most ``NodeLabels/countMax`` labels.
+    /// The node's location and other attributes for placement: at most ``NodeLabels/countMax`` labels.
     public var labels = NodeLabels()
     /// The node's behavior when the other members have gone on without it.
     public var rejoin: Rejoin = .never
@@ -54,11 +54,11 @@ public struct NodeConfiguration: Sendable, Hashable {
 
     /// The behavior of a node that was excluded: the others did not hear it, since it was stopped or cut off.
     public enum Rejoin: Sendable, Hashable {
-        /// It stays outside, and its calls fail with ``LockstepError/Code/excluded``.
+        /// The node stays outside, and its calls fail with ``LockstepError/Code/excluded``.
         case never
-        /// It comes back by itself, as a new incarnation, and gets the state of its groups from the others. Handles and
-        /// references go on working; until it is back, their calls fail with ``LockstepError/Code/excluded``. The log says
-        /// so, and ``Node/views`` go on with the view that has it again.
+        /// The node comes back by itself, as a new incarnation, and gets the state of its groups from the others.
+        /// Handles and references go on working; until it is back, their calls fail with
+        /// ``LockstepError/Code/excluded``. The log says so, and ``Node/views`` go on with the view that has it again.
         case automatically
     }
 

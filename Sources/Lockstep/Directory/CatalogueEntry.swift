@@ -10,15 +10,15 @@ struct CatalogueEntry: Codable, Sendable {
     let plan: PlacementPlan
     /// True if a replica that comes later has to be given a state.
     let keepsState: Bool
-    /// By incarnation.
+    /// The members that host the group, by incarnation.
     private(set) var hosts: [UInt64: Host] = [:]
     private(set) var stage = Stage.waiting
     /// The level that all members hosting the group support. It never falls, since code of this level may have changed
     /// the state.
     private(set) var level = 1
-    /// Its replicas in the last view in which it was active, by incarnation; none if it has not been.
+    /// The group's replicas in the last view in which it was active, by incarnation; none if it has not been.
     private(set) var former: Set<UInt64> = []
-    /// Why calls wait though the group is active, for people.
+    /// Why calls wait though the group is active, as readable text.
     private(set) var suspension: String?
     /// The reason that will suspend the group in the next view, as readable text.
     private(set) var objection: String?
@@ -48,15 +48,15 @@ struct CatalogueEntry: Codable, Sendable {
         let runsInline: Bool
         let build: UInt64
         var status = ReplicaStage.spare
-        /// It is about to leave the cluster: others take over what it has.
+        /// True if the member is about to leave the cluster, so that other members take over its replicas.
         var isLeaving = false
     }
 
     /// How far a member is with a group that it hosts.
     enum ReplicaStage: Codable {
-        /// It has no part in the group in this view.
+        /// The member has no part in the group in this view.
         case spare
-        /// It receives updates, and has to be given the state.
+        /// The member receives updates, and has to be given the state.
         case restoring
         case whole
     }
@@ -67,7 +67,7 @@ struct CatalogueEntry: Codable, Sendable {
         rings = registration.hasState ? nil : RingPlaces()
     }
 
-    // MARK: - What happens
+    // MARK: - Events
 
     /// A member hosts the group. Its registration stays where it was made first: the others may have read that place.
     mutating func add(_ registration: Registration, of node: UInt64, in view: View) -> ShardPlace {
@@ -94,14 +94,14 @@ struct CatalogueEntry: Codable, Sendable {
         search()
     }
 
-    /// A member is about to leave the cluster: others take over what it has.
+    /// Records that a member is about to leave the cluster, so that other members take over its replicas.
     mutating func noteLeaving(_ node: UInt64) {
         guard hosts[node]?.isLeaving == false else { return }
         hosts[node]?.isLeaving = true
         if stage == .active, plan.isCustom { poll.ask() }
     }
 
-    /// A view begins: who is not in it is forgotten, and the group is laid out anew.
+    /// Enters a view: forgets the members that are not in it, and recomputes the placement.
     mutating func enter(_ view: View, _ members: Set<UInt64>) {
         if stage == .active { former = replicas }
         let leftOut = (view.change.map { $0.left + $0.silent } ?? []).map(\.incarnation)
@@ -221,7 +221,7 @@ struct CatalogueEntry: Codable, Sendable {
             ? nil : "it needs at least \(plan.least) replicas, and view \(view.number) has \(count) for it"
     }
 
-    /// Those who are not about to leave, as the plan lays them out.
+    /// Returns the members that the plan chooses, excluding members that are about to leave.
     private func assigned(in view: View) -> Set<UInt64> {
         Set(plan.assign(request(in: view)).joined().map(\.incarnation))
     }
@@ -242,10 +242,10 @@ struct CatalogueEntry: Codable, Sendable {
         !keepsState || nodes.contains { hosts[$0]?.status == .whole }
     }
 
-    // MARK: - What follows from it
+    // MARK: - Derived state
 
-    /// The members that have the state, and those that may have it. Nil if there is none, or if every voting member has it: a next view
-    /// always has one of those.
+    /// The members that have the state, and the members that may have it. Nil if there is none, or if every voting
+    /// member has it: a next view always has a voting member.
     ///
     /// - Parameter isRestored: True if this node has the state, whether the others know it yet or not.
     func holders(in view: View, isRestored: Bool) -> StateHolders? {
@@ -310,9 +310,9 @@ struct CatalogueEntry: Codable, Sendable {
         return (number, request(in: view))
     }
 
-    /// True if a member may leave: others have the state of what it has, or none is left that could take it. A member that does
-    /// not host the group yet may be about to. If the state has to be given to others, the member must be known to be leaving:
-    /// of two that leave at once, each would rely on the other.
+    /// True if a member may leave: others have its replica's state, or none is left that could take it. A member that
+    /// does not host the group yet may be about to. If the state has to be given to others, the member must be known to
+    /// be leaving: of two that leave at once, each would rely on the other.
     func mayLeave(_ node: UInt64, in view: View) -> Bool {
         if stage == .searching { return hosts[node].map { $0.status == .spare } ?? true }
         guard keepsState, stage == .active, let host = hosts[node], host.status == .whole else { return true }

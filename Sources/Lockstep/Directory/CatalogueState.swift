@@ -65,7 +65,7 @@ struct CatalogueState: Codable, Sendable {
         groups[group]?.note(answer, of: node.incarnation, to: question, in: view)
     }
 
-    /// A view begins: who is not in it is forgotten, and every group is laid out anew.
+    /// Enters a view: forgets the members that are not in it, and recomputes every group's placement.
     mutating func enter(_ view: View) {
         let members = Set(view.members.map(\.incarnation))
         for group in groups.keys { groups[group]?.enter(view, members) }
@@ -76,7 +76,7 @@ struct CatalogueState: Codable, Sendable {
         return CatalogueEntry(shardID: lastShardID, registration)
     }
 
-    // MARK: - What follows from it
+    // MARK: - Derived state
 
     /// True if some group is to have other replicas, or to drop an update: for that a view has to begin.
     func wantsView(in view: View) -> Bool { groups.values.contains { $0.wantsView(in: view) } }
@@ -117,7 +117,7 @@ struct CatalogueState: Codable, Sendable {
         return entry.missing(in: view).map(\.name)
     }
 
-    /// Why the calls of an active group wait, for people; nil if they do not.
+    /// Why the calls of an active group wait, as readable text; nil if they do not.
     func suspension(of group: GroupID) -> String? { groups[group.name]?.suspension }
 
     /// Returns the input for this node's placement function of a group, with the question's number.

@@ -1,11 +1,11 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// Where a member keeps its part of a shard in its region: two lines, and several places for its ring.
+/// Where a member keeps its part of a shard in its region: two counter rows, and several places for its ring.
 ///
-/// A view leaves the memory of the one before it readable, because a slower member may still deliver from it. The line has a place
-/// for each parity of the view: when that is used again, every member has installed the view in between. The ring is in the place
-/// that ``RingPlaces`` gives.
+/// A view leaves the memory of the one before it readable, because a slower member may still deliver from it. The
+/// counter row has a place for each parity of the view: when that is used again, every member has installed the view in
+/// between. The ring is in the place that ``RingPlaces`` gives.
 struct ShardPlace: Codable, Sendable, Hashable {
     private let lines: Int
     private let rings: Int
@@ -23,7 +23,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
     /// True if the ring has the places that a group needs whose messages are read in the memory of their senders.
     var isReadInPlace: Bool { ringCount == RingPlaces.count }
 
-    /// The offset of the line in a view.
+    /// The offset of the counter row in a view.
     func line(in view: UInt64) -> Int { lines + Int(view % 2) * CounterRow.size }
 
     /// The offsets of the ring in a view of a group whose messages are copied.
@@ -42,7 +42,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
         ringSize: CatalogueShard.ringSize
     )
 
-    /// True if a member can keep its part of a shard there: what a peer says is checked before it is used.
+    /// True if a member can keep its part of a shard there: a peer's offsets are checked before use.
     func isValid(in regionSize: Int) -> Bool {
         (ringSize == 0
             || ringSize.nonzeroBitCount == 1 && (Record.ringSizeMin...Record.ringSizeMax).contains(ringSize))

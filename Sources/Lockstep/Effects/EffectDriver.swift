@@ -1,7 +1,7 @@
 import CLockstep
 import LockstepFabric
 
-/// Sees to it that what the updates of a group have left is done, on the one member that does it.
+/// Drives a group's timers and effects, on the one member that runs them.
 ///
 /// The driver lives on the poller's thread. The member that takes over repeats its work, so it keeps nothing that the
 /// replicas do not have.
@@ -29,8 +29,8 @@ final class EffectDriver {
         effects.takeOver()
     }
 
-    /// Proposes what is due, and begins what else may be done; returns when to look again, on the monotonic clock, nil if
-    /// not before the next update.
+    /// Proposes due timers and session expiries, and begins the effects that are ready; returns when to look again, on
+    /// the monotonic clock, nil if not before the next update.
     func drive(_ effects: inout Effects) -> Int64? {
         guard runsEffects else { return nil }
         if effects.outbox.hasNews { begin(effects.outbox.takeReady { begun[$0] != nil }) }
@@ -68,7 +68,7 @@ final class EffectDriver {
     /// An effect is not in the outbox any more.
     func noteDone(_ place: EffectID.Place) { begun.removeValue(forKey: place)?.cancel() }
 
-    /// Ends what was begun. Another member does it, or this one in another view.
+    /// Cancels the running effects. Another member runs them, or this member in a later view.
     func stop() {
         for (_, task) in begun.sorted(by: { $0.key < $1.key }) { task.cancel() }
         begun = [:]
@@ -84,7 +84,7 @@ final class EffectDriver {
         }
     }
 
-    /// Says that something is due; false if there is no room for it now.
+    /// Proposes a due timer or session expiry; returns false if the ring has no room.
     private func propose(_ message: () throws -> CallArguments) -> Bool {
         do {
             return try queue.trySend(message(), for: .none) != nil

@@ -8,7 +8,7 @@ public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
 
     /// The update that left it, by its ``UpdateContext/version``.
     public var version: UInt64 { place.version }
-    /// Its number among what that update left, from 0.
+    /// The effect's index among the effects of its update, from 0.
     public var index: Int { place.index }
 
     /// Such as `orders/812/0`: the group, the version and the index.
@@ -34,7 +34,7 @@ public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertibl
     /// The error in words, at most 512 bytes of them.
     public let reason: String
 
-    /// Such as `orders/812/0: insufficientFunds`.
+    /// A text form, such as `orders/812/0: insufficientFunds`.
     public var description: String { "\(id): \(reason)" }
 
     /// An error in words that the smallest ring can carry.

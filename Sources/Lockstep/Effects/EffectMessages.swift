@@ -38,7 +38,7 @@ extension CallArguments {
 /// The outcome of an outbox entry.
 struct DoneEffect: Codable, Sendable {
     let place: EffectID.Place
-    /// Why it was not done, or what the target threw; nil if all went well.
+    /// The reason why the effect did not run, or the target's error; nil on success.
     let failure: String?
 }
 

@@ -7,7 +7,7 @@ struct Effects {
 
     init() {}
 
-    /// True if no timer stands, no session can end, and no effect waits to begin.
+    /// True if no timer is pending, no session can end, and no effect waits to begin.
     var isIdle: Bool { timers.count == 0 && sessions.count == 0 && !outbox.hasNews }
 
     func hash(into hasher: inout StateHasher) {
@@ -31,7 +31,7 @@ struct Effects {
         sessions = try ClientSessions(from: reader)
     }
 
-    /// Begins anew with what stands: another member may have done it until now, or not.
+    /// Restarts all pending effects, which another member may or may not have run.
     mutating func takeOver() {
         timers.proposeAgain()
         outbox.beginAgain()

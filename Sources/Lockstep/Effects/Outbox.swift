@@ -12,7 +12,7 @@ struct Outbox {
 
     struct Target: Codable, Sendable, Hashable {
         let group: GroupID
-        /// Its actor, as its schema spells it.
+        /// The target's actor, as its schema spells it.
         let type: String
     }
 
@@ -22,9 +22,9 @@ struct Outbox {
     private static let name = "lockstep.outbox"
 
     private var pending: PendingEffects<Entry>
-    /// The places of what stands, in their order, for each group that is called and for all that is outside.
+    /// The places of the pending effects, in order: one queue for each target group, and one for external effects.
     private var queues: [GroupID?: Deque<EffectID.Place>] = [:]
-    /// True if something may be begun that could not be before.
+    /// True if an effect may have become ready to begin.
     private(set) var hasNews = false
 
     init() { pending = PendingEffects() }
@@ -46,7 +46,7 @@ struct Outbox {
         hasNews = true
     }
 
-    /// Takes what is done; false if it does not stand any more.
+    /// Removes a completed effect; returns false if it is no longer pending.
     mutating func remove(_ place: EffectID.Place) -> Bool {
         guard let entry = pending.remove(place) else { return false }
         let target = entry.target?.group
@@ -67,7 +67,7 @@ struct Outbox {
         }
     }
 
-    /// Everything that stands may be begun again.
+    /// Allows every pending effect to begin again.
     mutating func beginAgain() { hasNews = true }
 
     // MARK: - As state of the replica

@@ -1,4 +1,4 @@
-/// Effects that stand until they are done, by their place, with a hash of them all that follows every change.
+/// The effects that have not completed, by their place, with a hash of them all that follows every change.
 struct PendingEffects<Value: Codable & Sendable> {
     private(set) var values: [EffectID.Place: Value] = [:]
     /// A sum, which does not depend on the order.

@@ -7,7 +7,7 @@ import HeapModule
 struct Timers {
     /// A call of the group's own actor, to come.
     struct Timer: Codable, Sendable {
-        /// By the time of the updates.
+        /// The due time, on the clock of the updates.
         let due: Timestamp
         /// The message of the call.
         let call: [UInt8]
@@ -26,9 +26,9 @@ struct Timers {
     private static let name = "lockstep.timers"
 
     private var pending: PendingEffects<Timer>
-    /// Those that were not proposed here yet, and some that do not stand any more.
+    /// The timers not yet proposed by this node, and some that are no longer pending.
     private var alarms = Heap<Alarm>()
-    /// When those that stand are due, on the monotonic clock here.
+    /// The due times of the pending timers, on this node's monotonic clock.
     private var dues: [EffectID.Place: Int64] = [:]
     /// The update that set a timer last, and when it ran here: its timers are due in the order that it has given them.
     private var latest: (version: UInt64, ranAt: Int64) = (.max, 0)
@@ -55,7 +55,7 @@ struct Timers {
         alarms.insert(Alarm(due: due, place: place))
     }
 
-    /// Takes a timer that is due, or that is cancelled; nil if it does not stand any more.
+    /// Takes a timer that is due, or that is cancelled; nil if it is no longer pending.
     mutating func take(_ place: EffectID.Place) -> Timer? {
         defer { if alarms.count > 2 * count + 64 { proposeAgain() } }
         dues[place] = nil
@@ -76,7 +76,7 @@ struct Timers {
         }
     }
 
-    /// Forgets what was proposed: it may have been lost.
+    /// Forgets earlier proposals, which may have been lost.
     mutating func proposeAgain() { alarms = Heap(dues.map { Alarm(due: $0.value, place: $0.key) }) }
 
     private mutating func nextAlarm() -> Alarm? {
@@ -95,7 +95,7 @@ struct Timers {
 
     init(from reader: StateReader) throws {
         pending = try PendingEffects(from: reader, as: Self.name)
-        // Their delays have begun elsewhere: only clocks that people set tell what is left of them.
+        // The delays began on another node, so only the wall clock gives the remaining time.
         let (start, present) = (now(), Timestamp(nanoseconds: lockstep_realtime_ns()))
         for (place, timer) in pending.values { noteDue(place, timer, since: start, present: present) }
     }

@@ -15,7 +15,7 @@ public struct CallArguments: Sendable {
     /// The bytes of the arguments.
     package var byteCount: Int { room.count }
 
-    /// True if everything stands in the memory that was lent.
+    /// True if all bytes are in the memory that was lent.
     package var fitsInLentMemory: Bool { !room.hasGrown }
 
     /// The arguments in memory of their own, so that they can outlive the lent memory.
@@ -26,7 +26,7 @@ public struct CallArguments: Sendable {
         return kept
     }
 
-    /// Lets something read the arguments without a copy.
+    /// Calls `body` with the encoded arguments, without copying them.
     package func withBytes<R, E>(_ body: (UnsafeRawBufferPointer) throws(E) -> R) throws(E) -> R {
         try body(room.filled)
     }

@@ -9,10 +9,10 @@ public struct StateHasher: Sendable {
     private let keepsFields: Bool
     /// How many more elements it takes; then it is full. There is no limit for most hashers.
     private var elementsLeft = WireWriter.hashElementsMax
-    /// True if the state is larger than what it takes. It has no hash then.
+    /// True if the state exceeds the hasher's limit, in which case there is no hash.
     private(set) var isFull = false
 
-    /// No value is encoded as this byte: it stands for values that throw when they are encoded.
+    /// No value is encoded as this byte: it represents values that throw when they are encoded.
     private static let failure: UInt8 = 0xFF
     /// Memory on the stack, in which most properties fit.
     private static let scratchSize = 512
@@ -65,14 +65,14 @@ public struct StateHasher: Sendable {
         if keepsFields { fields.append((name, StableHash.of(name), hash)) }
     }
 
-    /// The hash of what was combined.
+    /// Returns the hash of the combined values.
     package func finalize() -> UInt64 {
         StableHash.mix(sum, 0)
     }
 }
 
-/// A 64-bit hash that is the same everywhere, for what is compared between machines. It is not for keys that
-/// an adversary chooses.
+/// A 64-bit hash that is the same everywhere, for values compared between machines. It is not for keys that an
+/// adversary chooses.
 package enum StableHash {
     // Odd numbers with about as many ones as zeros, from the digits of π.
     private static let first: UInt64 = 0x243F_6A88_85A3_08D3

@@ -1,4 +1,4 @@
-/// The decoder for types without the fast path. It stands at one value, and must not outlive the bytes.
+/// The decoder for types without the fast path. It is positioned at one value, and must not outlive the bytes.
 struct TreeDecoder: Decoder {
     let reader: WireReader
     let codingPath: [any CodingKey]
@@ -38,7 +38,7 @@ struct TreeDecoder: Decoder {
         return try T(from: TreeDecoder(reader: reader, codingPath: codingPath))
     }
 
-    /// Makes the errors those that `Codable` types know, and may handle, where they have a meaning there.
+    /// Converts errors to the equivalents that `Codable` types may handle, where such exist.
     private func naming<R>(_ type: Any.Type, _ body: () throws -> R) throws -> R {
         do {
             return try body()

@@ -12,7 +12,7 @@ struct TreeElementDecoder: UnkeyedDecodingContainer {
     var count: Int? { length }
     var isAtEnd: Bool { currentIndex == length }
 
-    /// Enters the container at which the decoder stands.
+    /// Enters the container at the decoder's position.
     init(decoder: TreeDecoder) throws {
         self.decoder = decoder
         reader = decoder.reader

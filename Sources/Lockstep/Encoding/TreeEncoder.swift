@@ -28,7 +28,7 @@ struct TreeEncoder: Encoder {
         return TreeEncoder(node: node, calls: calls, codingPath: path)
     }
 
-    /// Encodes a value that stands `levels` containers below this one.
+    /// Encodes a value that is nested `levels` containers below this one.
     func slot<T: Encodable>(for value: T, levels: Int, at key: (any CodingKey)?) throws -> TreeSlot {
         let depth = node.depth + levels
         try node.store.spendOne()

@@ -8,7 +8,7 @@ struct TreeFieldDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     var codingPath: [any CodingKey] { decoder.codingPath }
 
-    /// Finds the fields of the map at which the decoder stands.
+    /// Finds the fields of the map at the decoder's position.
     init(decoder: TreeDecoder) throws {
         var reader = decoder.reader
         let head = try reader.readPresentHead()
@@ -28,7 +28,7 @@ struct TreeFieldDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
         }
     }
 
-    /// Those of the names, or the integers of a dictionary, of which the type can make a key.
+    /// The field names, or a dictionary's integers, that convert to `Key`.
     var allKeys: [Key] {
         fields.compactMap { field in
             var name = reader.at(field.key.lowerBound)

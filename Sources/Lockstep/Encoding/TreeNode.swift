@@ -2,12 +2,12 @@
 final class TreeStore {
     private(set) var writer: WireWriter
 
-    /// Makes a store for a part of what `outer` writes.
+    /// Makes a store for a part of the output of `outer`.
     init(nestedIn outer: borrowing WireWriter) {
         writer = WireWriter(nestedIn: outer)
     }
 
-    /// Writes something and tells where it stands.
+    /// Writes a value and returns its location.
     func write(
         depth: Int,
         calls: Int,
@@ -56,7 +56,7 @@ final class TreeNode {
     /// The nested containers by name.
     private var nodes: [String: TreeNode] = [:]
     private(set) var elements: [TreeSlot] = []
-    /// Elements that are all bytes, as those of Foundation's `Data`, which need no slots.
+    /// Elements that are all bytes, as in Foundation's `Data`, which need no slots.
     private(set) var bytes: [UInt8] = []
 
     init(_ store: TreeStore, depth: Int) {
@@ -67,7 +67,7 @@ final class TreeNode {
     /// The number of elements.
     var count: Int { bytes.count + elements.count }
 
-    /// Notes which container was asked for. It cannot throw here: what is wrong is thrown at the end.
+    /// Notes which container was asked for. It cannot throw here: a conflict is thrown at the end.
     func become(_ kind: Kind, at path: [any CodingKey]) {
         if self.kind == .undecided { self.kind = kind }
         if self.kind != kind { failure = .conflictingContainers(path: path.readable) }
@@ -135,7 +135,7 @@ extension TreeNode {
 // MARK: - Writing it out
 
 extension TreeNode {
-    /// Appends what was filled in. A value that asked for no container is an empty map.
+    /// Appends the node's contents. A value that asked for no container is an empty map.
     func emit(to writer: inout WireWriter) throws {
         if let failure { throw failure }
         if let single { return try emit(single, to: &writer) }

@@ -1,6 +1,6 @@
 /// A type that writes itself as one value of the format, without the detour through `Encodable`.
 ///
-/// The bytes must be those that its `Encodable` conformance leads to. A type with fields writes them in the order
+/// The bytes must match the output of the type's `Encodable` conformance. A type with fields writes them in the order
 /// of their names: shorter names first, names of one length as their UTF-8 sorts, and no fields that are nil.
 ///
 /// ```swift
@@ -25,8 +25,8 @@
 /// }
 /// ```
 ///
-/// To set all properties at the end, where nothing can throw any more, saves copies of what was read so far. The macro
-/// `Wire()` writes all this.
+/// Setting all properties at the end, where nothing can throw any more, saves copies of the values read so far. The
+/// macro `Wire()` writes all this.
 public protocol WireWritable: Encodable {
     /// Appends exactly one value.
     func write(to writer: inout WireWriter) throws
@@ -36,7 +36,7 @@ public protocol WireWritable: Encodable {
 }
 
 extension WireWritable {
-    /// Not known before it is written.
+    /// Nil by default: the size is unknown until the value is written.
     @inlinable public var encodedSize: Int? { nil }
 }
 
@@ -49,8 +49,8 @@ public protocol WireReadable: Decodable {
 /// A type with the fast path in both directions.
 public typealias WireCodable = WireReadable & WireWritable
 
-// The path is chosen by the static type, never by the value: `as? any WireWritable` on a value would look
-// through an optional, and find something else in nil than in some.
+// The path is chosen by the static type, never by the value: `as? any WireWritable` on a value would look through an
+// optional, and find different conformances for nil and for a present value.
 //
 // Where the compiler sees that a type has the fast path, it takes one of the more special methods of a name, which
 // cast nothing. All of them write the same bytes.
@@ -106,7 +106,7 @@ extension WireWriter {
         for element in elements { try writeTree(element) }
     }
 
-    /// Those that take a byte each are written together.
+    /// Integers that take a byte each are written together.
     @usableFromInline
     mutating func writeIntegers(_ integers: [Int]) {
         integers.withUnsafeBufferPointer { integers in
@@ -191,7 +191,7 @@ extension WireReader {
         unsafeBitCast(try readArray(count) { try W(wire: &$0) }, to: [T].self)
     }
 
-    /// Those that take a byte each are read together.
+    /// Integers that take a byte each are read together.
     @usableFromInline
     mutating func readIntegers(_ count: Int) throws -> [Int] {
         var integers: [Int] = []

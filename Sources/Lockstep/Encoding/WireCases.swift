@@ -14,7 +14,7 @@ extension WireWriter {
 }
 
 extension WireReader {
-    /// Goes on behind the name of a case, where its values stand as fields, if it is this one.
+    /// Consumes the case name if it matches. The case's values follow as fields.
     @inlinable @inline(__always)
     public mutating func takeCase(_ name: StaticString) throws -> Bool {
         guard left > 2, peekByte() == WireTag.map.rawValue, base.load(fromByteOffset: offset + 1, as: UInt8.self) == 1
@@ -32,7 +32,7 @@ extension WireReader {
     @inlinable @inline(__always)
     public mutating func endCase() { depth -= 1 }
 
-    /// Reads a value through its `init(from:)`, for what is well formed and yet not as a writer writes it.
+    /// Reads a value through its `init(from:)`, for input that is well formed but not canonical.
     public mutating func readThroughCodable<T: Decodable>(_ type: T.Type = T.self) throws -> T { try readTree(type) }
 
     /// Reads the raw value of an enum.

@@ -82,8 +82,7 @@ extension Array: WireReadable where Element: Decodable {
 }
 
 extension WireReader {
-    /// Reads what is not a `UInt8`, such as an enum with a raw value, from one of the bytes that stand
-    /// without their own heads.
+    /// Reads a value that is not a `UInt8`, such as an enum with a raw value, from a byte that has no head of its own.
     static func read<T: Decodable>(_ type: T.Type, fromByte byte: UInt8) throws -> T {
         var writer = WireWriter()
         byte.write(to: &writer)

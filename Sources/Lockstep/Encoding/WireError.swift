@@ -2,7 +2,7 @@
 package enum WireError: Error, Hashable {
     /// The bytes end too early.
     case truncated(offset: Int, needed: Int, left: Int)
-    /// Something else stands here than was asked for.
+    /// The value is not of the requested kind.
     case unexpected(offset: Int, found: String, expected: String)
     /// The bytes break the format.
     case malformed(offset: Int, reason: String)
@@ -27,7 +27,7 @@ package enum WireError: Error, Hashable {
 }
 
 extension WireError: CustomStringConvertible {
-    /// A sentence that says what was found and what was expected.
+    /// A sentence that describes the mismatch.
     package var description: String {
         switch self {
         case .truncated(let offset, let needed, let left):

@@ -71,7 +71,7 @@ extension WireWriter {
 public struct WireFields {
     /// How many of them are left.
     @usableFromInline var left: Int
-    /// Where the last name stands; nothing before the first.
+    /// The byte range of the last name read; empty before the first.
     @usableFromInline var last: Range<Int>
 
     @usableFromInline
@@ -100,7 +100,7 @@ extension WireReader {
         return WireFields(left: count, at: offset)
     }
 
-    /// Goes on behind a name if it stands here.
+    /// Consumes the name if it comes next.
     @inlinable @inline(__always)
     mutating func takeName(_ name: StaticString) -> Bool {
         let count = name.utf8CodeUnitCount

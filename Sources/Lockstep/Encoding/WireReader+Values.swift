@@ -1,5 +1,5 @@
 extension WireReader {
-    /// Reads what stands before the contents of a value.
+    /// Reads the head of a value.
     mutating func readHead() throws -> WireHead {
         let start = offset
         let first = try readByte()
@@ -43,7 +43,7 @@ extension WireReader {
         return value
     }
 
-    /// Reads what stands before the contents of a value that is not optional.
+    /// Reads the head of a value that is not optional.
     mutating func readPresentHead() throws -> WireHead {
         for _ in 0..<WireLimit.depth {
             let head = try readHead()
@@ -52,7 +52,7 @@ extension WireReader {
         throw WireError.tooDeep(limit: WireLimit.depth)
     }
 
-    /// True if nil stands here.
+    /// Returns true if the next value is nil.
     func isNil() throws -> Bool {
         var reader = self
         guard case .absent = try reader.readHead() else { return false }

@@ -1,4 +1,4 @@
-/// Reads what `WireWriter` wrote. Whatever the bytes are, it gives a value or throws.
+/// Reads the output of `WireWriter`. For any input, it returns a value or throws.
 ///
 /// A copy reads on from the same place. Nothing is allocated for a count that the bytes left cannot hold.
 public struct WireReader: @unchecked Sendable {
@@ -164,7 +164,7 @@ extension WireReader {
         depth += 1
     }
 
-    /// Reads what is in a container, one level deeper.
+    /// Reads the contents of a container, one level deeper.
     @inlinable
     mutating func readContents<R>(_ contents: (inout WireReader) throws -> R) throws -> R {
         try descend()
@@ -172,7 +172,7 @@ extension WireReader {
         return try contents(&self)
     }
 
-    /// The error that something else was expected where `head` stands.
+    /// Returns the error for a `head` of the wrong kind.
     func unexpected(_ head: WireHead, expected: String, at offset: Int) -> WireError {
         .unexpected(offset: offset, found: head.name, expected: expected)
     }

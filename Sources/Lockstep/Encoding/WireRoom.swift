@@ -1,10 +1,10 @@
 /// A buffer that is filled from the start: lent memory at first, its own when that is full.
 ///
-/// This is the one place that writes to memory; everything above it only says what to append.
-// Unchecked because it holds a pointer: to memory of `owner`, or to memory that its lender leaves alone.
+/// This is the one place that writes to memory; everything above it only supplies the bytes. Unchecked because it holds
+/// a pointer: to memory of `owner`, or to memory that its lender leaves alone.
 @usableFromInline
 struct WireRoom: @unchecked Sendable {
-    /// Where the first byte stands.
+    /// The address of the first byte.
     @usableFromInline var start: UnsafeMutableRawPointer
     /// The bytes that are filled.
     @usableFromInline var count = 0
@@ -137,7 +137,7 @@ extension WireRoom {
         count &+= more
     }
 
-    /// Puts a byte before what was filled from `index` on.
+    /// Inserts a byte at `index`, shifting the later bytes.
     mutating func insert(_ byte: UInt8, at index: Int) {
         reserve(1)
         (start + index + 1).copyMemory(from: start + index, byteCount: count - index)

@@ -147,7 +147,7 @@ extension Double: WireCodable {
 }
 
 extension WireReader {
-    /// Reads a tag and the integer of a fixed width behind it, if they stand here.
+    /// Reads a tag and the integer of a fixed width behind it, if they come next.
     @inlinable @inline(__always)
     mutating func takeFixed<T: FixedWidthInteger & BitwiseCopyable>(_ tag: WireTag) -> T? {
         let size = MemoryLayout<T>.size

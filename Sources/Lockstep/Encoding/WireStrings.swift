@@ -12,7 +12,7 @@ extension String: WireCodable {
         self = try reader.readString()
     }
 
-    /// The UTF-8 and what stands before it.
+    /// The size of the UTF-8 bytes and their head.
     @inlinable public var encodedSize: Int? {
         let count = utf8.count
         return count + (count < WireTag.shortStringLimit ? 1 : 1 + WireVarint.size(UInt64(count)))
@@ -60,7 +60,7 @@ extension WireReader {
     }
 
     private func string(_ text: UnsafeRawBufferPointer) throws -> String {
-        // Several times faster than what takes any sequence and encoding.
+        // Several times faster than the initializer for any sequence and encoding.
         guard let valid = try? UTF8Span(validating: text.assumingMemoryBound(to: UInt8.self).span) else {
             throw WireError.malformed(offset: offset, reason: "a string is not UTF-8")
         }

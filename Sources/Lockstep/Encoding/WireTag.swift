@@ -50,7 +50,7 @@ enum WireHead {
     }
 }
 
-/// The bounds of what is written and read.
+/// The limits of encoding and decoding.
 @usableFromInline
 enum WireLimit {
     /// Containers inside each other. It bounds the stack, also for a payload made to overflow it.

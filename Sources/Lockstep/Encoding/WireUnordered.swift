@@ -1,5 +1,5 @@
-// The order in which a set or a dictionary iterates differs between two equal ones even in one process. Their
-// members are written in the order of their bytes.
+// Equal sets or dictionaries can iterate in different orders, even in one process. Their members are written in the
+// order of their bytes.
 
 extension Set: WireWritable where Element: Encodable {
     /// Writes the elements in ascending order of their bytes.

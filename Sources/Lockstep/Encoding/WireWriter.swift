@@ -1,7 +1,7 @@
 /// Writes values as bytes.
 ///
-/// Every value begins with a byte that says what it is, so that readers can check and skip what they do not
-/// know. There is one way to write each value: equal values have equal bytes.
+/// Every value begins with a byte that identifies its kind, so that readers can check and skip unknown values. There is
+/// one way to write each value: equal values have equal bytes.
 ///
 /// | first byte | value | what follows |
 /// | --- | --- | --- |
@@ -24,7 +24,7 @@
 /// in all but the last byte, and no superfluous bytes. The width of an integer type is not written. Keyed
 /// containers are maps whose keys are strings.
 ///
-/// `docs/encoding.md` has the whole of it, with examples.
+/// `docs/encoding.md` has the full format, with examples.
 public struct WireWriter: ~Copyable, Sendable {
     /// The buffer with the bytes written so far.
     @usableFromInline var room: WireRoom
@@ -34,7 +34,7 @@ public struct WireWriter: ~Copyable, Sendable {
     @usableFromInline var calls = 0
     /// How many more elements and fields may be written: `hashElementsMax` or fewer in a hash, and as many as there can be elsewhere.
     ///
-    /// This stands for a flag as well, because the compiler passes a writer with one more field in a slower way.
+    /// The count also encodes a flag, because the compiler passes a writer with one more field in a slower way.
     @usableFromInline var elementsLeft: Int
     /// True if all NaNs are written alike: for hashes, where a NaN's bits must not matter.
     @inlinable var unifiesNaN: Bool { elementsLeft <= Self.hashElementsMax }
@@ -63,7 +63,7 @@ public struct WireWriter: ~Copyable, Sendable {
         self.elementsLeft = elementsLeft
     }
 
-    /// Makes an empty writer for parts of what another one writes.
+    /// Makes an empty writer for parts of another writer's output.
     init(nestedIn other: borrowing WireWriter) {
         self.init(room: WireRoom(), elementsLeft: other.elementsLeft)
         (depth, calls) = (other.depth, other.calls)
@@ -84,7 +84,7 @@ public struct WireWriter: ~Copyable, Sendable {
     /// A copy of the bytes written so far.
     public var bytes: [UInt8] { Array(room.filled) }
 
-    /// Lets something read what was written so far.
+    /// Calls `body` with the bytes written so far.
     public func withBytes<R>(_ body: (UnsafeRawBufferPointer) throws -> R) rethrows -> R { try body(room.filled) }
 }
 
@@ -115,7 +115,7 @@ extension WireWriter {
     /// Forgets everything, but keeps the memory.
     @inlinable public mutating func removeAll() { room.count = 0 }
 
-    /// Forgets what was written after a point.
+    /// Discards all but the first `count` bytes.
     mutating func truncate(to count: Int) { room.count = count }
 }
 

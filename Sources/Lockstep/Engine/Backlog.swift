@@ -30,7 +30,7 @@ struct Backlog {
     /// True if it may end with a replica that has the state.
     var isPromising: Bool { hasState && !isDiscarding }
 
-    /// Keeps what may be delivered; false if there is nothing, or no room for it.
+    /// Stores the deliverable messages; returns false if there are none, or there is no room.
     mutating func keep(from core: inout OrderedMulticast, isEnding: Bool = false) throws(ProtocolError) -> Bool {
         var hasKept = false
         while isEnding || bytes < Self.bytesMax, let message = try core.next() {
@@ -87,7 +87,7 @@ struct Backlog {
         (entries, bytes) = ([], 0)
     }
 
-    /// Executes what was kept, behind the state.
+    /// Executes the stored messages, after the state is restored.
     func replay(to replica: any Replica) {
         for entry in entries {
             switch entry {

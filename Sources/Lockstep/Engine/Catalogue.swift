@@ -92,7 +92,7 @@ final class Catalogue: Replica, ReplicaState {
             hasDelivered = true
             var pending: PendingReply?
             if case .reply(let reply) = own.take(message) { pending = reply }
-            // A message without content marks the place of a query.
+            // An empty message is an ordered read.
             guard !message.payload.isEmpty else {
                 pending?.succeed(())
                 continue

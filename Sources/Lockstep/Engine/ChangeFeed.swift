@@ -22,23 +22,24 @@ final class ChangeFeed: Sendable {
         var hiddenClients: Set<SessionKey>? = []
         /// How many were published before the first that is kept.
         var dropped: UInt64 = 0
-        /// Of this version and those before it, some may not be kept.
+        /// Changes up to and including this version may be missing.
         var lostVersion: UInt64 = 0
         /// Readers that wait for the next change, whichever client it concerns.
         var waiting: [PendingReply] = []
-        /// Those that wait for the next change that concerns one client.
+        /// The readers that wait for the next change that concerns one client.
         var waitingClients: [SessionKey: PendingReply] = [:]
         var failure: LockstepError?
         /// True as soon as the replica has a state, or the client has heard of the group.
         var hasBegun = false
-        /// Readers that want what comes behind a version, until it is known whether that is kept here.
+        /// Readers of the changes after a version, waiting until it is known whether this node has them.
         var waitingToBegin: [(reader: PendingReply, position: Position)] = []
 
         var publishedEver: UInt64 { dropped + UInt64(kept.count) }
         /// The number of published changes that readers may see.
         var shownEver: UInt64 { publishedEver - hidden }
 
-        /// Those to tell of a change that concerns all clients, or these. Their order is always the same, so that a simulation repeats.
+        /// Takes the readers to notify of a change that concerns all clients, or the given clients. Their order is
+        /// always the same, so that a simulation repeats.
         mutating func takeWaiting(for clients: Set<SessionKey>?) -> [PendingReply] {
             defer { waiting = [] }
             guard !waitingClients.isEmpty else { return waiting }
@@ -60,7 +61,7 @@ final class ChangeFeed: Sendable {
         }
     }
 
-    /// Where a reader stands.
+    /// A reader's position in the feed.
     enum Position {
         /// Behind all changes of a version.
         case version(UInt64)
@@ -75,7 +76,7 @@ final class ChangeFeed: Sendable {
     enum Finding {
         case change(any Sendable, version: UInt64)
         case lagged(version: UInt64)
-        /// Nothing yet: this is answered when there may be something, with the position to look from.
+        /// No change yet. When one may be available, the reply receives the position to read from.
         case wait(PendingReply)
     }
 
@@ -86,7 +87,7 @@ final class ChangeFeed: Sendable {
 
     // MARK: - The replica
 
-    /// Lets readers look that want what comes behind a version.
+    /// Wakes the readers that wait for the feed to begin.
     private func begin(_ state: inout State) {
         state.hasBegun = true
         for (reader, position) in state.waitingToBegin { reader.succeed(position) }
@@ -121,7 +122,7 @@ final class ChangeFeed: Sendable {
     /// Hides the changes that come from readers until ``show()``.
     func hold() { isHeld.store(true, ordering: .relaxed) }
 
-    /// Shows what was hidden, on the replica's thread as ``hold()``.
+    /// Reveals the hidden changes. Runs on the replica's thread, like ``hold()``.
     func show() {
         isHeld.store(false, ordering: .relaxed)
         guard isHiding.load(ordering: .relaxed) else { return }
@@ -160,7 +161,7 @@ final class ChangeFeed: Sendable {
         for reader in waiting { reader.succeed(Position.count(0)) }
     }
 
-    /// Nothing is published any more. Readers still get what is kept.
+    /// Ends the feed. Readers still receive the retained changes.
     func end(because error: LockstepError) {
         let (waiting, position) = state.withLock { state in
             state.failure = state.failure ?? error

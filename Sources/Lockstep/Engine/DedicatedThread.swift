@@ -31,7 +31,7 @@ final class DedicatedThread: SerialExecutor {
         var isAsleep = false
         /// True if the thread is to end.
         var hasEnded = false
-        /// True as long as a thread runs what is added.
+        /// True as long as a thread runs the queued work.
         var hasRunner = false
 
         var isBusy: Bool { isRunning || backlog > 0 }
@@ -100,14 +100,14 @@ final class DedicatedThread: SerialExecutor {
         while done.wakes == wakes { done.sleep(since: wakes) }
     }
 
-    /// Adds a message; returns what it takes of the room.
+    /// Adds a message; returns the bytes that it occupies in the backlog.
     @discardableResult
     func put(_ message: Message) -> Int {
         add(.message(message))
         return message.size
     }
 
-    /// Runs something between two updates; it is given nil if the replica is gone.
+    /// Runs `body` between two updates; it is given nil if the replica is gone.
     func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { command { body($0) } }
 
     /// Runs a closure that may change the replica, between two updates; it is given nil if the replica is gone.
@@ -180,7 +180,7 @@ final class DedicatedThread: SerialExecutor {
                 state.backlog -= message.size
                 state.isRunning = true
             }
-            // Not at every message: the poller has something better to do.
+            // Notifying the poller after every message would waste its time.
             let hasRoom = state.isFull && state.backlog <= backlogMax / 2
             if hasRoom { state.isFull = false }
             return (.perform(work), hasRoom || hasCaughtUp)

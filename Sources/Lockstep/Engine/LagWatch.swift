@@ -2,7 +2,7 @@
 struct LagWatch {
     /// A member behind the others.
     struct Lag {
-        /// Its place among the members.
+        /// The member's position in the shard.
         let member: Int
         let positions: UInt64
         let nanoseconds: Int64

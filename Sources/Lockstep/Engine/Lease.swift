@@ -26,7 +26,7 @@ final class Lease: Sendable {
     var holdsOrWakes: Bool {
         if holds { return true }
         isAwaited.store(true, ordering: .sequentiallyConsistent)
-        // It may have been set since.
+        // The lease may have been renewed meanwhile.
         return now() < end.load(ordering: .sequentiallyConsistent)
     }
 

@@ -18,7 +18,7 @@ struct OutgoingQuery: Sendable {
     }
 }
 
-/// Queries without a mark in the order, until this replica has executed what they have to see.
+/// Queries that take no position in the order, held until this replica has executed the updates that they must see.
 struct UnorderedQueries {
     private var queries: [(position: UInt64, query: OutgoingQuery)] = []
 
@@ -35,7 +35,7 @@ struct UnorderedQueries {
 
     func allSatisfy(_ condition: (OutgoingQuery) -> Bool) -> Bool { queries.allSatisfy { condition($0.query) } }
 
-    /// Takes those that have to see nothing from a position on.
+    /// Takes the queries that need no message at or after position `delivered`.
     mutating func take(below delivered: UInt64) -> [OutgoingQuery] {
         let ready = queries.filter { $0.position <= delivered }.map(\.query)
         queries.removeAll { $0.position <= delivered }

@@ -13,7 +13,7 @@ final class Poller: SerialExecutor {
     /// Jobs of actors and tasks that run between two turns.
     static let jobsPerTurnMax = 256
 
-    /// Its place among those of its node.
+    /// The index among the node's pollers.
     let index: Int
     let home: PollerHome
     /// The poller's current activity.
@@ -28,7 +28,7 @@ final class Poller: SerialExecutor {
     /// Only the holder of the loop lock looks at it. The poller's thread keeps it.
     private nonisolated(unsafe) var loop: Unmanaged<PollerLoop>?
 
-    /// True if the inbox may hold something: looked at without a lock in every turn.
+    /// True if the inbox may hold work; read without a lock in every turn.
     private let hasWork = Atomic<Bool>(false)
 
     private struct Inbox {
@@ -47,7 +47,7 @@ final class Poller: SerialExecutor {
     /// The work that other threads have queued for the poller.
     struct Work {
         var commands: [@Sendable (PollerLoop) -> Void] = []
-        /// Shards that have something to send.
+        /// Shards that have messages to send.
         var shards: [Int] = []
         var jobs: Deque<Job> = []
     }
@@ -58,13 +58,13 @@ final class Poller: SerialExecutor {
 
     // MARK: - From any thread
 
-    /// Runs something on the poller's thread; false if it has ended.
+    /// Runs a command on the poller's thread; false if it has ended.
     @discardableResult
     func run(_ command: @escaping @Sendable (PollerLoop) -> Void) -> Bool {
         leave { $0.commands.append(command) }
     }
 
-    /// A shard has something to send.
+    /// Notes that a shard has messages to send.
     func mark(_ shard: Int) {
         if withLoopHere({ $0.mark(shard) }) == nil { leave { $0.shards.append(shard) } }
     }
@@ -103,7 +103,7 @@ final class Poller: SerialExecutor {
         waker.noteAwake()
     }
 
-    /// Does something with the loop, if this is its thread.
+    /// Calls `body` with the loop, if this is the poller's thread.
     @inline(__always) @discardableResult
     private func withLoopHere<Value>(_ body: (PollerLoop) -> Value) -> Value? {
         isOnThread ? loop?._withUnsafeGuaranteedRef(body) : nil
@@ -146,10 +146,11 @@ final class Poller: SerialExecutor {
         }
     }
 
-    /// True if there may be something to take.
+    /// True if the inbox may hold work.
     var isWorkLeft: Bool { hasWork.load(ordering: .relaxed) }
 
-    /// Exchanges empty lists for what was left since the last call. Jobs are taken when those taken before have run.
+    /// Exchanges empty lists for the work queued since the last call. Jobs are taken when the jobs taken before have
+    /// run.
     func takeWork(_ work: inout Work) {
         inbox.withLock { inbox in
             swap(&work.commands, &inbox.work.commands)
@@ -211,7 +212,7 @@ final class Poller: SerialExecutor {
         }
     }
 
-    /// Runs something as if on the poller's thread, which was never started.
+    /// Runs `body` as if on the poller's thread, which was never started.
     func occupy<Value>(_ body: () throws -> Value) rethrows -> Value {
         let before = thread.exchange(currentThread(), ordering: .relaxed)
         defer { thread.store(before, ordering: .relaxed) }

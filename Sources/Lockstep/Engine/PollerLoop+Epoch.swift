@@ -23,7 +23,7 @@ extension PollerLoop {
     ///
     /// - Parameters:
     ///   - catalogue: The first poller's catalogue in the new view; nil on the first poller itself.
-    ///   - connect: Gives the fabric the memory of those who are new, and takes that of those who are gone.
+    ///   - connect: Adds the memory of new members to the fabric, and removes the memory of departed members.
     func install(
         _ next: View, _ catalogue: CatalogueCopy? = nil, trim: (_ shard: Int) -> Decision.Trim,
         connect: (any Fabric) -> Void
@@ -44,7 +44,7 @@ extension PollerLoop {
     }
 
     private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim, _ told: CatalogueCopy?) {
-        // The catalogue is the first: what it delivers may begin groups, but only in the next view.
+        // The catalogue comes first: its updates may begin groups, but only in the next view.
         for engine in shards.value.engines {
             guard let engine, let shardID = engine.value.active?.value.part.shardID else { continue }
             let refused = (told ?? catalogue).state.refusedUpdate(of: engine.value.group, in: view)
@@ -61,7 +61,7 @@ extension PollerLoop {
             if !isSuspended { engine.value.resume() }
             return
         }
-        // Others may have begun in this view. Without what this node would have received they deliver nothing in it.
+        // Other members may have begun in this view. They deliver nothing in it, since this node receives nothing.
         guard !isWedged else { return }
         let part =
             shard == CatalogueShard.index ? cataloguePart : catalogue.state.part(in: group, of: view, after: changes)
@@ -77,7 +77,7 @@ extension PollerLoop {
         }
     }
 
-    /// Every member of a view has the catalogue; who has just come is given it by another.
+    /// Every member of a view has the catalogue; a new member receives it from another.
     private var cataloguePart: GroupPart {
         GroupPart(
             shardID: CatalogueShard.id, partition: CatalogueShard.partition, layout: Catalogue.layout(of: view),
@@ -139,7 +139,7 @@ extension PollerLoop {
         }
     }
 
-    // MARK: - State for those who have come later
+    // MARK: - State for late joiners
 
     /// Asks for the state of every group that waits for it.
     func takeState() {
@@ -234,7 +234,7 @@ extension PollerLoop {
         }
     }
 
-    /// Tells all members something about this node's groups.
+    /// Sends all members an update about this node's groups.
     func announce(_ update: CatalogueUpdate) {
         Task(executorPreference: PollerTasks(poller)) { [catalogueQueue] in
             // If it cannot be sent, this node is no member any more.
@@ -269,7 +269,7 @@ protocol MembershipPort: Sendable {
     /// The earliest deadline of the calls to single members; nil if none waits.
     var callDeadline: Int64? { get }
 
-    /// Fails those who have waited long enough.
+    /// Fails the calls whose deadline has passed.
     func expireCalls(at now: Int64)
 
     /// Fails all calls to single members, because this node is out of its cluster.

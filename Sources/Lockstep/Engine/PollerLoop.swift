@@ -9,7 +9,7 @@ final class PollerLoop {
     let poller: Poller
     let fabric: any Fabric
     var view: View
-    /// How this view and those before it differ from the last one in which no group rested.
+    /// How this view and earlier views differ from the last one in which no group rested.
     var changes: [View.Change] = []
     /// True when the view is over and the next has not begun.
     var isWedged = false
@@ -22,7 +22,7 @@ final class PollerLoop {
     let others: ArraySlice<Poller>
     /// The interface to this node's other threads that a view change needs.
     let membership: any MembershipPort
-    /// Those of the multicast that hold. A simulation takes some out, to see that its checkers notice.
+    /// The multicast rules in force. A simulation disables some, to verify that its checkers notice.
     let rules: Rules
     /// The first is the catalogue's.
     let shards = ThreadBound(ShardTable())
@@ -50,7 +50,7 @@ final class PollerLoop {
     private let looksPerHelp = 32
     /// How often a task that borrows the loop looks for news. For a longer wait, sleeping and being woken costs less.
     private let looksWhileBorrowing = 8
-    /// Turns that find something after which it wakes the thread to go on.
+    /// The number of busy turns after which a borrowing task wakes the poller's thread to continue.
     private let turnsToRest = 4
     /// The last view that was to end because a shard had used enough of its positions.
     private var requestedView: UInt64?
@@ -59,7 +59,7 @@ final class PollerLoop {
 
     /// The state that a turn of one shard needs, besides the shard itself.
     private struct Near {
-        /// True while a task stands in for the thread.
+        /// True while a task runs the loop instead of the poller's thread.
         var isLent = false
         /// How often tasks may still help themselves before the next turn.
         var helpsLeft = 0
@@ -103,7 +103,7 @@ final class PollerLoop {
     /// The catalogue is whole now.
     func noteWholeCatalogue() { ownCatalogue?.isWhole = true }
 
-    /// At another poller than the first: what that has told.
+    /// Stores the first poller's copy of the catalogue, on any other poller.
     func take(_ catalogue: CatalogueCopy) { toldCatalogue = catalogue }
 
     private var isFirst: Bool { ownCatalogue != nil }
@@ -247,8 +247,8 @@ final class PollerLoop {
         return hasWorked
     }
 
-    /// True if others have pushed something in a shard. Where it may spin, this looks some times at the lines of the
-    /// others alone: a doorbell comes after its line, and who looks at both waits for both.
+    /// Returns true if other members have pushed news in a shard. If spinning is allowed, this polls only their counter
+    /// rows: a doorbell is written after its row, so polling both would wait for both.
     private func hasNews(_ engine: ThreadBound<ShardEngine>.Place) -> Bool {
         if engine.value.hasNews { return true }
         guard spinner.value.core != nil else { return false }
@@ -262,7 +262,7 @@ final class PollerLoop {
         fabric.takeDoorbells { shardID in shards.value.noteDoorbell(shardID) }
     }
 
-    /// Does what other threads have left.
+    /// Runs the work queued by other threads.
     private func takeWork() -> Bool {
         guard poller.isWorkLeft || !work.value.jobs.isEmpty else { return false }
         poller.takeWork(&work.value)
@@ -286,7 +286,7 @@ final class PollerLoop {
         }
     }
 
-    /// Does what was left at the end, all of it.
+    /// Runs all the work still queued when the poller ends.
     func finish(_ left: Poller.Work) {
         work.value.commands += left.commands
         work.value.jobs += left.jobs
@@ -296,7 +296,7 @@ final class PollerLoop {
 
     // MARK: - For tasks of this thread
 
-    /// A shard of this node has something to send.
+    /// Notes that a shard has messages to send.
     func mark(_ shard: Int) { shards.value.noteChanged(shard) }
 
     /// Turns a shard for a task of this thread that is about to wait. If news are near, which they are where threads
@@ -321,7 +321,7 @@ final class PollerLoop {
         let engine: ThreadBound<ShardEngine>.Place
         /// The reply that the task waits for; nil for one turn.
         let awaited: Unmanaged<PendingReply>?
-        /// True if a message was pushed ahead, or the one turn has found something to do.
+        /// True if a message was pushed ahead, or the one turn has found work.
         var hasWorked = false
 
         mutating func run() {
@@ -353,12 +353,13 @@ final class PollerLoop {
             if hasNews(engine) {
                 _ = turn(engine, shard)
             } else {
-                // Doorbells are in memory that the others write: who looks there as well waits for both.
+                // Other members write the doorbells too, so polling them as well as the counter rows would wait for
+                // both.
                 takeDoorbells()
                 guard mayHelp(shard), ownsCore || spinner.value.giveWay() else { break }
             }
         }
-        // The loop does what these turns have left.
+        // The loop does the work that these turns have left.
         shards.value.noteChanged(shard)
     }
 
@@ -370,7 +371,7 @@ final class PollerLoop {
     /// True if there is nothing to do for other shards and other tasks.
     private func mayHelp(_ shard: Int) -> Bool { !poller.isWorkLeft && shards.value.changed.isEmpty(but: shard) }
 
-    /// A task on another thread begins to do what this one would, which sleeps.
+    /// Prepares for a task on another thread to run the loop while the poller's thread sleeps.
     func beginBorrowing() {
         poller.progress.unpark()
         spinner.value.noteWork()
@@ -402,12 +403,12 @@ final class PollerLoop {
                 return engine.value.deadline ?? .max >= sleepLimit
             }
         }
-        // The last turn may have left something that only the thread may do.
+        // The last turn may have left work that only the thread may do.
         shards.value.noteChanged(shard)
         return false
     }
 
-    /// One turn, if it would find something.
+    /// Runs one turn, if it may find work.
     private func turnOfTask(_ engine: ThreadBound<ShardEngine>.Place, _ shard: Int) -> Bool {
         // To hide the task's values takes as long as a short turn. A shard that is in no view has to look for callers all the same.
         guard !engine.value.isActive || engine.value.mayHaveNews else { return false }
@@ -432,7 +433,7 @@ final class PollerLoop {
         shards.value.remove(shard)
     }
 
-    /// Runs something between two turns that needs the memory of all members.
+    /// Runs `body` between two turns, with access to the memory of all members.
     func withFabric<Value>(_ body: (any Fabric, View) -> Value) -> Value { body(fabric, view) }
 
     /// Whether the thread spins or shares its core when it is idle.
@@ -461,7 +462,7 @@ final class PollerLoop {
         answerReplicaWaiters()
     }
 
-    /// Answers those who have waited for what is there now.
+    /// Answers the callers whose wait for a replica is over.
     func answerReplicaWaiters() {
         for waiter in replicaWaiters {
             if let failure {
@@ -474,7 +475,7 @@ final class PollerLoop {
         replicaWaiters.removeAll { $0.reply.isAnswered }
     }
 
-    /// Answers when this node may leave: when others have the state of what it has.
+    /// Answers when this node may leave: when others have the state of its replicas.
     func noteLeaving(_ reply: PendingReply) {
         leaveWaiters.append(reply)
         answerLeaveWaiters()
@@ -492,8 +493,8 @@ final class PollerLoop {
         leaveWaiters.removeAll()
     }
 
-    /// This node has been told that it may leave, and is still here. Other members may have died since, and newcomers may need
-    /// what it has: then it stays until they have it.
+    /// This node has been told that it may leave, and is still here. Other members may have died since, and newcomers
+    /// may need its state: then it stays until they have it.
     private func followLeaving() {
         guard let mayLeave, failure == nil else { return }
         let isFree = catalogue.state.mayLeave(view)
@@ -503,13 +504,13 @@ final class PollerLoop {
         membership.noteLeaving(isFree)
     }
 
-    /// From now on this member does what the updates of a shard have left, or another one does.
+    /// Sets whether this member runs a shard's effects.
     func setRunsEffects(_ runsEffects: Bool, shard: Int) {
         shards.value[shard]?.value.setRunsEffects(runsEffects)
         shards.value.noteAwaited(shard)
     }
 
-    /// How a shard stands here, with what its replica says of itself.
+    /// Returns a shard's status on this node, including its replica's.
     func status(shard: Int, _ replica: ReplicaStatus, stateHash: UInt64) -> GroupStatus? {
         guard let engine = shards.value[shard],
             let placement = catalogue.state.placement(of: engine.value.group, in: view)
@@ -536,7 +537,8 @@ final class PollerLoop {
         )
     }
 
-    /// Ends every shard, and before that delivers what can still be delivered, unless others have decided on that.
+    /// Ends every shard, and before that delivers the messages that can still be delivered, unless others have decided
+    /// on that.
     func fail(_ error: LockstepError, deliversTheRest: Bool = true) {
         guard failure == nil else { return }
         if deliversTheRest { deliverTheRest() }
@@ -548,8 +550,8 @@ final class PollerLoop {
     }
 
     private func deliverTheRest() {
-        // The first turn delivers the stable messages; further turns deliver those that other members are about to
-        // finish. The turns are few, because a sender may never stop.
+        // The first turn delivers the stable messages; further turns deliver the messages that other members are about
+        // to finish. The turns are few, because a sender may never stop.
         shards.value.noteAllDoorbells()
         for engine in shards.value.engines { engine?.value.replica.noteEnd() }
         for _ in 0..<turnsToTheEndMax where !isStopped && turn() {}

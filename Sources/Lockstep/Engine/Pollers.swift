@@ -2,8 +2,8 @@ import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
-/// The pollers of a node. Each has its share of the groups: those of the partitions whose number, modulo the number of pollers,
-/// is its place.
+/// The pollers of a node. Each has its share of the groups: the groups in the partitions whose number, modulo the
+/// number of pollers, is its index.
 ///
 /// The first poller also holds the catalogue. It receives all commands about views and passes them on, so the others
 /// see catalogue changes and the end of a view in the same order as it does.
@@ -20,7 +20,7 @@ final class Pollers: Sendable {
         var shards: [Int: Poller] = [:]
     }
 
-    /// Makes those that a region has channels for.
+    /// Creates one poller for each channel of the region.
     init(_ region: SharedMemoryRegion, homes: [PollerHome]) {
         precondition(homes.count == region.pollers, "a region must have a channel for each poller")
         let lease = Lease()
@@ -55,13 +55,13 @@ final class Pollers: Sendable {
 
     // MARK: - Work for all of them
 
-    /// Runs something on each, in no order.
+    /// Runs a command on every poller, in no particular order.
     func run(_ command: @escaping @Sendable (PollerLoop) -> Void) {
         for poller in all { poller.run(command) }
     }
 
-    /// Runs something on each, on the others behind all that the first has told them, and `then` when all have done it or have
-    /// ended.
+    /// Runs a command on every poller; the other pollers run it after all earlier commands from the first. Calls `then`
+    /// when each poller has run it or has ended.
     func runInOrder(_ command: @escaping @Sendable (PollerLoop) -> Void, then: @escaping @Sendable () -> Void = {}) {
         let runOnOthers: @Sendable () -> Void = { [self] in others.run(command) { _ in then() } }
         let isRunning = first.run { loop in
@@ -71,8 +71,8 @@ final class Pollers: Sendable {
         if !isRunning { runOnOthers() }
     }
 
-    /// Runs something on the first and then, behind all that it has told them, on each of the others, with what the first
-    /// gave. `then` gets what all of them gave, on whichever thread is last.
+    /// Runs `onFirst` on the first poller, then `onOther` with its result on each other poller, after all earlier
+    /// commands from the first. `then` receives all results, on the thread that finishes last.
     func runInOrder<Value: Sendable>(
         _ onFirst: @escaping @Sendable (PollerLoop) -> Value,
         _ onOther: @escaping @Sendable (PollerLoop, Value) -> Value,
@@ -88,7 +88,7 @@ final class Pollers: Sendable {
 // MARK: - Views
 
 extension Pollers {
-    /// Freezes the shards of a view on all of them; `then` is given what the membership has to know.
+    /// Wedges the shards of a view on every poller; `then` receives the report for the membership.
     func wedge(view: UInt64, then: @escaping @Sendable (WedgeReport) -> Void) {
         let wedge: @Sendable (PollerLoop) -> WedgedLoop? = { loop in
             guard loop.view.number == view else { return nil }
@@ -133,8 +133,8 @@ private struct WedgedLoop: Sendable {
 }
 
 extension Collection<Poller> {
-    /// Runs something on each. `then` gets what it gave on those that have not ended, on whichever thread is last; at once, if
-    /// there is none.
+    /// Runs a command on every poller. `then` receives the results of the pollers that have not ended, on the thread
+    /// that finishes last, or at once if there are no pollers.
     func run<Value: Sendable>(
         _ command: @escaping @Sendable (PollerLoop) -> Value, then: @escaping @Sendable ([Value]) -> Void
     ) {
@@ -154,7 +154,7 @@ private final class Gathering<Value: Sendable>: Sendable {
         self.then = then
     }
 
-    /// Nil from who gives nothing.
+    /// Records one poller's result; nil if it has none.
     func add(_ value: Value?) {
         let values = state.withLock { state -> [Value]? in
             if let value { state.values.append(value) }

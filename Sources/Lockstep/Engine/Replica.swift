@@ -2,12 +2,12 @@ import LockstepProtocol
 
 /// The receiver of a shard's delivered messages. It lives on the poller's thread.
 protocol Replica: EffectRunner {
-    /// Runs everything that may be delivered and is not yet, in order; true if there was something.
+    /// Runs all deliverable messages in order; returns true if there were any.
     func deliver(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> Bool
 
     /// Does the same up to the first message that has not proved to be short (``MethodPace``): a task's thread runs it.
     ///
-    /// - Returns: Whether anything was delivered, and whether something is left for the poller's thread.
+    /// - Returns: Whether a message was delivered, and whether messages are left for the poller's thread.
     func deliverShort(
         from core: inout OrderedMulticast, own: inout OwnMessages
     ) throws(ProtocolError) -> (hasDelivered: Bool, isMoreLeft: Bool)
@@ -15,7 +15,7 @@ protocol Replica: EffectRunner {
     /// True if a query has proved to be short.
     func isShort(_ query: OutgoingQuery) -> Bool
 
-    /// Answers queries from what has been delivered so far.
+    /// Answers queries from the updates delivered so far.
     func answer(_ queries: [OutgoingQuery])
 
     /// Runs a call to this member alone, between two updates, perhaps later.
@@ -25,7 +25,7 @@ protocol Replica: EffectRunner {
     /// gone.
     func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void)
 
-    /// The view ends: what may be delivered is taken from now on, also where there is no room for it.
+    /// Notes that the view ends: from now on deliverable messages are accepted even if there is no room.
     func noteEnd()
 
     /// A view begins, with these replicas, which all support a level.
@@ -64,14 +64,14 @@ protocol Replica: EffectRunner {
 
 /// An object that carries out the effects of updates.
 protocol EffectRunner: AnyObject {
-    /// From now on this member does what updates leave to be done, or another one does.
+    /// Sets whether this member runs the group's effects.
     func setRunsEffects(_ runsEffects: Bool)
 
-    /// Does what updates have left and what can be done now; returns when to do it again, on the monotonic clock, nil if
-    /// not before the next update.
+    /// Runs the effects that are ready; returns when to call again, on the monotonic clock, nil if not before the next
+    /// update.
     func driveEffects() -> Int64?
 
-    /// Nothing is delivered any more: what was begun ends.
+    /// Cancels the running effects, because delivery has ended.
     func stopEffects()
 }
 

@@ -53,8 +53,8 @@ extension SendQueue {
     /// The replicas of the present view.
     var replicas: [View.Member] { state.withLock { $0.replicas } }
 
-    /// Closes the ring of an ended view, until the next is opened. This node's messages that the view dropped, and
-    /// those committed but not sent, are sent again in their order, before any others.
+    /// Closes the ring of an ended view, until the next is opened. This node's messages that the view dropped, and its
+    /// messages committed but not sent, are sent again in their order, before any others.
     func leaveView(dropped: Carryover) {
         questions.end(because: SendQueue.viewChanged)
         state.withLock { state in
@@ -93,7 +93,7 @@ extension SendQueue {
         state.endStale(space)
     }
 
-    /// Sends what is left of the view before, as far as there is room.
+    /// Sends the messages carried over from the previous view, as far as there is room.
     func resend(_ carryover: inout Carryover, _ ring: inout Ring) {
         while let run = carryover.nextRun, let space = ring.claim(run.length, upTo: run.count, in: region) {
             let waiting = carryover.take(space.count) { index, payload in space.bytes(index).copyBytes(from: payload) }
@@ -111,7 +111,7 @@ extension SendQueue.State {
         if stale.isWritten(at: opened.range) { unopened = opened } else { ring = opened }
     }
 
-    /// A task has ended with what it wrote in an earlier view.
+    /// Notes that a task has finished writing to space claimed in an earlier view.
     fileprivate mutating func endStale(_ space: RingSpace) {
         stale.end(space.count, in: space.view)
         if let opened = unopened, !stale.isWritten(at: opened.range) { (ring, unopened) = (opened, nil) }

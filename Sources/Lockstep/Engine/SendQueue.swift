@@ -28,7 +28,7 @@ final class SendQueue: Sendable {
     /// Keeps the memory mapped for the tasks that write into it.
     let region: SharedMemoryRegion
     let state: Mutex<State>
-    /// True if the poller has been told that there is something to take. It changes under the lock.
+    /// True if the poller has been told that there is work to take. It changes under the lock.
     private let isPollerTold = Atomic<Bool>(false)
 
     /// The task that waits for the outcome of a message.
@@ -277,9 +277,9 @@ final class SendQueue: Sendable {
         if poller.isOnThread || !poller.turn(shard, until: query.reply) { poller.mark(shard) }
     }
 
-    /// Marks a query in the catalogue, where every member sends, for a member that does not send in the group. When the
-    /// mark is delivered, all members have received it, so no view had begun without this member when it was sent.
-    /// Every update acknowledged in the present view until then has been received here.
+    /// Sends an ordered read through the catalogue, where every member sends, for a member that does not send in the
+    /// group. When the read is delivered, all members have received it, so no view had begun without this member when
+    /// it was sent. Every update acknowledged in the present view until then has been received here.
     private func askThroughCatalogue(_ query: OutgoingQuery) {
         precondition(catalogue != nil, "every member sends in the catalogue")
         Task(executorPreference: PollerTasks(poller)) { [self] in
@@ -373,7 +373,7 @@ final class SendQueue: Sendable {
         mark()
     }
 
-    /// Tells the poller that there is something to take.
+    /// Tells the poller that there is work to take.
     func mark() {
         noteNews()
         poller.mark(shard)
@@ -381,7 +381,7 @@ final class SendQueue: Sendable {
 
     private func noteNews() { state.withLock { _ in isPollerTold.store(true, ordering: .relaxed) } }
 
-    /// Waits for the outcome of what was sent. On the poller's thread the task turns the shard first: see
+    /// Waits for the outcome of a sent call. On the poller's thread the task turns the shard first: see
     /// ``PollerLoop/turn(_:until:)``.
     @inline(__always)
     nonisolated(nonsending) func outcome<Value: Sendable>(
@@ -391,7 +391,7 @@ final class SendQueue: Sendable {
         return try await reply.value()
     }
 
-    /// The messages of a claim from one on are not sent; those before it are.
+    /// Withdraws a claim's messages from `index` on; the earlier messages are sent.
     func withdraw(_ space: RingSpace, from index: Int) {
         let (written, rest) = space.claim.split(at: index)
         state.withLock { state in
@@ -404,7 +404,7 @@ final class SendQueue: Sendable {
 
     // MARK: - On the poller
 
-    /// True if there may be something to take.
+    /// True if there may be work to take.
     var hasNews: Bool { isPollerTold.load(ordering: .relaxed) }
 
     /// Takes the commits alone, so that they are pushed before any other work. An exchange must follow before they are delivered.
@@ -428,7 +428,8 @@ final class SendQueue: Sendable {
         return isAwaited
     }
 
-    /// Takes the queries that need no message, where nothing else may be taken; true if a caller waits for something else.
+    /// Takes the queries that need no message, where nothing else may be taken; true if a caller waits for any other
+    /// work.
     func takeUnordered(received: UInt64, own: inout OwnMessages) -> Bool {
         state.withLock { state in
             callers.forgetAnswered(spare: &state.spare)
@@ -493,7 +494,8 @@ final class SendQueue: Sendable {
     /// No caller has an earlier deadline.
     var earliestDeadline: Int64 { state.withLock { $0.earliestDeadline } }
 
-    /// Fails the callers whose deadline has passed; those that wait for room with `noRoom`. Committed messages stay in the order.
+    /// Fails the callers whose deadline has passed; callers that wait for room fail with `noRoom`. Committed messages
+    /// stay in the order.
     func expire(at now: Int64, _ noRoom: LockstepError) {
         var late: [(reply: PendingReply, error: LockstepError)] = []
         let hasFewerWaiters = state.withLock { state in
@@ -523,7 +525,7 @@ final class SendQueue: Sendable {
         for waiting in state.withLock({ _ in callers.all }) { waiting.fail(because: error) }
     }
 
-    /// Fails the callers that the poller has not taken, and all future ones.
+    /// Fails the callers that the poller has not taken, and all future callers.
     func close(because error: LockstepError) {
         let (unsent, untaken) = state.withLock { state in
             state.failure = state.failure ?? error

@@ -33,7 +33,7 @@ extension ShardEngine {
         begin()
     }
 
-    /// Begins to send, and to do what updates have left.
+    /// Begins to send, and to run effects.
     private mutating func begin() {
         guard let active, !active.value.isSuspended else { return }
         let (view, part) = (active.value.view, active.value.part)
@@ -71,12 +71,12 @@ extension ShardEngine {
     /// Freezes the shard: from now on it sends and receives nothing. Returns how far it has received; nil if it does
     /// neither.
     ///
-    /// Also of a shard that has failed here: others have delivered what it had received, and a member that says nothing of a shard
-    /// counts as one that has received nothing.
+    /// A shard that has failed here reports too: other members have delivered messages that it had received, and a
+    /// member that says nothing of a shard counts as one that has received nothing.
     mutating func wedge(_ fabric: any Fabric) -> ReceivedAtWedge? {
         guard let active else { return nil }
         active.value.mayChange = false
-        // The final of a canary vouches for all messages that it has taken.
+        // The position that a canary reports at the wedge vouches for all messages that it has taken.
         if active.value.core.isAhead { replica.waitUntilIdle() }
         let (position, canary) = active.value.core.wedge()
         active.value.push(to: fabric)
@@ -86,13 +86,13 @@ extension ShardEngine {
             canary: canary)
     }
 
-    /// Reads what the wedged shard has received and not delivered.
+    /// Reads the messages that the wedged shard has received and not delivered.
     func forEachUndelivered(_ body: (OrderedMulticast.Message) -> Void) {
         // Memory that a later view uses tells that this node is out: nothing depends on its report.
         if let active, !hasFailed { try? active.value.core.forEachUndelivered(body) }
     }
 
-    /// Delivers exactly to the trim, and keeps what was dropped of this node's messages for the next view.
+    /// Delivers exactly to the trim, and keeps this node's dropped messages for the next view.
     mutating func leave(at trim: Decision.Trim, dropping refused: RefusedUpdate?) {
         guard let active else { return }
         do throws(ProtocolError) {
@@ -181,7 +181,7 @@ extension ShardEngine {
         endCalls(because: error)
     }
 
-    /// The replica has the state that it was given: it executes what came behind that, and takes part.
+    /// Executes the messages that followed the transferred state; the replica then takes part in the shard.
     mutating func finishRestoring() {
         guard !hasFailed, let backlog else { return }
         backlog.replay(to: replica)

@@ -14,7 +14,7 @@ extension ShardEngine {
         run(call)
     }
 
-    /// Runs what has waited for the present view.
+    /// Runs the calls that have waited for the present view.
     mutating func serveEarly() {
         guard let view = active?.value.view.number, !early.isEmpty else { return }
         let calls = early

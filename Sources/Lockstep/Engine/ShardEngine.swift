@@ -20,7 +20,7 @@ struct ShardEngine: ~Copyable {
     /// True if nothing more is delivered.
     private(set) var hasFailed = false
     var lags = LagWatch()
-    /// When the replica has to be asked again what it has to do, on the monotonic clock.
+    /// The time at which the replica's effects must next be driven, on the monotonic clock.
     private var effectsDue: Int64?
     /// True once the replica was given its state: the others may not know that yet.
     var isRestored = false
@@ -59,7 +59,7 @@ struct ShardEngine: ~Copyable {
         /// True if this member is the group's canary and has run updates that the next view may leave out. Their results are held
         /// back until the other members confirm them, or that view begins.
         var isHeld = false
-        /// True if a task that turned the loop has left something to the poller, because it may not be short.
+        /// True if a task that turned the loop has left work to the poller, because it may not be short.
         var isMoreLeft = false
     }
 
@@ -104,17 +104,16 @@ struct ShardEngine: ~Copyable {
     /// True if it may have waited for a lease.
     var needsLease: Bool { active?.value.needsLease ?? false }
 
-    /// Of the members that can send, the one of the lowest rank does what updates have left to be done. In a new view
-    /// that may be another one.
+    /// The sender of the lowest rank runs the effects. A new view may change which member that is.
     mutating func setRunsEffects(_ runsEffects: Bool) {
         replica.setRunsEffects(runsEffects)
         effectsDue = replica.driveEffects()
     }
 
-    /// True if a turn would find something, as far as can be seen here at once.
+    /// True if a turn would find work, as far as can be seen here at once.
     var hasNews: Bool { !hasFailed && active?.value.hasNews(queue) == true }
 
-    /// Looks so many times whether others have pushed something.
+    /// Polls up to `looks` times for news from other members.
     func seesNews(looks: Int) -> Bool { !hasFailed && active?.value.core.seesNews(looks: looks) == true }
 
     /// True if a turn may find work. Room in the ring for a waiting task shows only when a turn looks for it.
@@ -130,12 +129,12 @@ struct ShardEngine: ~Copyable {
         return active.value.push(to: fabric)
     }
 
-    /// Sends, receives and delivers what there is; false if there was nothing.
+    /// Sends, receives and delivers; returns false if there was no work.
     ///
     /// - Parameters:
-    ///   - looksForAnswers: How often it looks for the others' answers to what was sent ahead of this turn, before it does what
-    ///     comes behind them.
-    ///   - isLent: True if a task turns the loop: then only what has proved to be short runs.
+    ///   - looksForAnswers: How often to poll for other members' answers to the messages pushed ahead of this turn,
+    ///     before continuing.
+    ///   - isLent: True if a task turns the loop: then only methods that have proved short run.
     mutating func turn(_ fabric: any Fabric, looksForAnswers: Int = 0, isLent: Bool = false) -> Bool {
         guard !hasFailed else { return false }
         guard let active = active?.place else {
@@ -157,7 +156,7 @@ struct ShardEngine: ~Copyable {
         }
     }
 
-    /// Ends the shard because of what its memory says.
+    /// Ends the shard because of a protocol error found in its memory.
     mutating func fail(_ error: ProtocolError) {
         if error == .leftOut, let view = active?.value.view.number {
             return fail(LockstepError(.replaced(view: view + 2)))
@@ -166,7 +165,7 @@ struct ShardEngine: ~Copyable {
         fail(LockstepError(code, "The group \"\(group)\" has stopped. \(error)", cause: error))
     }
 
-    /// Ends the shard: what is in flight has an unknown outcome, what is queued was not executed.
+    /// Ends the shard: calls in flight have an unknown outcome, and queued calls were not executed.
     mutating func fail(_ error: LockstepError) {
         guard !hasFailed else { return }
         hasFailed = true
@@ -174,7 +173,7 @@ struct ShardEngine: ~Copyable {
         serveStateRequests()
     }
 
-    /// Ends all calls: those in flight have an unknown outcome, queued ones were not executed, and new ones are
+    /// Ends all calls: calls in flight have an unknown outcome, queued calls were not executed, and new calls are
     /// refused.
     mutating func endCalls(because error: LockstepError) {
         queue.close(because: error)
@@ -185,7 +184,7 @@ struct ShardEngine: ~Copyable {
         refuseEarly(error)
     }
 
-    /// Ends the shard and the replica, also what that has still to do.
+    /// Ends the shard and the replica, including the replica's queued work.
     mutating func close(_ error: LockstepError) {
         fail(error)
         queue.abandon(because: error)
@@ -200,14 +199,14 @@ struct ShardEngine: ~Copyable {
         return least == .max ? nil : least
     }
 
-    /// Fails those whose deadline has passed, and does what is due.
+    /// Fails the calls whose deadline has passed, and runs the effects that are due.
     mutating func expire(at now: Int64, because reason: LockstepError) {
         queue.expire(at: now, reason)
         active?.value.own.unordered.forgetAnswered()
         if let due = effectsDue, due <= now { effectsDue = replica.driveEffects() }
     }
 
-    /// Takes note of who is behind, now and then.
+    /// Periodically records which members lag.
     mutating func watchLags(at now: Int64) {
         if lags.isDue(at: now) { noteLags(at: now) }
     }
@@ -232,7 +231,7 @@ extension ShardEngine.Active {
         _ fabric: any Fabric, _ queue: SendQueue, _ replica: any Replica, _ backlog: inout Backlog?,
         _ hasWaiters: inout Bool, _ looksForAnswers: Int, _ isLent: Bool
     ) throws(ProtocolError) -> (hasWorked: Bool, hasDelivered: Bool) {
-        // Asked once: a task may commit something at any time, and what is taken must go with what is forgotten.
+        // Read once: a task may commit a message at any time, and taking and forgetting must use the same answer.
         let mustExchange = hasWaiters || queue.hasNews
         guard mustExchange || isMoreLeft || isHeld || core.hasNews else {
             return (hasWorked: false, hasDelivered: false)
@@ -312,11 +311,11 @@ extension ShardEngine.Active {
     /// Returns true if no view has begun without this member. A member that has wedged the view waits for its trim.
     private func mayDeliver(_ lease: Lease) -> Bool { mayChange && lease.holdsOrWakes }
 
-    /// Answers the queries that see now what they have to; false if there were none.
+    /// Answers the queries whose read index has been reached; false if there were none.
     private mutating func answer(_ queue: SendQueue, _ replica: any Replica) -> Bool {
         let ready = own.unordered.take(below: core.delivered)
         guard !ready.isEmpty else { return false }
-        // After what they wait for: a lease may have ended meanwhile.
+        // Checked after the wait, because the lease may have expired meanwhile.
         let holdsLease = mayChange && queue.poller.lease.holds
         replica.answer(ready.filter { holdsLease || $0.way != .leased })
         for var query in ready where !holdsLease && query.way == .leased {

@@ -27,7 +27,7 @@ struct ShardSet: Sequence {
         list.removeAll(keepingCapacity: true)
     }
 
-    /// Takes out those for which `isKept` says no.
+    /// Removes the shards for which `isKept` returns false.
     mutating func keep(_ isKept: (Int) -> Bool) {
         list.removeAll { shard in
             let isKept = isKept(shard)

@@ -56,7 +56,7 @@ struct ShardTable {
     /// Clears the set of changed shards, which the caller handles itself.
     mutating func forgetChanged() { changed.removeAll() }
 
-    /// Makes the changed shards those of the current turn.
+    /// Moves the changed shards into the current turn.
     mutating func beginTurn() { swap(&changed, &turning) }
 
     mutating func endTurn() { turning.removeAll() }

@@ -13,7 +13,7 @@ struct StateWaiter: Sendable {
         if !reply.isAnswered { look(actor, reply) }
     }
 
-    /// Looks at the replica, and returns what the waiter is to be told; nil if it goes on waiting.
+    /// Looks at the replica, and returns the waiter's outcome; nil if it goes on waiting.
     fileprivate func outcome(at actor: AnyObject) -> PendingReply? {
         let outcome = PendingReply()
         look(actor, outcome)
@@ -81,7 +81,7 @@ final class StateWaiters: Sendable {
         forgetAnswered()
     }
 
-    /// Forgets those who have what they want, or have given up.
+    /// Removes the waiters that were answered or have given up.
     func forgetAnswered() {
         state.withLock { state in
             state.waiters.removeAll { $0.reply.isAnswered }

@@ -1,7 +1,7 @@
 import LockstepProtocol
 
-/// The poller's side of a replica that runs on a dedicated thread: it copies what is delivered, so that the senders may use that part
-/// of their rings again, and leaves the rest to the dedicated thread.
+/// The poller's side of a replica that runs on a dedicated thread: it copies the delivered messages, so that the
+/// senders may use that part of their rings again, and leaves the rest to the dedicated thread.
 final class ThreadedReplica: Replica {
     private let thread: DedicatedThread
     /// True if it takes everything, because the view ends.
@@ -77,7 +77,7 @@ final class ThreadedReplica: Replica {
 
     func execute(_ message: KeptMessage) { thread.put(DedicatedThread.Message(kept: message, waiting: nil)) }
 
-    // The dedicated thread itself looks what there is to do, and when.
+    // The dedicated thread schedules the effects itself.
     func setRunsEffects(_ runsEffects: Bool) { thread.command { $0?.setRunsEffects(runsEffects) } }
 
     func stopEffects() { thread.command { $0?.stopEffects() } }

@@ -14,7 +14,7 @@ enum InFlight {
         }
     }
 
-    /// Fails the caller of an update with `unknown`, and those of queries, which change nothing, with `error`.
+    /// Fails the caller of an update with `unknown`, and the callers of queries, which change nothing, with `error`.
     func fail(_ unknown: LockstepError, queries error: LockstepError) {
         switch self {
         case .reply(let reply): reply.fail(unknown)
@@ -45,13 +45,13 @@ final class WaitingCallers: @unchecked Sendable {
     /// The callers of a message, with its number among this node's messages of the view.
     typealias Entry = (number: UInt64, waiting: InFlight)
 
-    /// In the order of delivery.
+    /// The callers of sent messages, in delivery order.
     @exclusivity(unchecked) private var sent: Deque<Entry> = []
     /// The number of entries of `sent` that were delivered. Other threads do not read it.
     @exclusivity(unchecked) private var delivered = 0
     /// The callers that wait for no delivery: their call runs, its outcome is held, or it takes no position.
     @exclusivity(unchecked) private var others: Deque<InFlight> = []
-    /// The length at which `others` is swept: a slow call at its front must not keep all answered ones.
+    /// The length at which `others` is swept: a slow call at its front must not keep all answered calls.
     @exclusivity(unchecked) private var sweepCount = 0
 
     // MARK: - Without the lock, on the thread that turns the loop

@@ -6,7 +6,7 @@
 /// ```
 ///
 /// A node with another key is refused, and finds out itself: it throws ``LockstepError/Code/invalidConfiguration``, the
-/// member's log says whom it has turned away, and the cluster goes on. The key itself is never sent.
+/// member's log records the rejection, and the cluster goes on. The key itself is never sent.
 public struct ClusterKey: Sendable, Hashable {
     private enum Source: Sendable, Hashable {
         case ofThisUser

@@ -40,7 +40,7 @@ struct Handshake {
     /// The caller's first message.
     var greeting: HandshakeMessage { .greeting(nonce: own) }
 
-    /// Takes the other's next message, and returns what to answer, if anything.
+    /// Takes the other's next message, and returns the reply, if any.
     ///
     /// - Throws: `ControlFlaw.otherKey` if the two keys differ, and `ControlFlaw.malformed` for a message that does not
     ///   come at this time.

@@ -62,6 +62,6 @@ struct SHA256 {
 }
 
 extension UInt32 {
-    /// The word with its bits moved to the right, and those that fall out moved in at the left.
+    /// Returns the word rotated right by `count` bits.
     fileprivate func rotated(_ count: UInt32) -> UInt32 { self >> count | self << (32 - count) }
 }

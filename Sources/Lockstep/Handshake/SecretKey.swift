@@ -1,6 +1,6 @@
 /// A key with which messages are signed: HMAC-SHA256, as RFC 2104 has it.
 struct SecretKey: Sendable, Hashable {
-    /// As long as a block of the hash.
+    /// The key, padded to the hash's block size.
     private let bytes: [UInt8]
 
     init(_ bytes: [UInt8]) {

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// How a node gets into a cluster that runs: it follows the views of its members, who take it in as soon as all of them
+/// How a node gets into a cluster that runs: it follows the views of its members, which admit it as soon as all of them
 /// know it.
 struct Candidacy {
     let inbox: MeshInbox
@@ -10,11 +10,11 @@ struct Candidacy {
     let members: [MeshNode]
     let deadline: Int64
 
-    /// Between two looks at what the members have said, and between two questions.
+    /// The interval between checks of the members' messages.
     private static let pause = Duration.milliseconds(2)
     private static let looksPerQuestion = 25
 
-    /// The node has to begin anew: its place is another's, or those whom it followed are gone.
+    /// The node must start over: another node has its place, or the members that it followed are gone.
     struct TryAgain: Error {}
 
     /// Learns the view, and takes a place that none of its members has.

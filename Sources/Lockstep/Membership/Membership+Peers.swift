@@ -2,7 +2,7 @@ import LockstepFabric
 import LockstepProtocol
 import Logging
 
-// Tells the machine what the mesh and the kernel know of other nodes.
+// Passes mesh and kernel events about other nodes to the state machine.
 extension Membership {
     // MARK: - Connections
 
@@ -109,7 +109,7 @@ extension Membership {
         }
     }
 
-    /// Tells the other members of an update that takes long, and reads what they say, if there is one.
+    /// Publishes this node's stall and, during a stall, reads the other members' reports.
     func exchangeStalls() {
         machine.stall = resources.pollers.stalls.word
         guard machine.stall != 0 else { return }

@@ -157,9 +157,10 @@ public actor Membership {
     /// On one host this is not needed: the kernel says which processes have ended, and the last one goes on alone. Across hosts no
     /// node can tell a dead one from one that is cut off. So a person has to say it, here or with `lockstep members forget`.
     ///
-    /// > Warning: If the named members still run, and are a majority together, they may have gone on without this node. Then there
-    /// > are two clusters until they hear from each other, and what one of them has answered since is lost. Make sure that their
-    /// > processes have ended. A forgotten member that comes back is refused, and joins anew.
+    /// > Warning: If the named members still run, and are a majority together, they may have gone on without this node.
+    /// > Then there are two clusters until they hear from each other, and the updates that one of them has answered
+    /// > since are lost. Make sure that their processes have ended. A forgotten member that comes back is refused, and
+    /// > joins anew.
     ///
     /// - Parameter names: The names of the members, as ``View/members`` has them.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/invalidConfiguration`` if one of them is heard, or is no member.

@@ -45,7 +45,7 @@ package final class Mesh: Sendable {
         orders.give(.send(.post(kind: kind, bytes), descriptor, to: node))
     }
 
-    /// Ends a connection, after what was sent there before; the other side hears that this node has left.
+    /// Ends a connection, after the messages already sent; the other side hears that this node has left.
     package func disconnect(_ node: UInt64) { orders.give(.disconnect(node)) }
 
     /// Says goodbye to all nodes and ends the mesh. Waits for a running handler, unless called from it.
@@ -62,7 +62,7 @@ protocol MeshPort: Sendable {
 
     func connect(to node: MeshNode)
 
-    /// Sends something to a node. Without a connection to it, nothing happens.
+    /// Sends a message to a node. Without a connection to it, nothing happens.
     func send(_ kind: UInt16, _ bytes: [UInt8], with descriptor: Descriptor?, to node: UInt64)
 }
 
@@ -110,7 +110,7 @@ struct MeshPlan: Sendable {
 /// The resources that a mesh between hosts needs.
 struct MeshNetwork: Sendable {
     let endpoint: StreamEndpoint
-    /// This node's memory, whose threads are woken by what arrives.
+    /// This node's memory, whose threads are woken by incoming data.
     let region: SharedMemoryRegion
     /// True if nodes of one host share memory all the same.
     let sharesMemory: Bool

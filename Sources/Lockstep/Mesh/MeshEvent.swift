@@ -4,7 +4,7 @@ import LockstepFabric
 package enum MeshEvent: Sendable {
     /// A node is connected, whichever side called; with its memory, and the reason for the choice of fabric.
     case connected(MeshNode, any PeerMemory, because: String)
-    /// A connected node has sent something; messages of one node come in the order in which it sent them.
+    /// A connected node has sent a message; messages of one node come in the order in which it sent them.
     case message(from: UInt64, kind: UInt16, [UInt8], Descriptor?)
     /// A connection has ended, and not by this node.
     case disconnected(UInt64, GoneReason)
@@ -16,7 +16,7 @@ package enum MeshEvent: Sendable {
 package enum GoneReason: Sendable {
     /// The other side said goodbye.
     case left
-    /// It ended without a word: the process has died, or one side did not read what the other sent.
+    /// The connection ended without notice: the process died, or one side did not read the other's messages.
     case died
 }
 

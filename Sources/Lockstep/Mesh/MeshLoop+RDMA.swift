@@ -2,10 +2,10 @@ import CLockstep
 import LockstepFabric
 import Logging
 
-/// How two nodes of different hosts agree on what moves their bytes. When they have greeted, both know whether RDMA should lead
-/// from one to the other. If so, the caller makes its queue pairs and says how they are reached; the other connects with them,
-/// and answers with its own. Then the caller connects too, and sends something over each, to see whether it arrives. If
-/// anything fails, they use TCP instead, unless one of them must not.
+/// How two nodes of different hosts agree on a fabric. When they have greeted, both know whether RDMA should lead from
+/// one to the other. If so, the caller makes its queue pairs and says how they are reached; the other connects with
+/// them, and answers with its own. Then the caller connects too, and sends a probe over each, to see whether it
+/// arrives. If anything fails, they use TCP instead, unless one of them must not.
 extension MeshLoop {
     /// How long a probe may take.
     private static let probeNanosecondsMax: Int64 = 1_000_000_000

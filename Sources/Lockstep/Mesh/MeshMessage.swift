@@ -12,7 +12,7 @@ enum MeshMessage: Equatable, Codable {
     /// The calling node, on a connection for a channel of the fabric; and the answer.
     case branch(of: UInt64)
     case attached
-    /// The caller has all connections, or has seen that what it sends over RDMA arrives.
+    /// The caller has all connections, or has seen that its RDMA probe arrives.
     case whole
     /// How the sender's queue pairs are reached over RDMA.
     case rdma([UInt8])

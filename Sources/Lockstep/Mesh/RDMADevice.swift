@@ -40,7 +40,7 @@ final class RDMADevice: Sendable {
         }
     }
 
-    /// Makes what a peer with a region of that size, and so many pollers, is connected with.
+    /// Creates the RDMA memory for a peer with the given region size and number of pollers.
     func memory(size: Int, pollers: Int) throws(FabricError) -> any AgreedMemory {
         try VerbsMemory(on: open(), size: size, pollers: pollers)
     }
@@ -50,7 +50,7 @@ final class RDMADevice: Sendable {
 enum RDMAUse: Sendable {
     /// Nothing, and why.
     case never(because: String)
-    /// As far as it leads. Where it does not, TCP does as well.
+    /// Uses RDMA where it reaches the peer, and TCP otherwise.
     case preferred(RDMADevice)
     /// Nothing else will do.
     case required(RDMADevice)

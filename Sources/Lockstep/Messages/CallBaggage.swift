@@ -2,7 +2,7 @@ import Instrumentation
 
 /// The tracing data sent with a call: the values that the process's instrument takes from the caller's context.
 enum CallBaggage {
-    /// Longer ones stay behind.
+    /// The maximum size in bytes; larger baggage is not sent.
     static let sizeMax = Int(UInt16.max)
 
     private struct Pairs: Injector, Extractor {

@@ -3,7 +3,7 @@ import LockstepProtocol
 
 /// The header that precedes the arguments of a call, or the content of any other kind of message.
 ///
-/// | bytes | what |
+/// | bytes | content |
 /// | --- | --- |
 /// | 0–3 | the number of the method; 0 where none is called |
 /// | 4 | the version of this layout, 1 |
@@ -48,10 +48,10 @@ struct CallHeader {
         /// A client's session begins, goes on or ends: ``SessionRecord``.
         case session = 9
 
-        /// True if every member sends what the method returns or throws.
+        /// True if every member sends the method's result or error.
         @inline(__always) var isAsked: Bool { self == .askedUpdate || self == .askedQuery }
 
-        /// True if what the method returns or throws is encoded.
+        /// True if the method's result or error is encoded.
         @inline(__always) var isEncoded: Bool { isAsked || self == .clientCall }
     }
 

@@ -10,25 +10,25 @@ public enum Consistency: Sendable, Hashable {
     case linearizable
     /// The query is linearizable without a round, while the other members have promised not to go on without this one.
     ///
-    /// It relies on clocks: that they do not stop, and that none goes a tenth faster than another. Virtual machines that
-    /// are suspended may break that, and then a query may miss updates. While there is no such promise, as for a
-    /// moment after each change of views, a query is as ``linearizable`` ones are.
+    /// It relies on clocks: that they do not stop, and that none goes a tenth faster than another. Virtual machines
+    /// that are suspended may break that, and then a query may miss updates. While there is no such promise, as for a
+    /// moment after each change of views, a query runs as ``linearizable``.
     case leased
-    /// The query sees what this replica has executed so far, even if it was cut off long ago.
+    /// The query sees the updates that this replica has executed so far, even if it was cut off long ago.
     case local
 }
 
-/// How a query comes to see what it has to.
+/// The mechanism that gives a query its consistency.
 @Wire
 enum QueryWay: UInt8, Sendable, Codable {
-    /// A message without payload marks its place in the order of the shard.
+    /// An empty message gives the query a position in the shard's order.
     case ordered
     /// The query waits for the delivery of all messages that this member has received. That alone does not show that
     /// the other members have not gone on without it.
     case readIndex
     /// Like `readIndex`, and the member must hold a lease when the query is answered.
     case leased
-    /// It sees what is there.
+    /// The query reads the replica's current state.
     case local
 }
 

@@ -70,7 +70,7 @@ public struct Delivery: Sendable {
     ///
     /// - Parameters:
     ///   - name: The full name of the method.
-    ///   - since: The level that it is marked with.
+    ///   - since: The level in the method's `@Since`.
     ///   - level: That of the group.
     public mutating func admits(_ name: String, since: Int, at level: Int) -> Bool {
         if since <= level { return true }

@@ -16,15 +16,15 @@ struct MemberCall: Sendable {
     /// Takes the outcome to the caller; called once.
     let reply: @Sendable (MemberReply) -> Void
 
-    /// It does not run, for a reason.
+    /// Replies that the call did not run, and why.
     func refuse(_ reason: String) { reply(.refused(reason)) }
 }
 
 /// The reply to a call to one member.
 enum MemberReply: Sendable {
-    /// It ran, or its method did not take it.
+    /// The call ran, or its method rejected it.
     case answered(EncodedAnswer)
-    /// It did not run.
+    /// The call did not run.
     case refused(String)
 }
 

@@ -8,7 +8,7 @@ final class Questions: Sendable {
         /// The question counter. It starts at random, so that no node takes the answer to another node's question.
         var askedEver = randomNumber() / 2
         var open: [UInt64: Question] = [:]
-        /// The members asked in the present view, in rank order, and the indices of those that cannot answer.
+        /// The members asked in the present view, in rank order, and the indices of the members that cannot answer.
         var members: [View.Member] = []
         var silent: [Int] = []
 
@@ -22,7 +22,7 @@ final class Questions: Sendable {
 
     private struct Question {
         let members: [View.Member]
-        /// By rank.
+        /// The members' answers, by rank.
         var answers: [EncodedAnswer?]
         let reply: PendingReply
 
@@ -40,7 +40,7 @@ final class Questions: Sendable {
         }
     }
 
-    /// Opens a question to all members: its number, and what becomes their answers by rank.
+    /// Opens a question to all members; returns its number, and the reply that receives their answers by rank.
     func open() -> (number: UInt64, reply: PendingReply) {
         let reply = PendingReply()
         let number = state.withLock { state in
@@ -51,7 +51,7 @@ final class Questions: Sendable {
         return (number, reply)
     }
 
-    /// A view is about to begin: what was asked since the one before has ended is sent to its members.
+    /// A view is about to begin: questions asked since the previous view ended are sent to its members.
     func begin(_ members: [View.Member], silent: [Int]) {
         state.withLock { state in
             (state.members, state.silent) = (members, silent)
@@ -59,7 +59,7 @@ final class Questions: Sendable {
         }
     }
 
-    /// A member has answered; who does so again is not heard.
+    /// Records a member's answer; a second answer from that member is ignored.
     func note(_ answer: EncodedAnswer, to number: UInt64, from rank: Int) {
         change(number) { question in
             guard question.answers.indices.contains(rank), question.answers[rank] == nil else { return }

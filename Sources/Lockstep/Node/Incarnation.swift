@@ -3,8 +3,8 @@ import LockstepProtocol
 import Logging
 import Synchronization
 
-/// One incarnation of a node: what belongs to it as long as it is a member, and how it leaves, because it is told to or
-/// because its poller is stuck.
+/// One incarnation of a node: its resources while it is a member, and how it leaves, because it is told to or because
+/// its poller is stuck.
 final class Incarnation: Sendable {
     let membership: Membership
     let registry: GroupRegistry
@@ -71,7 +71,7 @@ final class Incarnation: Sendable {
         }
     }
 
-    /// Works for clients, who call groups and are no members.
+    /// Starts serving clients, which call groups without being members.
     private func serveClients(_ configuration: NodeConfiguration) {
         do {
             let server = try ClientServer(
@@ -87,7 +87,6 @@ final class Incarnation: Sendable {
 
     private func stopWatching() { watchdogs.withLock(\.self).forEach { $0.stop() } }
 
-    /// How the node stands.
     func status() async throws -> NodeStatus {
         try await registry.status(
             ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts,

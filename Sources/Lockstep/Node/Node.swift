@@ -37,7 +37,7 @@ public final class Node: Sendable {
     ///
     /// - Parameters:
     ///   - configuration: The cluster's name, this node's, and how many are expected.
-    ///   - logger: Gets what happens to the membership, at `info` and below. A slow handler does not delay the node.
+    ///   - logger: Receives membership events, at `info` and below. A slow handler does not delay the node.
     /// - Throws: ``LockstepError``, whose message says how to mend it, or `CancellationError`.
     public static func join(
         _ configuration: NodeConfiguration,
@@ -105,7 +105,7 @@ public final class Node: Sendable {
     ///   - order: Whether messages come in one total order, or as soon as they are here.
     ///   - placement: Which of the nodes that host the group receive; the same on all of them.
     ///   - options: The size of this node's ring, and whether it sends.
-    ///   - make: Makes what receives, on the poller's thread, which it never leaves.
+    ///   - make: Creates the receiver, on the poller's thread, which it never leaves.
     /// - Throws: ``LockstepError``.
     public func hostRaw<Receiver: RawReceiver>(
         _ group: GroupID, order: RawOrder = .total, placement: ReplicaPlacement = .everyone,
@@ -152,7 +152,7 @@ public final class Node: Sendable {
         lifecycle.incarnation.registry.pollers.executor(of: poller)
     }
 
-    /// How this node stands, and the groups that it hosts. `lockstep status` prints it for all nodes of this host.
+    /// The status of this node and of the groups that it hosts. `lockstep status` prints it for all nodes of this host.
     ///
     /// It takes a second where a replica, or the node's own thread, is busy for longer.
     ///
@@ -162,7 +162,7 @@ public final class Node: Sendable {
     /// For how long there may have been a view without this node; zero while there is certainly none.
     ///
     /// The other members repeatedly promise not to go on without this node for a while: see ``Consistency/leased``,
-    /// also for what that assumes of clocks. In a change of views no member promises anything, until some heartbeats
+    /// also for its assumptions about clocks. In a change of views no member promises anything, until some heartbeats
     /// after it: less than ``NodeConfiguration/failureTimeout`` means nothing.
     public var timeSinceLeaseExpired: Duration { .nanoseconds(lifecycle.incarnation.registry.pollers.lease.age) }
 
@@ -206,9 +206,9 @@ public final class Node: Sendable {
 
     /// Stays until the task is cancelled, the node leaves or its service group shuts down, and leaves.
     ///
-    /// It leaves by `SIGTERM` too, unless something else in the process asks for that signal. So a program that ends with this has the
-    /// exit code 0 then, also as the first process of a container, which the signal would not end. A second signal ends the process at
-    /// once.
+    /// The node leaves on `SIGTERM` too, unless other code in the process handles that signal. So a program that ends
+    /// with this has the exit code 0 then, also as the first process of a container, which the signal would not end. A
+    /// second signal ends the process at once.
     ///
     /// - Throws: ``LockstepError`` if the node is out though it was not asked to leave: ``LockstepError/Code/excluded``
     ///   if the others went on without it, or ``LockstepError/Code/notMember`` if its own thread was stuck.

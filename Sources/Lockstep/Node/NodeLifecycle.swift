@@ -1,8 +1,8 @@
 import Logging
 import Synchronization
 
-/// A node through all its incarnations: the present one, and what it takes to make the next, when the others have gone on
-/// without this one.
+/// A node through all its incarnations: the present one, and the data needed to make the next, when the others have
+/// gone on without this one.
 ///
 /// The next incarnation has everything new, its memory too: the previous one's may still be read. The channels of
 /// users' handles, the registry of their references and the feed of their views carry over to it.
@@ -44,11 +44,11 @@ final class NodeLifecycle: Sendable {
     /// The present incarnation, or the last.
     var incarnation: Incarnation { state.withLock(\.incarnation) }
 
-    /// Tells other processes of this host how the node stands, and takes their orders.
+    /// Serves the node's status to other processes on this host, and accepts their commands.
     private func serveHost() {
         let address = StatusAddress(cluster: configuration.cluster, node: configuration.name)
         let status = HostServer.Service(at: address.text) { [self] socket in
-            // Nothing is read, so that no process can harm the node by what it sends.
+            // Nothing is read, so that no process can harm the node by sending data.
             guard let bytes = try? WireWriter.bytes(of: await incarnation.status()) else { return }
             await StatusMessage.send(bytes, to: socket)
         }

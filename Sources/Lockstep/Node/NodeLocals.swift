@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Something kept with a node that has to end work before the node leaves its cluster.
+/// A node-local value that has to end work before the node leaves its cluster.
 package protocol LeaveAware: Sendable {
     /// Returns when the node may leave, after a bounded time.
     func prepareToLeave() async
@@ -11,7 +11,7 @@ final class NodeLocals: Sendable {
     private let values = Mutex<[ObjectIdentifier: Task<any Sendable, any Error>]>([:])
     private let workers = Mutex<[any LeaveAware]>([])
 
-    /// The value of a type, made if there is none. If that fails, the next one who asks tries again.
+    /// The value of a type, made if there is none. If that fails, the next caller tries again.
     func value<Value: Sendable>(_ make: @escaping @Sendable () async throws -> Value) async throws -> Value {
         let type = ObjectIdentifier(Value.self)
         let task = values.withLock { values in

@@ -1,8 +1,7 @@
 extension GroupRegistry {
-    /// How long a thread may be at something else before it counts as busy.
+    /// How long a thread may take to answer before it counts as busy.
     private static let patience = Duration.seconds(1)
 
-    /// How this node stands.
     ///
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
     func status(

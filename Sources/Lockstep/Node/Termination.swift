@@ -7,13 +7,13 @@ enum Termination {
     /// True as soon as the signal is taken note of: one that comes before is lost.
     static let isAwaited = Atomic<Bool>(false)
 
-    /// The signal as it comes, from now on; nil if something else in this process asks for it.
+    /// Returns a stream of future `SIGTERM` signals; nil if other code in this process handles the signal.
     static func ofThisProcess() -> AsyncStream<Void>? {
         var action = sigaction()
         guard sigaction(SIGTERM, nil, &action) == 0, action.__sigaction_handler.sa_handler == nil else { return nil }
         return AsyncStream { continuation in
             signal(SIGTERM, SIG_IGN)
-            // Dispatch locks what it changes of a source.
+            // Dispatch synchronizes changes to a source.
             nonisolated(unsafe) let source = DispatchSource.makeSignalSource(signal: SIGTERM, queue: .global())
             source.setRegistrationHandler { isAwaited.store(true, ordering: .relaxed) }
             source.setEventHandler { continuation.yield() }

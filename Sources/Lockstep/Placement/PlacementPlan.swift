@@ -17,10 +17,10 @@ enum PlacementPlan: Codable, Sendable, Hashable {
         }
     }
 
-    /// True if the members have to tell each other what their functions give.
+    /// True if the members have to exchange the results of their placement functions.
     var isCustom: Bool { if case .custom = self { true } else { false } }
 
-    /// Why it makes no sense, for people; nil if it does.
+    /// The reason why the plan is invalid; nil if it is valid.
     var flaw: String? {
         switch self {
         case .everyone(let least):
@@ -77,7 +77,7 @@ private struct Spreading {
         for member in shards.joined() { loads[member.rank, default: 0] += 1 }
     }
 
-    /// Adds replicas until there are enough, or no node is left. Each goes to the node that shares least with those
+    /// Adds replicas until there are enough, or no node is left. Each goes to the node that shares least with the nodes
     /// already chosen; ties go to the node with the fewest replicas, then to the lowest rank.
     mutating func fill(_ shard: Int, to count: Int) {
         while shards[shard].count < count {

@@ -5,7 +5,7 @@ struct PlacementPoll: Codable, Sendable {
     private var number: UInt64 = 0
     /// True until all have answered.
     private(set) var isOpen = false
-    /// By incarnation.
+    /// The members' answers, by incarnation.
     private var answers: [UInt64: Answer] = [:]
     /// How often replicas were to move since they last stayed where they were.
     private var moves = 0
@@ -22,7 +22,7 @@ struct PlacementPoll: Codable, Sendable {
     /// The combined result of all members' answers.
     enum Outcome {
         case replicas(Set<UInt64>)
-        /// For this reason.
+        /// The group is suspended, for the given reason.
         case suspends(String)
     }
 

@@ -28,8 +28,8 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     /// A replica on every node that hosts the group, which is suspended where there are fewer than so many.
     public static func everyone(atLeast least: Int) -> ReplicaPlacement { ReplicaPlacement(.everyone(atLeast: least)) }
 
-    /// So many replicas, on nodes that are apart: in different zones, or else racks, or else hosts, as far as their
-    /// ``NodeLabels`` tell. The other nodes are **spares**: they take over for those who are gone.
+    /// Places `count` replicas on nodes that are apart: in different zones, or else racks, or else hosts, as far as
+    /// their ``NodeLabels`` tell. The other nodes are **spares**: they take over from replicas that are gone.
     ///
     /// - Parameter least: With fewer the group is suspended; by default more than half of `count`.
     public static func replicas(_ count: Int, atLeast least: Int? = nil) -> ReplicaPlacement {
@@ -46,8 +46,8 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
 
     /// A placement of your own.
     ///
-    /// The function must give the same on every member for the same request. The members tell each other what it gave: if
-    /// it differs or throws, the group is suspended, and its status says who gave what.
+    /// The function must return the same result on every member for the same context. The members compare results: if
+    /// they differ or the function throws, the group is suspended, and its status lists the members' results.
     ///
     /// ```swift
     /// let onSolidState = ReplicaPlacement.custom("on solid state") { request in
@@ -57,7 +57,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     ///
     /// - Parameters:
     ///   - name: Tells it from others: all members must give the same.
-    ///   - function: Says for each shard who has its replicas. No replicas suspend the group.
+    ///   - function: Returns the members that hold each shard's replicas. A result without replicas suspends the group.
     public static func custom(
         _ name: String, _ function: @escaping @Sendable (PlacementContext) throws -> [[View.Member]]
     ) -> ReplicaPlacement {
@@ -80,7 +80,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
         }
     }
 
-    /// For people: `3 replicas`.
+    /// A readable summary, such as `3 replicas`.
     public var description: String { plan.description }
 
     func check() throws(LockstepError) {
@@ -92,11 +92,11 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
 public struct PlacementContext: Sendable, Hashable {
     /// The nodes that may have replicas, in rank order: longer members come first.
     public let members: [View.Member]
-    /// For each shard, those of them that have its replicas already; fewer shards, or none, as long as there are no
+    /// For each shard, the members that have its replicas already; fewer shards, or none, as long as there are no
     /// replicas.
     public let current: [[View.Member]]
 
-    /// Nodes in rank order, and those of them that have replicas already.
+    /// Creates a context from the members in rank order and the current replicas of each shard.
     public init(members: [View.Member], current: [[View.Member]] = []) {
         self.members = members
         self.current = current

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// A group whose messages are bytes, for those who bring their own encoding.
+/// A group whose messages are bytes, for programs that bring their own encoding.
 ///
 /// ```swift
 /// let ticks = try await node.hostRaw("ticks") { Ticker() }
@@ -89,7 +89,8 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
         }
     }
 
-    /// How the group stands here. ``GroupStatus/updates`` counts the messages received; there is no state to hash.
+    /// Returns the group's status on this node. ``GroupStatus/updates`` counts the messages received; there is no state
+    /// to hash.
     public func status() async throws -> GroupStatus {
         try await channel.current.status()
     }

@@ -30,11 +30,11 @@ extension RawReceiver {
     }
 }
 
-/// Where a raw message comes from, and where it stands.
+/// The sender and position of a raw message.
 public struct RawMessage: Sendable, Hashable {
     /// The rank of the sender.
     public let sender: Int
-    /// Its place in the total order, the same at every member. Places in between may be empty.
+    /// The message's position in the total order, the same at every member. Positions in between may be empty.
     public let position: UInt64
 
     @inlinable

@@ -1,9 +1,10 @@
 /// How nodes of several hosts find each other: there is no address that the kernel could keep for all of them.
 ///
-/// A node calls the **seeds**. One that is a member of the cluster tells it the members, as the registrar does on one host.
-/// The first view is gathered by the first of the seeds, and has more than half of them in it. When the first seed is
-/// started it asks the others before it gathers: if one of them is a member, the cluster runs. So a second cluster could
-/// begin beside it only if more than half of the seeds were started anew, and reached none of those that were not.
+/// A node calls the **seeds**. One that is a member of the cluster tells it the members, as the registrar does on one
+/// host. The first view is gathered by the first of the seeds, and has more than half of them in it. When the first
+/// seed is started it asks the others before it gathers: if one of them is a member, the cluster runs. So a second
+/// cluster could begin beside it only if more than half of the seeds were started anew, and reached none of the seeds
+/// that were not.
 struct NodeNetwork: Sendable {
     let endpoint: StreamEndpoint
     let seeds: [NodeAddress]

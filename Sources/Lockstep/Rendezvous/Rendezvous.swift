@@ -24,15 +24,15 @@ import LockstepFabric
 ///   loses its connection, gives its copy up and asks at the address again. If any member has installed the view, the
 ///   address is still taken, by such members alone, and they answer: the view is formed, with the asking node in it. It
 ///   takes its place. If no member has, no node holds a copy in the end, and all gather anew.
-/// - A node never installs a proposal that it has given up: what the registrar sent is read in order, and installing
+/// - A node never installs a proposal that it has given up: the registrar's messages are read in order, and installing
 ///   comes before the end of its connection or not at all.
 package final class Rendezvous: Sendable {
     /// How a node came into its cluster.
     package enum Outcome: Sendable, Equatable {
-        /// It is in the first view, and connected to the members who still live.
+        /// The node is in the first view, and connected to the members that are still alive.
         case founded(rank: Int, members: [MeshNode])
-        /// The cluster runs, in this view. This node is connected to those of the members who could be reached, at
-        /// least one, and has to ask them to be admitted.
+        /// The cluster runs, in this view. This node is connected to the members that could be reached, at least one,
+        /// and has to ask them to be admitted.
         case candidate(view: UInt64, members: [MeshNode])
     }
 
@@ -56,8 +56,8 @@ package final class Rendezvous: Sendable {
     ///
     /// - Parameters:
     ///   - request: The joining node and its cluster.
-    ///   - handler: The mesh's; what happens while the node joins is told too.
-    ///   - waiting: Called with the names of who is here, when they change.
+    ///   - handler: The mesh's event handler; it also receives events while the node joins.
+    ///   - waiting: Called with the names of the nodes present, when they change.
     /// - Throws: `RendezvousError`, or `CancellationError` if the task is cancelled. Nothing is left open.
     package static func join(
         _ request: RendezvousRequest, handler: @escaping Mesh.Handler,
@@ -91,8 +91,8 @@ package final class Rendezvous: Sendable {
         }
     }
 
-    /// Says who is in the cluster now: newcomers will be told. To be called at each view that this node installs; from
-    /// the first on that it is in, it answers at the cluster's address.
+    /// Sets the members that are reported to joining nodes. Call it for each installed view; the node answers at the
+    /// cluster's address from its first view on.
     package func setMembers(_ members: [MeshNode], view: UInt64) throws(RendezvousError) {
         try address.answer(with: RunningCluster(view: view, members: members))
     }

@@ -128,7 +128,7 @@ extension RendezvousClient {
         }
     }
 
-    /// Sleeps until the connection has something, the process or the mesh has, or the deadline passes.
+    /// Sleeps until the connection is ready, the process or the mesh wakes the thread, or the deadline passes.
     func wait(for link: Link?, until deadline: Int64) {
         var polled = [pollfd(reading: control.wake.reader), link?.polled ?? pollfd(reading: -1)]
         withExtendedLifetime(link) { pollDescriptors(&polled, until: deadline) }

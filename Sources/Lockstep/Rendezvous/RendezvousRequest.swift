@@ -4,7 +4,7 @@ import Logging
 
 /// The parameters that a node needs to find the others of its cluster on this host.
 package struct RendezvousRequest: Sendable {
-    /// 1 to 64 bytes of `[A-Za-z0-9._-]`.
+    /// The cluster's name: 1 to 64 bytes of `[A-Za-z0-9._-]`.
     package var cluster: String
     package var name: String
     /// How many nodes the first view has.
@@ -16,7 +16,7 @@ package struct RendezvousRequest: Sendable {
     package var deadline: Int64
     /// The key that the nodes of the cluster prove to each other that they know.
     var key: SecretKey
-    /// Hears of those whom this node turns away.
+    /// Logs the peers that this node rejects.
     var logger: Logger
     /// The properties of the node that other members use to decide on views and placements.
     package var traits = NodeTraits()
@@ -44,7 +44,7 @@ package struct RendezvousRequest: Sendable {
     /// Where the registrar is, as the handshake names it.
     var place: String { network == nil ? LocalSocket.address(of: cluster) : "tcp/\(cluster)" }
 
-    /// Throws what the registrar would find wrong with it, before anything is opened.
+    /// Throws if the registrar would reject the request, before any socket is opened.
     func check() throws(RendezvousError) {
         guard (1...ControlLimit.membersMax).contains(expected) else {
             throw .rejected(

@@ -11,7 +11,7 @@ extension ActorReplica {
         send(answer, to: header, message, on: actor)
     }
 
-    /// Sends the member that asked what this replica says.
+    /// Sends this replica's answer to the member that asked.
     func send(
         _ answer: EncodedAnswer?, to header: CallHeader, _ message: OrderedMulticast.Message,
         on actor: isolated Actor
@@ -37,7 +37,7 @@ extension ActorReplica {
         }
     }
 
-    /// Takes what another member has answered, if this one has asked.
+    /// Records another member's answer, if this member asked.
     func noteAnswer(_ header: CallHeader, _ message: OrderedMulticast.Message, on actor: isolated Actor) {
         guard let (place, answer) = EncodedAnswer.read(message.payload), place == actor.actorSystem.place else {
             return

@@ -27,7 +27,7 @@ extension ActorReplica {
         counts.value.executed[message.sender] += 1
         counts.value.noteSkipped(of: message.sender)
         guard let header = CallHeader(message.payload) else {
-            // The message only marks the place of queries, which the canary has not run.
+            // The message is only the position of ordered reads, which the canary has not run.
             if case .queries(let queries) = waiting { for query in queries { queue.ask(query) } }
             return
         }
@@ -41,8 +41,8 @@ extension ActorReplica {
         reply?.fail(header.kind == .session || header.kind == .clientCall ? Self.skippedSession : error)
     }
 
-    /// Takes out of the state what would bring the message back. Answers a call whose outcome the state keeps: an earlier attempt
-    /// at it may have run.
+    /// Removes the state that would cause the message to be sent again. Answers a call whose outcome the state keeps:
+    /// an earlier attempt at it may have run.
     private func settle(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ error: LockstepError, _ reply: PendingReply?,
         on actor: isolated Actor

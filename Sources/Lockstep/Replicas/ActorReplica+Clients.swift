@@ -3,7 +3,7 @@ import Logging
 
 // Runs the requests of clients in the group's order.
 extension ActorReplica {
-    /// Runs an update of a client, unless it has run before, or notes what happens to a session.
+    /// Runs an update of a client, unless it has run before, or applies a session event.
     func executeOfClient(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?, on actor: isolated Actor
     ) {

@@ -4,7 +4,7 @@ import Logging
 // Runs the effects that updates have left, in the group's order.
 
 extension ActorReplica {
-    /// Runs a call of another group or a timer, or takes note that something is done.
+    /// Runs a call of another group or a timer, or records a completed effect.
     func executeEffect(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?, on actor: isolated Actor
     ) {
@@ -21,7 +21,7 @@ extension ActorReplica {
         }
     }
 
-    /// Runs a call of another group unless it has run before: then it tells what became of it.
+    /// Runs a call of another group unless it has run before: then it reports the earlier outcome.
     private func executeForwarded(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ id: EffectID, _ pending: PendingReply?,
         on actor: isolated Actor

@@ -5,13 +5,14 @@
 
     /// Which queries are checked for changes of the state.
     ///
-    /// Where the state is small it is hashed before and after the query, and a query that changed it is refused. Each method is
-    /// checked the first times, and then now and then; the choice is no matter of chance or time, so that a test finds the same each
-    /// time it runs. A large state is hashed on another thread, for a hundredth of the time, and the log says what was found.
+    /// Where the state is small it is hashed before and after the query, and a query that changed it is refused. Each
+    /// method is checked the first times, and then now and then; the choice is no matter of chance or time, so that a
+    /// test finds the same each time it runs. A large state is hashed on another thread, for a hundredth of the time,
+    /// and the log reports any change.
     struct QueryCheck {
         private static let firstTimes = 64
         private static let oneIn = 16
-        /// By the number of the method.
+        /// The number of calls, by method number.
         private var counts: [UInt32: Int] = [:]
         let ofLargeStates = LargeStateChecks()
 
@@ -100,7 +101,7 @@
             }
         }
 
-        /// A method that runs on one replica alone has changed what must be equal on all.
+        /// Returns the error for a method that ran on one replica and changed the replicated state.
         private static func changedState(
             _ method: UInt32, _ kind: ActorSchema.Method.Kind, of group: GroupID
         ) -> LockstepError {

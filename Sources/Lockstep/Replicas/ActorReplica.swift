@@ -19,7 +19,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     let metrics: GroupMetrics
     let queue: SendQueue
     let driver: EffectDriver
-    /// The view that the replica is in, the replicas there, and what they all support.
+    /// The view that the replica is in, the replicas there, and the level that they all support.
     var epoch: (view: View, replicas: [View.Member], level: Int)?
     let history = ThreadBound(CallHistory())
     /// The answers of a canary to its own node's calls of all members, until they may be shown.
@@ -86,7 +86,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         while isMoreLeft {
             let taken = try messages.takeOne(from: &core) { message in
                 if let header = CallHeader(message.payload) { return isShort(header) }
-                // Without a call it may mark the place of queries.
+                // A message without a call may be an ordered read.
                 guard case .queries(let queries) = own.next(from: message.sender) else { return true }
                 return queries.allSatisfy(isShort)
             }
@@ -319,7 +319,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         execute(header, payload, query.reply, on: actor)
     }
 
-    /// Lets those look who wait for a state like the present one.
+    /// Re-evaluates the conditions of the tasks that wait for a state.
     @inline(__always)
     func noteChange(on actor: isolated Actor) {
         if !queue.waiters.isEmpty { lookAgain(on: actor) }
@@ -331,7 +331,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         system.end()
     }
 
-    /// Runs a method; what it returns is for the member that asked, if all were asked.
+    /// Runs a method; the result is for the member that asked, if all were asked.
     @discardableResult
     func execute(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?, on actor: isolated Actor
@@ -378,7 +378,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         )
     }
 
-    /// A method as people know it.
+    /// Returns a method's name, for messages.
     static func name(of method: UInt32) -> String {
         Actor.schema.methods.first { $0.number == method }?.name ?? ActorSchema.text(ofNumber: method)
     }
@@ -400,7 +400,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     /// Tells the others a hash, and compares it with theirs that came before.
     private func publish(_ hash: StateAudit.Hash) {
         let report = audit.value.note(hash)
-        // A ring that is full has better things to carry, and who does not send only compares.
+        // The report is dropped if the ring is full. A member that does not send only compares.
         _ = try? queue.trySend(CallArguments(message: report.message), for: .none)
         for (member, report) in audit.value.takeEarly(of: hash.version) { compare(report, of: member) }
     }
@@ -417,8 +417,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 }
 
-/// The way of a batch into the isolation of its actor. It is made once, because the language takes memory for a closure
-/// that is called as what it is not, each time.
+/// Runs a batch in its actor's isolation. It is created once, because Swift allocates each time that a closure is cast
+/// to another type.
 private struct BatchRun<Actor: ReplicatedActor> {
     private typealias Replica = ActorReplica<Actor>
     private typealias Batch = UnsafeBufferPointer<OrderedMulticast.Message>

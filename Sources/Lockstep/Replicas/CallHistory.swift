@@ -5,7 +5,7 @@ struct CallHistory {
 
     private struct Ended {
         let view: UInt64
-        /// By rank in that view; nil for those who were no replicas.
+        /// The replicas, by rank in that view; other members have no entry.
         var members: [Int: Member]
     }
 

@@ -2,11 +2,12 @@ import LockstepProtocol
 
 /// The methods of a replica that have proved to be short.
 ///
-/// A task that waits for a call may run what is delivered meanwhile, in place of the poller (``LoopLock``). It is on a thread of
-/// the language's pool then, of which there are as many as cores: a method that blocks there would keep other tasks from
-/// running, also the one that it waits for. So only methods run there that were short on the poller several times in a row.
+/// A task that waits for a call may run the messages delivered meanwhile, in place of the poller (``LoopLock``). It is
+/// on a thread of Swift's pool then, of which there are as many as cores: a method that blocks there would keep other
+/// tasks from running, also the one that it waits for. So only methods run there that were short on the poller several
+/// times in a row.
 struct MethodPace {
-    /// The longest run that is short, in nanoseconds: about what it takes to wake the poller and to be woken by it.
+    /// The longest run that is short, in nanoseconds: about the time to wake the poller and to be woken by it.
     static let limit: Int64 = 100_000
     private static let runsMin = 3
 

@@ -10,7 +10,7 @@ struct ReplicaCounts {
     var executed: [UInt64] = []
     /// True while a canary hides the updates that it has run ahead.
     var isHeld = false
-    /// The value of ``executed`` before those updates.
+    /// The value of ``executed`` before the updates that the canary hides.
     var shown: [UInt64] = []
     /// The messages of this view that all replicas have passed over, by their senders' places and their numbers.
     var skipped: [(place: Int, number: UInt64)] = []

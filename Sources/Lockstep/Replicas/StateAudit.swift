@@ -36,7 +36,7 @@ struct StateAudit {
     let ofLargeState = LargeStateHash()
     /// Reports of other members on versions that this node has still to hash.
     private var early: [String: Report] = [:]
-    /// The newest ones of this node, the latest last.
+    /// The newest reports of this node, the latest last.
     private var own: [Report] = []
     private static let ownMax = 16
     /// The last version at which each other member had the same state.
@@ -59,7 +59,7 @@ struct StateAudit {
         return step & (step &- 1) == 0 ? step > 0 && version & (step &- 1) == 0 : version % step == 0
     }
 
-    /// Notes the hash of a version; returns what the others have to know.
+    /// Notes the hash of a version; returns the report for the other members.
     mutating func note(_ hash: Hash) -> Report {
         let (hasher, duration) = (hash.hasher, hash.ended - hash.began)
         // Hashing may take a hundredth of the time.
@@ -112,7 +112,7 @@ final class LargeStateHash: Sendable {
 
     private let progress = Mutex(Progress.none)
 
-    /// Begins to hash what is captured now, unless a hash is under way.
+    /// Begins to hash the state captured now, unless a hash is under way.
     func begin(version: UInt64, capture: () -> @Sendable () -> StateHasher) {
         let isFree = progress.withLock { progress in
             guard case .none = progress else { return false }

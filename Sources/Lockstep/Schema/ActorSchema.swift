@@ -1,5 +1,5 @@
-/// The methods and properties of a replicated actor, and the types in them: what must go together on every member of a
-/// group.
+/// The methods and properties of a replicated actor, and the types in them. They must be compatible on every member of
+/// a group.
 public struct ActorSchema: Sendable, Hashable, Codable {
     /// The actor's type.
     public let type: String
@@ -52,11 +52,11 @@ public struct ActorSchema: Sendable, Hashable, Codable {
 
         /// The ways in which a method's calls run.
         public enum Kind: String, Sendable, Hashable, Codable {
-            /// It runs on every replica, in one order.
+            /// The method runs on every replica, in one order.
             case update
-            /// It is marked ``Query()``, and changes nothing.
+            /// The method is marked ``Query()``, and changes nothing.
             case query
-            /// It is marked ``Direct()``, and runs at the member that is called.
+            /// The method is marked ``Direct()``, and runs at the member that is called.
             case direct
         }
 

@@ -15,7 +15,7 @@ final class TypeRecord {
     private var fields: [TypeShape.Field]?
     private var optionals: Set<String> = []
     private var singles: [String] = []
-    /// True if it looked at the value to find out what it is, or did something else that does not tell its type.
+    /// True if the initializer inspected the value, or decoded it in another way that does not reveal its type.
     private var isOpaque = false
 
     init(_ describer: TypeDescriber, _ attempt: Attempt) {
@@ -42,7 +42,7 @@ final class TypeRecord {
         return TypeShape.Case(name: caseName, fields: fields ?? [])
     }
 
-    /// The key of the case that is to be read, if the keys are those of an enum's cases.
+    /// The key of the case that is to be read, if the keys name an enum's cases.
     func keyOfCase<Key: CodingKey>(_ type: Key.Type) -> Key? {
         guard let wantedCase, let keys = EnumCases.values(of: type), keys.count == wantedCase.count else { return nil }
         caseName = keys[wantedCase.number].stringValue
@@ -80,7 +80,7 @@ final class TypeRecord {
 /// No value of a type could be made up.
 struct NoSample: Error {}
 
-/// Decodes made-up values, and notes what is asked for.
+/// Decodes made-up values, and records each request.
 struct RecordingDecoder: Decoder {
     let record: TypeRecord
     var codingPath: [any CodingKey] { [] }

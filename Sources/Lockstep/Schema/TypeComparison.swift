@@ -1,4 +1,4 @@
-/// Compares types of two members, and what is inside them.
+/// Compares types of two members, and their nested types.
 struct TypeComparison {
     let here: String
     let there: String
@@ -16,12 +16,12 @@ struct TypeComparison {
         (self.types, self.others, self.here, self.there) = (types, others, here, there)
     }
 
-    /// How the types of something differ, in words; nil if each member reads what the other one writes.
+    /// Describes how the two types of `subject` differ; nil if each member can read the other's encoding.
     mutating func difference(_ type: String, _ other: String, of subject: String) -> String? {
         difference(type, other, at: Place(subject: subject, type: type))
     }
 
-    /// Where the comparison stands, such as `receive(_:of:) argument 2, Order.lines[].price`.
+    /// The path being compared, such as `receive(_:of:) argument 2, Order.lines[].price`.
     private struct Place {
         let subject: String
         let type: String
@@ -107,7 +107,7 @@ struct TypeComparison {
 }
 
 extension [String: TypeShape] {
-    /// The type whose bytes a type has: itself, or what stands in it with nothing around.
+    /// Returns the type that determines the encoding: the type itself, or the content of its transparent wrappers.
     fileprivate func withoutWrappers(_ type: String) -> String {
         var type = type
         // A schema that a peer sends may go in circles.

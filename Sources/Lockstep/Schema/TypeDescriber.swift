@@ -1,7 +1,7 @@
-/// Finds out what types are in the bytes, and the types inside them.
+/// Determines the encoded shapes of types and of their nested types.
 final class TypeDescriber {
     private(set) var shapes: [String: TypeShape] = [:]
-    /// A value of each type, encoded; of those of which one could be made.
+    /// An encoded sample of each type for which one could be made.
     private(set) var samples: [String: [UInt8]] = [:]
     private var names: [ObjectIdentifier: String] = [:]
 
@@ -16,7 +16,7 @@ final class TypeDescriber {
             return name
         }
         let name = newName(of: type)
-        // Before what is inside the type, which may hold it.
+        // Registered before the type's contents, which may refer to it.
         names[id] = name
         if let described = type as? any WireDescribed.Type {
             var description = TypeDescription(self)
@@ -35,7 +35,7 @@ final class TypeDescriber {
         samples[name] = sample
     }
 
-    /// The name as a source spells it, which types inside different ones may share.
+    /// The name as a source spells it, which types in different scopes may share.
     private func newName(of type: Any.Type) -> String {
         if type == Void.self { return "Void" }
         let (name, taken) = ("\(type)", Set(names.values))
@@ -78,7 +78,7 @@ final class TypeDescriber {
         return (0...taken.count).first { !taken.contains("\($0)") }.flatMap { encoded($0) } ?? []
     }
 
-    /// Describes an enum by what its `init(from:)` asks for in each case.
+    /// Describes an enum by the values that its `init(from:)` asks for in each case.
     private func recordCases<T: Decodable>(of type: T.Type, _ count: Int, named name: String) -> Bool {
         var records: [TypeRecord] = []
         // The second time, there is a value of the type for cases that hold one.
@@ -96,7 +96,7 @@ final class TypeDescriber {
         return true
     }
 
-    /// Describes a type by what its `init(from:)` asks for.
+    /// Describes a type by the values that its `init(from:)` asks for.
     private func record<T: Decodable>(_ type: T.Type, named name: String) {
         var best: TypeRecord?
         for attempt in TypeRecord.Attempt.allCases {

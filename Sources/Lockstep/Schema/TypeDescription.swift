@@ -1,10 +1,11 @@
-/// A type that says what it is in the bytes, so that members can compare it. The macro ``Wire()`` writes it.
+/// A type that describes its encoded shape, so that members can compare it. The macro ``Wire()`` writes the
+/// conformance.
 public protocol WireDescribed {
     /// Adds the fields, the cases or the raw values of the type to a description.
     static func describe(to description: inout TypeDescription)
 }
 
-/// Collects what a type is in the bytes. Code that ``Wire()`` generates fills it.
+/// Collects a type's encoded shape. Code that ``Wire()`` generates fills it.
 public struct TypeDescription {
     private let describer: TypeDescriber
     private(set) var shape = TypeShape.fields([], isWhole: true)

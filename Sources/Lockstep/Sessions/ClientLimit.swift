@@ -1,12 +1,12 @@
 /// The limits that apply to clients.
 enum ClientLimit {
-    /// The bytes of a client's arguments, of a result, and of what is published.
+    /// The maximum size in bytes of a client's arguments, of a result, and of a published change.
     static let valueBytesMax = 1 << 24
     /// The bytes of a message with such a value.
     static let messageBytesMax = valueBytesMax + ControlLimit.messageBytesMax
     /// The most bytes that wait for the other side to read: two such messages.
     static let waitingBytesMax = 2 * messageBytesMax
-    /// The bytes that travel with a call for those who trace it; more stay behind.
+    /// The maximum size of a call's tracing baggage, in bytes; larger baggage is not sent.
     static let baggageBytesMax = 4096
     /// The limit of unanswered requests on one connection; clients keep below it.
     static let requestsMax = 256

@@ -1,11 +1,11 @@
 /// The outcome of a client's update, as the replicas keep and send it.
 @Wire
 enum ClientOutcome: Codable, Sendable, Hashable {
-    /// It returned this, encoded.
+    /// The call's encoded result.
     case result([UInt8])
-    /// It threw, or its result cannot be had.
+    /// The call threw, or its result cannot be had.
     case failed(code: String, message: String)
-    /// It threw an error that can be encoded. The message is for clients without its type.
+    /// The call threw an error that can be encoded. The message is for clients without its type.
     case threw(ThrownError, message: String)
 
     private static let messageBytesMax = 2_000

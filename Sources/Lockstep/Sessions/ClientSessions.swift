@@ -1,7 +1,7 @@
 import HeapModule
 
-/// The sessions of clients with a group, and what their last updates came to: state of the replica, equal on all of them
-/// but for which ends this node has proposed.
+/// The sessions of clients with a group, and the outcomes of their last updates: state of the replica, equal on all of
+/// them but for which ends this node has proposed.
 ///
 /// A repeated update, through whichever member, is answered with its stored outcome. A session ends when its client is
 /// silent for the session's timeout; after that none of its updates runs. The member that measures this uses its
@@ -33,7 +33,7 @@ struct ClientSessions {
 
         private enum CodingKeys: CodingKey { case timeout, heard, settled, outcomes, keptBytes, omitted }
 
-        /// Between two looks, in which what has come meanwhile is read.
+        /// The interval between the two expiry checks, in which waiting messages are read.
         var grace: Int64 { timeout / 8 }
     }
 
@@ -44,7 +44,7 @@ struct ClientSessions {
         /// How often its client had been heard when a look found it silent, if the next one may end the session.
         var heard: UInt64?
 
-        /// Those of one time have an order of their own, so that a simulation repeats.
+        /// Alarms with equal times are ordered by key, so that a simulation is reproducible.
         static func < (one: Alarm, other: Alarm) -> Bool {
             one.due != other.due ? one.due < other.due : one.key.precedes(other.key)
         }
@@ -52,13 +52,13 @@ struct ClientSessions {
 
     /// The decision on an incoming update.
     enum Admission: Equatable {
-        /// It has not run yet.
+        /// The update has not run yet.
         case runs
-        /// It has, and came to this.
+        /// The update has run, with this outcome.
         case known(ClientOutcome)
-        /// It has run, or was given up, and its client waits no more.
+        /// The update has run, or was given up, and its client waits no more.
         case settled
-        /// One that has to run before has not, or its client has too many unanswered ones.
+        /// A preceding update has not run, or the client has too many unanswered updates.
         case tooEarly
         /// There is no such session, or no more.
         case noSession
@@ -84,10 +84,10 @@ struct ClientSessions {
         return true
     }
 
-    /// Its client was heard; false if there is no such session.
+    /// Records that the session's client was heard; false if there is no such session.
     mutating func note(alive key: SessionKey, at now: Int64) -> Bool { sessions[key]?.noteAlive(at: now) != nil }
 
-    /// Its client needs it no more; false if there is no such session.
+    /// Ends a session at its client's request; false if there is no such session.
     mutating func close(_ key: SessionKey) -> Bool { sessions.removeValue(forKey: key) != nil }
 
     /// Ends a session whose client was heard so often and not since; false if it was, or if the session has ended before.
@@ -145,7 +145,8 @@ struct ClientSessions {
     /// Proposes the ends of sessions whose clients are silent, with how often they were heard; `propose` is false if it has to be
     /// asked again.
     ///
-    /// It looks twice. A member that was paused finds all clients silent, and has not read yet what they sent meanwhile.
+    /// Each session is checked twice. A member that was paused finds all clients silent, and has not yet read their
+    /// latest messages.
     mutating func proposeDue(at now: Int64, _ propose: (SessionKey, _ heard: UInt64) -> Bool) {
         while let (alarm, session) = nextAlarm(), alarm.due <= now {
             if let heard = alarm.heard, now - alarm.due <= session.grace {
@@ -157,7 +158,7 @@ struct ClientSessions {
         }
     }
 
-    /// Forgets what was proposed: it may have been lost.
+    /// Forgets earlier proposals, which may have been lost.
     mutating func proposeAgain() { alarms = Heap(sessions.map { Self.alarm(for: $0.value, $0.key) }) }
 
     private static func alarm(for session: Session, _ key: SessionKey) -> Alarm {
@@ -172,7 +173,7 @@ struct ClientSessions {
             }
             let first = Self.alarm(for: session, alarm.key)
             if alarm.heard == session.heard || alarm.due == first.due { return (alarm, session) }
-            // Its client was heard since.
+            // The session's client was heard since.
             alarms.replaceMin(with: first)
         }
         return nil
@@ -242,7 +243,7 @@ extension ClientSessions.Session {
     }
 
     fileprivate func hash(as key: SessionKey) -> UInt64 {
-        // Which is known of `settled` and the number of those above it, but for their order.
+        // The numbers of the updates with kept outcomes are summed, so that the dictionary's order does not matter.
         let executed = outcomes.keys.reduce(0 as UInt64) { $0 &+ StableHash.mix($1, 1) }
         let place = StableHash.mix(key.opened, key.nonce)
         return StableHash.mix(

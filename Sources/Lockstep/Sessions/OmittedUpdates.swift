@@ -1,4 +1,5 @@
-/// The numbers of a session's updates that have not run and never will. They are few, so they also tell which ones have run.
+/// The numbers of a session's updates that have not run and never will. They are few, so they also tell which updates
+/// have run.
 struct OmittedUpdates: Codable, Sendable {
     /// The limit of separate ranges of numbers, of 16 bytes each.
     static let rangesMax = 1024

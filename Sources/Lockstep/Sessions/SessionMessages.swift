@@ -2,7 +2,7 @@ import CLockstep
 
 /// An update of a client, as all attempts at it are known by. It travels before the baggage of the call.
 ///
-/// | bytes | what |
+/// | bytes | content |
 /// | --- | --- |
 /// | 0–15 | the session: the version at which it was opened, and the client's number |
 /// | 16–23 | the number of the update in its session, from 0 |
@@ -23,7 +23,7 @@ struct ClientCallID: Sendable, Hashable, Codable {
         self.previous = previous ?? sequence
     }
 
-    /// Reads what the bytes begin with. Nil if they are no correct member's.
+    /// Reads the ID at the start of the bytes; nil if no correct member could have written it.
     init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= Self.size else { return nil }
         let words = (0..<5).map {
@@ -46,11 +46,11 @@ struct ClientCallID: Sendable, Hashable, Codable {
 enum SessionRecord: Codable, Sendable {
     /// A client opens one, which ends when nothing is heard for so many nanoseconds.
     case open(nonce: UInt64, timeout: Int64)
-    /// Its client is there.
+    /// The session's client is alive.
     case alive(SessionKey)
-    /// Its client needs it no more.
+    /// The client no longer needs the session.
     case close(SessionKey)
-    /// Its client was heard so often, and not for as long as it lasts.
+    /// The client was heard `heard` times, and then stayed silent for the session's timeout.
     case due(SessionKey, heard: UInt64)
     /// A caller asks for the outcome of an update that its client has given up. The update does not run from here on.
     case withdraw(SessionKey, sequence: UInt64)
@@ -71,7 +71,7 @@ extension CallArguments {
         return call
     }
 
-    /// The message that says what happens to a session.
+    /// Returns the message for a session event.
     static func ofSession(_ record: SessionRecord, stamp: Int64 = lockstep_realtime_ns()) throws -> CallArguments {
         var message = CallArguments()
         message.begin(CallHeader(.session, stamp: stamp))

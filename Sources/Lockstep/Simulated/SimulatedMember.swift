@@ -120,7 +120,7 @@ package final class SimulatedMember: @unchecked Sendable {
         return loop.shards.value.engines.contains { $0?.value.group == group && $0?.value.hasState == true }
     }
 
-    /// True if other threads have left something for the poller's thread, which wakes it.
+    /// True if other threads have queued work for the poller's thread, which wakes it.
     package var isWorkLeft: Bool { poller.isWorkLeft }
 
     private var poller: Poller { pollers.first }
@@ -132,9 +132,9 @@ package final class SimulatedMember: @unchecked Sendable {
         /// This node has all that it needs to be in a view.
         case hasCatalogue(view: UInt64)
         case restored(group: Int, view: UInt64)
-        /// Another node, known by its incarnation, is to be told something.
+        /// Sends a message to another node, identified by its incarnation.
         case message(Message, to: UInt64)
-        /// This node leaves, because it cannot be a member or because others have what it has; or it has to stay.
+        /// This node leaves, because it cannot be a member or because others have its state; or it has to stay.
         case leave(Bool)
     }
 
@@ -172,7 +172,7 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// Begins the first view of this node.
     ///
-    /// - Parameter hasCatalogue: False if the node came later than others, who have to give it the groups.
+    /// - Parameter hasCatalogue: False if the node came later than other members, which have to give it the groups.
     package func begin(_ view: MembershipView, on fabric: any Fabric, hasCatalogue: Bool) {
         let view = View(simulated: view, me: me, on: host)
         present.view = view
@@ -187,7 +187,7 @@ package final class SimulatedMember: @unchecked Sendable {
         poller.adopt(loop)
     }
 
-    /// Freezes the groups of a view; `then` is given what the membership has to know.
+    /// Wedges the groups of a view; `then` receives the report for the membership.
     package func wedge(view: UInt64, then: @escaping @Sendable (WedgeReport) -> Void) {
         pollers.wedge(view: view, then: then)
     }
@@ -247,14 +247,14 @@ package final class SimulatedMember: @unchecked Sendable {
         (port.exchange, port.calls) = (nil, nil)
     }
 
-    /// Returns when other members have the state of what this node has.
+    /// Returns when other members have the state of this node's replicas.
     package func handOver() async {
         let permission = PendingReply(onCancel: .waitsOn)
         poller.run { $0.noteLeaving(permission) }
         try? await permission.value(as: Void.self)
     }
 
-    /// Notes what the node's threads ask for. The simulation takes it after the step.
+    /// Records the requests of the node's threads. The simulation takes them after the step.
     private final class Port: MembershipPort, MeshPort, @unchecked Sendable {
         let own: MeshNode
         var requests: [Request] = []

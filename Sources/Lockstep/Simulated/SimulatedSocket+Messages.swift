@@ -1,5 +1,5 @@
 extension SimulatedSocket {
-    /// True if a message of a node tells a client what a group has published.
+    /// Returns true if a message carries a published change to a client.
     package static func isNews(_ bytes: [UInt8]) -> Bool {
         if case .change? = try? ClientMessage(decoding: bytes) { true } else { false }
     }

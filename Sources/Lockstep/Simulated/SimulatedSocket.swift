@@ -2,7 +2,8 @@ import DequeModule
 import Glibc
 import Synchronization
 
-/// One end of a connection between a simulated client and a simulated node. The simulation carries what is sent to the other end.
+/// One end of a connection between a simulated client and a simulated node. The simulation carries the bytes to the
+/// other end.
 ///
 /// `@unchecked Sendable`: one thread steps all of a simulation.
 package final class SimulatedSocket: ControlSocket, @unchecked Sendable {

@@ -4,7 +4,7 @@ import Synchronization
 
 /// A state that another node gives, chunk after chunk.
 ///
-/// One thread reads the chunks, and waits here; others tell what has come.
+/// One thread reads the chunks, and waits here; other threads report arriving chunks.
 final class IncomingState: Sendable {
     private let block: SharedMemoryBlock?
     private let slots: StateChunk.Slots?
@@ -31,7 +31,7 @@ final class IncomingState: Sendable {
         var isOver = false
     }
 
-    /// Bytes that can be read without those that come later.
+    /// Bytes that can be read without later chunks.
     struct Part {
         fileprivate enum Place {
             case own([UInt8])

@@ -3,7 +3,7 @@ import Synchronization
 
 /// A state that is given to another node, chunk after chunk, as fast as that takes them.
 ///
-/// One thread writes the chunks, and waits here; others tell what has been taken.
+/// One thread writes the chunks, and waits here; other threads report which chunks were taken.
 final class OutgoingState: Sendable {
     /// The memory in which chunks travel; nil if they travel in messages.
     let block: SharedMemoryBlock?
@@ -24,7 +24,7 @@ final class OutgoingState: Sendable {
     ///
     /// - Parameters:
     ///   - handsOverMemory: False if chunks have to travel in messages.
-    ///   - messages: How much those hold.
+    ///   - messages: The capacity of such messages.
     init(
         bytes: Int, handsOverMemory: Bool = true, messages: StateChunk.Slots = .messages,
         send: @escaping @Sendable (StateChunk) -> Void
@@ -79,7 +79,7 @@ final class OutgoingState: Sendable {
         block?.bytesToWrite(slots.range(of: number, slots.size))
     }
 
-    /// Sends a chunk that fits; in shared memory it need not be copied if it stands there already.
+    /// Sends a chunk that fits; in shared memory it need not be copied if it is there already.
     func send(
         _ bytes: UnsafeRawBufferPointer, number: UInt64, goesOn: Bool, isLast: Bool, progress: Double
     ) {

@@ -2,6 +2,6 @@ import Glibc
 
 /// The memory of this host.
 enum PhysicalMemory {
-    /// More than this no value can take, whatever some bytes say.
+    /// The host's memory size, which bounds a value's size regardless of the length that the input claims.
     static let bytes = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
 }

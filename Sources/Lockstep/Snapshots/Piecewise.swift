@@ -6,9 +6,9 @@ protocol Piecewise {
     /// The collection's approximate size in memory.
     var weight: Int { get }
     var head: PieceHead { get }
-    /// Writes what is in it, behind its head.
+    /// Writes the collection's contents, after its head.
     func writePieces(to chunks: inout StateChunkWriter) throws
-    /// Reads what stands behind a head; nil if that is another kind of collection.
+    /// Reads the contents after a head; nil if that is another kind of collection.
     init?(head: PieceHead, pieces: inout StateChunkReader) throws
 }
 

@@ -1,7 +1,7 @@
 /// The properties of a replica as a snapshot has them, by name. A ``Migration(to:)`` reads and changes them.
 public struct SavedState: Sendable {
     private let snapshot: [UInt8]
-    /// Where the value of each property stands.
+    /// The byte range of each property's value.
     private let fields: [String: Range<Int>]
     /// The encoded values that replace properties, by name.
     private var written: [String: [UInt8]] = [:]
@@ -53,7 +53,7 @@ public struct SavedState: Sendable {
         try reading(orSaying: "The property \"\(name)\" of the snapshot cannot be decoded", body)
     }
 
-    /// Reads what is around the properties, and says of an error that it is damaged.
+    /// Reads the framing around the properties, and reports any error as a damaged snapshot.
     static func undamaged<Value>(_ body: () throws -> Value) throws -> Value {
         try reading(orSaying: "The snapshot is damaged", body)
     }

@@ -1,4 +1,4 @@
-/// Reads a state from chunks, and waits for those that have not come.
+/// Reads a state from chunks, and waits for chunks that have not arrived.
 struct StateChunkReader {
     private let incoming: IncomingState
     /// The present chunk, and how much of it has been read.
@@ -7,7 +7,7 @@ struct StateChunkReader {
 
     init(_ incoming: IncomingState) { self.incoming = incoming }
 
-    /// Reads what does not go on in the next chunk.
+    /// Reads a value that does not continue in the next chunk.
     mutating func read<Value>(_ body: (inout WireReader) throws -> Value) throws -> Value {
         let part = try presentPart()
         return try part.withBytes { bytes in
@@ -75,7 +75,7 @@ struct StateChunkReader {
         return writer.bytes
     }
 
-    /// The chunk in which something is left.
+    /// Returns the chunk with the next unread bytes.
     private mutating func presentPart() throws -> IncomingState.Part {
         if let part, offset < part.withBytes({ $0.count }) { return part }
         if part?.isLast == true { throw WireError.malformed(offset: offset, reason: "the state ends too early") }

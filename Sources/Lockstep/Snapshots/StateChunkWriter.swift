@@ -1,6 +1,6 @@
 /// Writes a state into chunks, each of which is sent when it is full.
 ///
-/// `docs/state-transfer.md` says what the chunks hold.
+/// `docs/state-transfer.md` describes the chunk format.
 struct StateChunkWriter: ~Copyable {
     private let outgoing: OutgoingState
     /// The bytes of the whole state, about. A value in one piece counts as soon as its size is known.
@@ -28,7 +28,7 @@ struct StateChunkWriter: ~Copyable {
     /// How much fits into the present chunk.
     var room: Int { outgoing.slots.size - writer.count }
 
-    /// Writes what belongs together, as one whole.
+    /// Writes values that belong together as one unit.
     mutating func write(_ body: (inout WireWriter) throws -> Void) throws {
         let before = writer.count
         try body(&writer)
@@ -63,7 +63,7 @@ struct StateChunkWriter: ~Copyable {
     /// Sends the rest.
     consuming func finish() throws { try sendAll(isLast: true) }
 
-    /// An element that does not fit any more moves what is in the chunk to other memory, which costs a copy; so a chunk
+    /// An element that does not fit any more moves the chunk's contents to other memory, which costs a copy; so a chunk
     /// is sent a little before it is full.
     private mutating func sendIfFull() throws {
         if room < outgoing.slots.size / 16 { try sendAll(isLast: false) }
@@ -98,7 +98,7 @@ struct StateChunkWriter: ~Copyable {
 enum StateItem: UInt8 {
     /// A property: its name and its value.
     case whole
-    /// A property whose value may go on in the next chunks: its name, its head, and then what is in it.
+    /// A property whose value may go on in the next chunks: its name, its head, and then its contents.
     case inPieces
     /// Nothing more follows.
     case end

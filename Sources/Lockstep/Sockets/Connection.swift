@@ -55,7 +55,7 @@ class Connection<Message: ControlMessage> {
 // MARK: - Sending
 
 extension Connection {
-    /// Sends a message behind those that wait. Returns false if the connection is broken, or too many bytes wait.
+    /// Sends a message after the queued messages. Returns false if the connection is broken, or too many bytes wait.
     func send(_ message: Message, with descriptor: Descriptor? = nil) -> Bool {
         var bytes = message.encoded()
         if bytes.count > ControlLimit.messageBytesMax {

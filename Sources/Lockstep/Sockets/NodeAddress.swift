@@ -18,7 +18,7 @@ public struct NodeAddress: Sendable, Hashable, Codable {
         self.port = port
     }
 
-    /// Reads `host:port`, with brackets around an address of IPv6; nil if it is something else.
+    /// Reads `host:port`, with brackets around an address of IPv6; nil if the text has another form.
     public init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":"), let port = Int(text[text.index(after: colon)...]),
             (0...65_535).contains(port)

@@ -23,7 +23,7 @@ final class OrderQueue<Order: Sendable>: Sendable {
     /// Removes and returns all orders. The loop clears ``wake`` before this call, never after it.
     func take() -> [Order] { orders.withLock { $0 == nil ? nil : exchange(&$0, with: []) } ?? [] }
 
-    /// Refuses further orders, and returns those that were not taken.
+    /// Refuses further orders, and returns the orders that were not taken.
     func close() -> [Order] {
         wake.close()
         return orders.withLock { $0.take() } ?? []

@@ -34,7 +34,7 @@ package final class PollWake: Sendable {
         }
     }
 
-    /// Forgets earlier wakes; only the woken thread calls it, before it looks at what it was woken for.
+    /// Forgets earlier wakes; only the woken thread calls it, before it checks for work.
     package func clear() {
         withUnsafeTemporaryAllocation(byteCount: 64, alignment: 1) { scratch in
             while read(reader, scratch.baseAddress, scratch.count) == scratch.count {}

@@ -1,7 +1,7 @@
 import CLockstep
 import Glibc
 
-/// Sleeps until one of the descriptors has something or the deadline passes. An interruption counts as waking.
+/// Sleeps until one of the descriptors is ready or the deadline passes. An interruption counts as waking.
 func pollDescriptors(_ polled: inout [pollfd], until deadline: Int64?) {
     let count = poll(&polled, nfds_t(polled.count), milliseconds(until: deadline))
     if count < 0 {
@@ -14,7 +14,7 @@ func pollDescriptors(_ polled: inout [pollfd], until deadline: Int64?) {
 /// How long to sleep: -1 for as long as it takes. Rounded up, so that the deadline has passed on waking; a longer sleep is
 /// resumed by the caller.
 func milliseconds(until deadline: Int64?) -> Int32 {
-    // The simulation calls again when something has happened.
+    // The simulation calls again after the next event.
     guard !lockstep_time_is_simulated() else { return 0 }
     guard let deadline else { return -1 }
     let remaining = max(0, deadline.subtractingReportingOverflow(lockstep_monotonic_ns()).partialValue)
@@ -22,7 +22,7 @@ func milliseconds(until deadline: Int64?) -> Int32 {
 }
 
 extension pollfd {
-    /// Waits for something to read. A negative number is ignored.
+    /// Creates an entry that waits for input. A negative number is ignored.
     package init(reading number: Int32) { self.init(fd: number, events: Int16(POLLIN), revents: 0) }
 }
 

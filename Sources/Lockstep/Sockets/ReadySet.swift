@@ -1,8 +1,8 @@
 import CLockstep
 import Glibc
 
-/// Many descriptors of which the kernel tells which have something: poll looks at each of them, each time. It
-/// belongs to one thread.
+/// A set of descriptors that the kernel reports as ready without scanning them all, as `poll` does. It belongs to one
+/// thread.
 final class ReadySet {
     private let descriptor: Descriptor
     /// The descriptors and events now watched, by key.
@@ -13,8 +13,8 @@ final class ReadySet {
         descriptor = try Descriptor(lockstep_ready_make(), of: "epoll_create1")
     }
 
-    /// From now on waits for what `wanted` says, and calls it `key`; not any more for what was wanted under that key.
-    /// Before a descriptor is closed, nothing must be wanted of it. False if the kernel has no room.
+    /// Watches `wanted` under `key`, replacing the key's previous entry. A descriptor must be removed before it is
+    /// closed. Returns false if the kernel has no room.
     func watch(_ wanted: Watched?, as key: UInt64) -> Bool {
         let former = watched[key]
         guard wanted != former else { return true }
@@ -26,10 +26,11 @@ final class ReadySet {
         return lockstep_ready_watch(descriptor.number, wanted.number, wanted.events, key) == 0
     }
 
-    /// Sleeps until one of the descriptors has something or the deadline passes, and returns the keys of some that have.
+    /// Sleeps until one of the descriptors is ready or the deadline passes, and returns the keys of some ready
+    /// descriptors.
     func wait(until deadline: Int64?) -> ArraySlice<UInt64> {
         let count = lockstep_ready_wait(descriptor.number, &keys, Int32(keys.count), milliseconds(until: deadline))
-        // Whatever keeps it from waiting must not become a busy loop.
+        // A failing wait must not become a busy loop.
         if count < 0, count != -EINTR { usleep(10_000) }
         return keys.prefix(max(0, Int(count)))
     }

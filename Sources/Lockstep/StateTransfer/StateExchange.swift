@@ -2,7 +2,7 @@ import LockstepFabric
 import Synchronization
 
 /// Gets the state of groups for replicas that come later, and gives it to others: in chunks, so that one node encodes
-/// what the other decodes at the same time, and neither needs memory for all of it twice.
+/// while the other decodes, and neither needs memory for all of it twice.
 ///
 /// `docs/state-transfer.md` has the messages.
 final class StateExchange: Sendable {
@@ -15,7 +15,7 @@ final class StateExchange: Sendable {
     private let state = Mutex(State())
     /// After a refusal the next one is asked; that one may be a moment away from having it.
     private let pause = Duration.milliseconds(5)
-    /// Between two looks at whether others still take something.
+    /// The interval between checks that other nodes are still taking chunks.
     private let lookPause = Duration.milliseconds(20)
 
     private struct State {
@@ -26,7 +26,7 @@ final class StateExchange: Sendable {
         var incoming: [UInt64: (source: UInt64, state: IncomingState)] = [:]
         /// The states being sent to other nodes.
         var outgoing: [Receiver: OutgoingState] = [:]
-        /// How often others have said that they took something.
+        /// The number of chunk acknowledgements from other nodes.
         var taken: UInt64 = 0
         var hasEnded = false
     }
@@ -54,7 +54,7 @@ final class StateExchange: Sendable {
         end { !members.contains($0) }
     }
 
-    /// The connection to a node has ended: what was on its way is lost.
+    /// The connection to a node has ended: data in transit is lost.
     func noteDisconnected(_ node: UInt64) {
         end { $0 == node }
         for request in state.withLock({ $0.searches.open(at: node) }) { refuse(request, because: nil) }
@@ -114,7 +114,7 @@ final class StateExchange: Sendable {
         }
     }
 
-    /// How the last search for a shard goes: the source, when it began, and what has come.
+    /// Returns the progress of a shard's last search: the source, the start time, and the amount received.
     func progress(of shard: Int) -> StateProgress? {
         state.withLock { state -> StateProgress? in
             guard let search = state.searches.progress(of: shard) else { return nil }
@@ -203,7 +203,7 @@ final class StateExchange: Sendable {
 
     // MARK: - Giving
 
-    /// Waits while others take what this node has: until `isOver`, or until none of them has taken anything for so long.
+    /// Waits while other nodes fetch this node's state: until `isOver`, or until no chunk has been taken for `limit`.
     nonisolated(nonsending) func waitWhileGiving(limit: Duration, until isOver: () -> Bool) async throws {
         var (taken, deadline) = (state.withLock(\.taken), limit.deadline)
         while !isOver(), now() < deadline {

@@ -34,11 +34,11 @@ struct StateSearches {
         case ask(Question)
         /// No member can send the state.
         case isHopeless(view: UInt64, reasons: [String])
-        /// It is not needed, or comes already.
+        /// The state is not needed, or is already arriving.
         case isOver
     }
 
-    /// A replica needs its state in a view; what it asked for before counts no more.
+    /// Begins a search for a replica's state in a view, superseding its earlier requests.
     mutating func begin(_ sources: [UInt64], for group: GroupID, shard: Int, in view: UInt64) {
         precondition(!sources.isEmpty, "a replica is given its state by somebody")
         var search = Search(group: group, sources: sources, view: view, began: now())
@@ -71,7 +71,7 @@ struct StateSearches {
         return .isHopeless(view: search.view, reasons: Set(search.failures.values).sorted())
     }
 
-    /// The state comes: for which shard, and from whom; nil if it is not needed any more.
+    /// Accepts an incoming state and returns its shard, view and source; nil if it is no longer needed.
     mutating func accept(_ request: UInt64) -> (shard: Int, view: UInt64, source: UInt64)? {
         guard let (shard, search) = searches.first(where: { $1.request == request }), !search.isAnswered else {
             return nil
@@ -86,12 +86,12 @@ struct StateSearches {
         guard let (shard, search) = searches.first(where: { $1.request == request }) else { return nil }
         if let reason { searches[shard]?.failures[search.source] = reason }
         guard !search.isAnswered else { return nil }
-        // Whatever else is heard of this question counts no more.
+        // Further replies to this request are ignored.
         searches[shard]?.request = 0
         return shard
     }
 
-    /// The last search for a shard: when it began, whom it has asked last, and with which question.
+    /// Returns the latest request, the latest source and the start time of a shard's last search.
     func progress(of shard: Int) -> (request: UInt64, source: UInt64, began: Int64)? {
         searches[shard].map { ($0.request, $0.source, $0.began) }
     }

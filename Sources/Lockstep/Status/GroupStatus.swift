@@ -1,4 +1,4 @@
-/// How a group stands at one member.
+/// The status of a group on one member.
 public struct GroupStatus: Sendable, Hashable, Codable {
     /// The group.
     public let group: GroupID
@@ -26,7 +26,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     /// delays the group: no message is delivered before every member has it.
     public let slow: [SlowMember]
     /// How the replicas came to differ, nil as long as they are equal. Nothing mends itself then: restart the member
-    /// whose replica is wrong, and look for what the methods that ran do differently in two processes.
+    /// whose replica is wrong, and look for code in the executed methods that behaves differently in two processes.
     public let divergence: Divergence?
 
     /// Where a group is in a view; members by name, in rank order.
@@ -63,7 +63,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
         public let name: String
         /// How many places of the order it is behind the first; some of them may be empty.
         public let positions: UInt64
-        /// For how long it has lacked something that another has.
+        /// How long the member has lacked a message that another member has.
         public let duration: Duration
     }
 }

@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// How a node stands: what `lockstep status` prints.
+/// The status of a node, as printed by `lockstep status`.
 public struct NodeStatus: Sendable, Hashable, Codable {
     /// The name of the cluster.
     public let cluster: String
@@ -30,7 +30,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         public let name: String
         /// A number that is new each time a node of this name joins.
         public let incarnation: UInt64
-        /// Its process on its host.
+        /// The node's process ID on its host.
         public let processID: Int32
         /// The member's role in the cluster.
         public let role: NodeRole
@@ -44,11 +44,11 @@ public struct NodeStatus: Sendable, Hashable, Codable {
 
     /// The transport between two nodes.
     public enum Link: String, Sendable, Hashable, Codable {
-        /// They are on one host, and each reads the other's memory.
+        /// The nodes are on one host, and each reads the other's memory.
         case sharedMemory = "shared memory"
         /// ``FabricChoice`` asks for it, or they are on different hosts and no RDMA leads from one to the other.
         case tcp = "TCP"
-        /// RDMA devices, of which each writes what the other's node reads.
+        /// RDMA: each node's device writes to the other node's memory.
         case verbs = "RDMA"
     }
 
@@ -81,11 +81,11 @@ public struct NodeStatus: Sendable, Hashable, Codable {
 
     /// The activity of one of the node's own threads.
     public enum Mode: String, Sendable, Hashable, Codable {
-        /// It waits for news with a core that it has for itself.
+        /// The poller waits for news with a core that it has for itself.
         case spinning
-        /// It shares its core with others, and sleeps when there is nothing to do.
+        /// The poller shares its core with others, and sleeps when there is nothing to do.
         case sharing
-        /// It has not answered: it runs one long update, or one long piece of a task.
+        /// The poller has not answered: it runs one long update, or one long piece of a task.
         case busy
     }
 
@@ -95,7 +95,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         public let id: GroupID
         /// The actor's type and methods as this node has them.
         public let schema: ActorSchema
-        /// How the group stands here, nil if its replica was too busy to say so.
+        /// The group's status on this node, nil if its replica was too busy to report it.
         public let status: GroupStatus?
     }
 }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// The address at which a node tells how it stands.
+/// The address at which a node serves its status.
 package struct StatusAddress: Hashable {
     package let cluster: String
     package let node: String
@@ -18,14 +18,14 @@ package struct StatusAddress: Hashable {
 
     private static var prefix: String { "lockstep-status/\(getuid())/" }
 
-    /// The address of what follows the prefix, nil if it is none.
+    /// Parses the text after the prefix; nil if it is not an address.
     init?(_ place: String) {
         let parts = place.split(separator: "/")
         guard parts.count == 2 else { return nil }
         self.init(cluster: String(parts[0]), node: String(parts[1]))
     }
 
-    /// Those of this host and user, by name.
+    /// Returns the addresses of this host and user, sorted by name.
     package static func all() -> [StatusAddress] {
         abstractSocketNames(after: prefix).compactMap { StatusAddress($0) }.sorted { $0.text < $1.text }
     }

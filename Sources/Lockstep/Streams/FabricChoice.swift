@@ -1,7 +1,7 @@
 /// The transport between the nodes of a cluster. A transport requested by name is used, or joining fails.
 public enum FabricChoice: Sendable, Hashable {
-    /// Shared memory between nodes of one host. Between those of different hosts RDMA where both have a device that leads to
-    /// the other, and else TCP; the log and `lockstep status` say which, and why. Nodes that have neither
+    /// Shared memory between nodes of one host. Between nodes of different hosts RDMA where both have a device that
+    /// leads to the other, and else TCP; the log and `lockstep status` say which, and why. Nodes that have neither
     /// ``NodeConfiguration/listen`` nor ``NodeConfiguration/seeds`` are all on one host.
     ///
     /// RDMA traffic is not encrypted, whatever protects the connections: where the network of the devices is not yours
@@ -10,8 +10,8 @@ public enum FabricChoice: Sendable, Hashable {
     case auto(Security = .tls())
     /// Memory that the processes of one host share: they need no address and no port.
     case sharedMemory
-    /// TCP, between nodes of any hosts, which need ``NodeConfiguration/listen`` and ``NodeConfiguration/seeds``; with TLS,
-    /// unless something else is asked for by name.
+    /// TCP, between nodes of any hosts, which need ``NodeConfiguration/listen`` and ``NodeConfiguration/seeds``; with
+    /// TLS, unless plaintext is requested explicitly.
     ///
     /// ```swift
     /// configuration.fabric = .tcp()
@@ -22,8 +22,8 @@ public enum FabricChoice: Sendable, Hashable {
     /// The devices' traffic is not encrypted, so their network has to be yours alone. ``NodeConfiguration/regionBytes``
     /// of memory are locked for the node itself, and as many for each peer.
     ///
-    /// Without a device, the library for it, or enough memory that may be locked, joining fails, and the error says what to
-    /// mend; `lockstep doctor` says it before.
+    /// Without a device, the library for it, or enough memory that may be locked, joining fails, and the error names
+    /// the fix; `lockstep doctor` reports it in advance.
     ///
     /// ```swift
     /// configuration.fabric = .verbs()

@@ -28,6 +28,6 @@ enum LinkedModules {
 
 /// Hears that the service group shuts down in which a task runs.
 package protocol ShutdownListener: AnyObject, Sendable {
-    /// Runs something, and cancels it when the group shuts down.
+    /// Runs `body`, and cancels it when the group shuts down.
     func cancelWhenShuttingDown(_ body: @escaping @Sendable () async -> Void) async
 }

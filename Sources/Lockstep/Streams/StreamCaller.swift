@@ -1,6 +1,6 @@
 import Logging
 
-/// Connects to other hosts with what this process shows to them.
+/// Connects to other hosts with this process's credentials.
 struct StreamCaller: Sendable {
     let network: any StreamNetwork
     let security: StreamSecurity

@@ -1,6 +1,6 @@
 import Logging
 
-/// The port of a node for nodes of other hosts: all connections come in here, and say what they are for.
+/// The port of a node for nodes of other hosts: all connections come in here, and state their purpose.
 final class StreamEndpoint: Sendable {
     /// Connections of nodes that look for the cluster, of its nodes, and of clients.
     let visitors: StreamQueue

@@ -12,7 +12,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
         _ files: NodeCertificate.Files, of node: NodeIdentity, logger: Logger
     ) throws(LockstepError) -> any StreamCredentials
 
-    /// Listens at an address. `take` receives each connection that has said what it is for, and returns false to end it.
+    /// Listens at an address. `take` receives each connection that has stated its purpose, and returns false to end it.
     ///
     /// - Throws: `RendezvousError.rejected` if the address cannot be had.
     func listen(

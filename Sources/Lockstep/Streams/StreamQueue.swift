@@ -33,7 +33,7 @@ final class StreamQueue: ControlListener, Sendable {
 
     var polled: pollfd { pollfd(reading: wake.reader) }
 
-    /// The connections with what they are for.
+    /// Takes the queued connections, each with its purpose.
     func takeAll() -> [IncomingStream] {
         wake.clear()
         return state.withLock { state in
@@ -47,7 +47,7 @@ final class StreamQueue: ControlListener, Sendable {
     }
 }
 
-/// A connection that has come in, and what it is for.
+/// An incoming connection and its purpose.
 package struct IncomingStream: Sendable {
     let socket: any StreamSocket
     let purpose: StreamPurpose

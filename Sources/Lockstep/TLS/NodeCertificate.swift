@@ -44,12 +44,12 @@ public struct NodeCertificate: Sendable, Hashable {
     /// Three files.
     ///
     /// - Parameters:
-    ///   - certificate: The node's certificate, and behind it those between it and the authority's, if there are any. It
-    ///     names the node, as `lockstep://CLUSTER/NODE` among its alternative names.
+    ///   - certificate: The node's certificate, followed by any intermediate certificates. It names the node, as
+    ///     `lockstep://CLUSTER/NODE` among its alternative names.
     ///   - key: The certificate's key, without a passphrase. Only its owner may be able to read or write it (mode 600
     ///     or 400).
-    ///   - authority: The certificates of those who may sign the nodes'. No other authority is trusted, not the system's
-    ///     either.
+    ///   - authority: The certificates of the authorities that may sign node certificates. No other authority is
+    ///     trusted, not the system's either.
     public static func files(certificate: String, key: String, authority: String) -> NodeCertificate {
         NodeCertificate(source: .files(Files(certificate: certificate, key: key, authority: authority)))
     }

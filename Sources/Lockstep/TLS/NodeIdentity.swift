@@ -10,7 +10,7 @@ package struct NodeIdentity: Sendable, Hashable {
         self.name = name
     }
 
-    /// Reads what a certificate has among its alternative names; nil if it is something else. No name has a slash.
+    /// Parses a certificate's alternative name; nil if it has another form. No name has a slash.
     package init?(uri: String) {
         guard uri.hasPrefix(Self.scheme) else { return nil }
         let parts = uri.dropFirst(Self.scheme.count).split(separator: "/", omittingEmptySubsequences: false)

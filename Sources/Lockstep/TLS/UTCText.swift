@@ -1,6 +1,6 @@
 import Glibc
 
-/// A point in time, in seconds since 1970, for people.
+/// Formats a time, in seconds since 1970, as UTC text.
 package func utcText(_ seconds: Int) -> String {
     var (seconds, parts) = (seconds, tm())
     gmtime_r(&seconds, &parts)

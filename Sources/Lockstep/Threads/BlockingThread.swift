@@ -28,7 +28,7 @@ final class BlockingThread: Sendable {
         handle = Mutex(thread)
     }
 
-    /// Runs something that takes long beside everything else; here, if there can be no thread for it.
+    /// Runs long work on a thread of its own, or on the calling thread if none can be created.
     static func run(named name: String, _ body: @escaping @Sendable () -> Void) {
         if let process = SimulatedProcess.current { return process.run(body) }
         do {

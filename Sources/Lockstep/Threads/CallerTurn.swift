@@ -2,9 +2,9 @@ import CLockstep
 
 /// The time that a task may keep its thread.
 ///
-/// A call whose answer is near does not suspend its task, so a loop of calls could keep a thread of the language's pool for
-/// ever. There are as many of those as cores: in a container with one, nothing else of the process would run. So a task that
-/// has not been suspended for a few milliseconds gives way after its next call.
+/// A call whose answer is near does not suspend its task, so a loop of calls could keep a thread of Swift's pool for
+/// ever. There are as many such threads as cores: in a container with one, nothing else of the process would run. So a
+/// task that has not been suspended for a few milliseconds gives way after its next call.
 @usableFromInline
 enum CallerTurn {
     /// True if the thread has computed for a few milliseconds since this was last true.

@@ -12,7 +12,7 @@ struct CoreSet: Equatable, Sequence {
         return count > 0 ? CoreSet(cores: cores, count: Int(count)) : nil
     }
 
-    /// Those of a NUMA node that the calling thread may run on; nil if there are none.
+    /// The cores of a NUMA node that the calling thread may run on; nil if there are none.
     init?(ofNUMANode node: Int) {
         var cores = lockstep_cores()
         let count = lockstep_numa_cores(Int32(node), &cores)

@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// A call whose outcome a task waits for, or is about to. The first outcome counts; later ones are dropped.
+/// A call whose outcome a task waits for, or is about to. The first outcome counts; later outcomes are dropped.
 ///
 /// If the outcome arrives before the task waits, the task goes on without being suspended.
 ///
@@ -56,11 +56,11 @@ final class PendingReply: @unchecked Sendable {
 
     /// The behaviour of a waiting task when it is cancelled.
     enum Cancellation {
-        /// It stops waiting; what it sent may be executed all the same.
+        /// The task stops waiting; its call may still be executed.
         case leavesUnknown
-        /// It stops waiting for something that changes nothing.
+        /// The task stops waiting for an operation that changes nothing.
         case ends
-        /// It goes on waiting, because what it gets must not be lost.
+        /// The task keeps waiting, because the result must not be lost.
         case waitsOn
     }
 

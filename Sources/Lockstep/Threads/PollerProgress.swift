@@ -17,7 +17,7 @@ final class PollerProgress: Sendable {
         let steps: UInt64
         /// True if it sleeps, or is about to.
         let isParked: Bool
-        /// The shard that the poller delivers to; nil if it does something else.
+        /// The shard that the poller delivers to; nil if it is not delivering.
         let shard: Int?
         /// The number of the method that it runs or ran last, 0 if there was none in this shard.
         let method: UInt32

@@ -52,7 +52,7 @@ package final class SimulatedProcess: Sendable {
 
     // MARK: - Tasks
 
-    /// Made once: tasks run in the process that has begun them, but for those that prefer an executor.
+    /// Made once: tasks run in the process that has begun them, except tasks that prefer an executor.
     private static let takesJobs: Void = lockstep_simulate_jobs { process, job in
         guard let process, let job else {
             preconditionFailure("a task of a simulation must begin in one of its processes")
@@ -64,7 +64,7 @@ package final class SimulatedProcess: Sendable {
     /// True if a task or a thread can go on.
     package var isWorkLeft: Bool { state.withLock { !$0.jobs.isEmpty || $0.threads.contains(where: \.mayGoOn) } }
 
-    /// Lets the next task go on until it waits, or a thread if there is none; false if none of those can either.
+    /// Lets the next task go on until it waits, or a thread if there is none; false if no thread can run either.
     package func runNext() -> Bool {
         if let job = state.withLock({ $0.jobs.popFirst() }) {
             lockstep_run_job(job.pointer)
@@ -76,7 +76,7 @@ package final class SimulatedProcess: Sendable {
         return true
     }
 
-    /// Runs something that may block on a thread of its own.
+    /// Runs work that may block on a thread of its own.
     func run(_ body: @escaping @Sendable () -> Void) {
         let thread = SimulatedThread(of: self, body)
         state.withLock { $0.threads.append(thread) }
@@ -109,7 +109,7 @@ package final class SimulatedProcess: Sendable {
         try await reply.value(as: Void.self)
     }
 
-    /// Lets all tasks come to their end: those that sleep are woken as if they were cancelled.
+    /// Lets all tasks come to their end: sleeping tasks are woken as if they were cancelled.
     package func end() {
         let alarms = state.withLock { state in
             defer { state.alarms = [] }

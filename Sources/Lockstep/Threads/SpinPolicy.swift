@@ -10,8 +10,8 @@ struct SpinPolicy {
     /// A core without work for so long is given back.
     static let idleLimit: Int64 = 1_000_000_000
     /// Others may have the core for one part in so many of the time: the kernel, and threads that run for microseconds,
-    /// as those that send the heartbeats of the nodes of this host. (Ten nodes on one core take one in a hundred.) A busy
-    /// thread takes a half.
+    /// such as the threads that send the heartbeats of the nodes of this host. (Ten nodes on one core take one in a
+    /// hundred.) A busy thread takes a half.
     static let lostShare: Int64 = 50
     /// The time that may be lost at once without giving up the core: a few time slices of another thread.
     static let lostForgiven: Int64 = 10_000_000

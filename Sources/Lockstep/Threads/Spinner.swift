@@ -35,7 +35,7 @@ struct Spinner: ~Copyable {
     /// The time on the monotonic clock until which the thread may park: it owns a core, and has to give it back then.
     var parkLimit: Int64? { policy.idleDeadline }
 
-    /// A turn has done something.
+    /// Records that a turn found work.
     mutating func noteWork() {
         hasWorked = true
         yields.noteWork()

@@ -33,7 +33,7 @@ final class StallBoard: Sendable {
 enum StallVerdict {
     /// The other replicas show that the step can be passed.
     case leaves
-    /// They take as long, or have not come to it.
+    /// The other replicas take as long, or have not reached the update.
     case stays
 
     /// A canary runs an update before the others, so that they cannot show anything. It gives up after so many limits, and the

@@ -50,7 +50,8 @@ struct StallCount {
     private var last: PollerProgress.Snapshot?
     private var count = 0
 
-    /// Notes what was seen, and returns how many looks before this one have found the same step; 0 for a poller that sleeps.
+    /// Records a snapshot, and returns how many looks before this one have found the same step; 0 for a poller that
+    /// sleeps.
     mutating func note(_ snapshot: PollerProgress.Snapshot) -> Int {
         count = !snapshot.isParked && snapshot == last ? count + 1 : 0
         last = snapshot

@@ -33,7 +33,7 @@ struct YieldPolicy {
         return true
     }
 
-    /// It has given way, and runs again.
+    /// Records that the thread has yielded and runs again.
     mutating func note(wait: Int64, until now: Int64) {
         guard wait > Self.waitLimit else {
             longWaitsLeft = Self.longWaitsMax

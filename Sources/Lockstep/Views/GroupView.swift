@@ -1,6 +1,6 @@
 /// The replicas of a group in a view, equal on all of them.
 public struct GroupView: Sendable, Hashable {
-    /// The number of the view. Some may be left out: those that the group was not active in.
+    /// The number of the view. Views in which the group was not active are skipped.
     public let number: UInt64
     /// The replicas, in rank order.
     public let replicas: [View.Member]
@@ -8,15 +8,15 @@ public struct GroupView: Sendable, Hashable {
     /// state.
     public let change: View.Change
 
-    /// Those that were replicas and are none any more, for whatever reason, in the order of their ranks.
+    /// The members that are no longer replicas, for any reason, in rank order.
     public var gone: [View.Member] { change.gone }
-    /// Those that were no replicas before.
+    /// The members that were not replicas before.
     public var joined: [View.Member] { change.joined }
 
     /// - Parameters:
     ///   - view: The view of the cluster, which is not its first.
     ///   - replicas: The replicas in it.
-    ///   - former: Those of the last view in which the group was active, by incarnation.
+    ///   - former: The replicas of the last view in which the group was active, by incarnation.
     ///   - changes: How the cluster's views have changed since then; nil if that was the view before.
     init?(_ view: View, _ replicas: [View.Member], former: Set<UInt64>, changes: [View.Change]? = nil) {
         guard let change = view.change, !former.isEmpty else { return nil }

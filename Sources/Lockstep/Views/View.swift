@@ -15,8 +15,8 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
     /// The change from the previous view; nil for the first view of the cluster.
     public let change: Change?
 
-    /// How a view differs from the one before. It is a part of what the members have decided, so it is the same on all of
-    /// them. All of it may be empty: a view also begins when a group gets a new replica.
+    /// How a view differs from the one before. It is a part of the members' decision, so it is the same on all of them.
+    /// All of it may be empty: a view also begins when a group gets a new replica.
     public struct Change: Sendable, Hashable {
         /// When it was proposed, by the clock of the member that did so.
         public let time: Timestamp
@@ -30,7 +30,7 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         /// before.
         public let silent: [Member]
 
-        /// All who are gone, in the order of their ranks in the view before.
+        /// All members that are gone, in the order of their ranks in the view before.
         public var gone: [Member] { (left + failed + silent).sorted { $0.rank < $1.rank } }
     }
 
@@ -38,16 +38,16 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
     public struct Member: Sendable, Hashable {
         /// The name it joined with.
         public let name: String
-        /// Its place in the view, from 0.
+        /// The member's position in the view, from 0.
         public let rank: Int
         /// A number that is new each time a node of this name joins.
         public let incarnation: UInt64
-        /// Its process on its host.
+        /// The member's process ID on its host.
         public let processID: Int32
         let traits: NodeTraits
         /// The size of the memory that it shares, in bytes.
         let regionSize: Int
-        /// Its place in the fabric's tables, from when it joins until it is gone.
+        /// The member's place in the fabric's tables, from when it joins until it is gone.
         let peer: Peer
         /// Where it listens for nodes of other hosts, nil if it does not.
         package let address: NodeAddress?

@@ -1,10 +1,11 @@
 import CLockstep
 import LockstepProtocol
 
-/// How one view became the next, as one node saw it: who was not heard, and how long each phase took.
+/// How one view became the next, as one node saw it: which members were silent, and how long each phase took.
 ///
-/// A node keeps its last reports: ``Membership/changes``. `lockstep status` prints them, and each is a line of the log. Times
-/// and accusations are this node's own; who is gone and why is the same at all members, as in ``View/Change``.
+/// A node keeps its last reports: ``Membership/changes``. `lockstep status` prints them, and each is a line of the log.
+/// Times and accusations are this node's own; the departed members and the reasons are the same at all members, as in
+/// ``View/Change``.
 public struct ViewChangeReport: Sendable, Hashable, Codable {
     /// The number of the view that the change led to.
     public let view: UInt64
@@ -14,11 +15,11 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
     public let accusations: [Accusation]
     /// The members that are new, by name.
     public let joined: [String]
-    /// Those that asked to leave.
+    /// The members that asked to leave.
     public let left: [String]
-    /// Those whose process has ended.
+    /// The members whose process has ended.
     public let failed: [String]
-    /// Those that were not heard any more.
+    /// The members that were not heard any more.
     public let silent: [String]
     /// The name of the member that led the change, as far as this node knows.
     public let leader: String?
@@ -41,7 +42,7 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
     public enum Reason: String, Sendable, Hashable, Codable {
         /// The kernel told that its process has ended.
         case died
-        /// It was not heard for ``NodeConfiguration/failureTimeout``.
+        /// The member was not heard for ``NodeConfiguration/failureTimeout``.
         case silent
     }
 
@@ -59,7 +60,7 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
         case wedged
         /// All members that this node hears have wedged and promised the same ballot.
         case promised
-        /// It has proposed the next view, or accepted a proposal.
+        /// The node has proposed the next view, or accepted a proposal.
         case proposed
         /// The next view is decided.
         case decided
