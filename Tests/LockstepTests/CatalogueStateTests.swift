@@ -253,6 +253,6 @@ struct CatalogueStateTests {
             var reader = WireReader(payload)
             return try reader.read(CatalogueState.self)
         }
-        #expect(copy.part(in: "g", of: view)?.doorbell == state.part(in: "g", of: view)?.doorbell)
+        #expect(copy.part(in: "g", of: view)?.shardID == state.part(in: "g", of: view)?.shardID)
     }
 }

@@ -401,7 +401,7 @@ struct OneMemberTests {
     func areRefusedWhenDamaged() {
         let call = callBytes().bytes
         var calls = call.indices.map { Array(call.prefix($0)) }
-        calls += [callBytes(.settled).bytes, callBytes(patience: -1).bytes]
+        calls += [callBytes(.readIndex).bytes, callBytes(patience: -1).bytes]
         calls.append(call.replacing("clerk".utf8, with: [UInt8](repeating: 0xFF, count: 5)))
         calls.append(MemberCallBytes(group: "clerk", view: 3, way: .local, patience: 1, payload: [1]).bytes)
         for bytes in calls { #expect(throws: ControlFlaw.self) { try MemberCallBytes(checking: bytes) } }

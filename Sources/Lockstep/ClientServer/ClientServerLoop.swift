@@ -126,7 +126,7 @@ final class ClientServerLoop: SocketLoop {
             resumeSending(on: guest)
         case .view:
             let members = members()
-            for guest in sockets.links where guest.isKnown { send(members, on: guest) }
+            for guest in sockets.links where guest.isKnown { tell(members, to: guest) }
         case .stop(let isOrderly):
             for guest in sockets.links where isOrderly {
                 _ = guest.send(.reject(.refused, sentence: "The node \"\(handler.node)\" leaves."))
@@ -139,7 +139,14 @@ final class ClientServerLoop: SocketLoop {
     private func reply(_ message: ClientMessage, to guest: ClientGuest) {
         // A request to all members stays open after one member's answer.
         if case .said = message {} else { guest.unanswered -= 1 }
+        tell(message, to: guest)
+    }
+
+    /// Sends a message. If that empties the outbox, no event says that there is room for changes again.
+    private func tell(_ message: ClientMessage, to guest: ClientGuest) {
+        let wasWaiting = guest.waitingBytes > 0
         send(message, on: guest)
+        if wasWaiting { resumeSending(on: guest) }
     }
 
     /// Sends the changes of the groups that a client watches, as fast as the client reads them.

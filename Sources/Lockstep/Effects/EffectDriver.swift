@@ -1,5 +1,6 @@
 import CLockstep
 import LockstepFabric
+import Logging
 
 /// Drives a group's timers and effects, on the one member that runs them.
 ///
@@ -15,6 +16,8 @@ final class EffectDriver {
     private var begun: [EffectID.Place: Task<Void, Never>] = [:]
     /// After this a ring that was full is tried again, in nanoseconds.
     private let retryPause: Int64 = 1_000_000
+    /// True if the log has said in this view that timers wait.
+    private var hasWarned = false
 
     init(queue: SendQueue, worker: EffectWorker, tasks: PollerTasks) {
         self.queue = queue
@@ -25,7 +28,7 @@ final class EffectDriver {
     /// Begins anew: this member is the one that does it from now on, or is not.
     func setRunsEffects(_ runsEffects: Bool, of effects: inout Effects) {
         stop()
-        self.runsEffects = runsEffects
+        (self.runsEffects, hasWarned) = (runsEffects, false)
         effects.takeOver()
     }
 
@@ -87,9 +90,19 @@ final class EffectDriver {
     /// Proposes a due timer or session expiry; returns false if the ring has no room.
     private func propose(_ message: () throws -> CallArguments) -> Bool {
         do {
-            return try queue.trySend(message(), for: .none) != nil
+            if try queue.trySend(message(), for: .none) != nil { return true }
+            // The queue learns of free space only when the poller exchanges with it.
+            queue.mark()
+            return false
         } catch {
             // The group has ended here, or a replica cannot run the timer. It is proposed again in the next view.
+            if let error = error as? LockstepError, [.methodUnavailable, .decodingFailed].contains(error.code),
+                !hasWarned
+            {
+                hasWarned = true
+                worker.logger.warning(
+                    "timers wait until all replicas can run them", metadata: ["reason": "\(error.message)"])
+            }
             return true
         }
     }

@@ -31,6 +31,19 @@ struct Carryover {
         messages += other.messages
     }
 
+    /// Gives other bytes to the messages that meet a condition.
+    mutating func replace(with other: [UInt8], where condition: (UnsafeRawBufferPointer) -> Bool) {
+        var (replaced, rest) = (Carryover(), bytes[start...])
+        for message in messages {
+            let payload = rest.prefix(message.length)
+            (payload.withUnsafeBytes(condition) ? other[...] : payload).withUnsafeBytes {
+                replaced.append($0, waiting: message.waiting)
+            }
+            rest = rest.dropFirst(message.length)
+        }
+        self = replaced
+    }
+
     /// The first run of messages; nil if there are no messages.
     var nextRun: Run? {
         guard let length = messages.first?.length else { return nil }

@@ -80,6 +80,11 @@ extension SendQueue {
         }
     }
 
+    /// Replaces the timers of the carryover, since each that a replica refuses would end another view. The next view proposes them anew.
+    func dropCarriedTimers() {
+        state.withLock { $0.carryover.replace(with: RefusedUpdate.placeholder) { CallHeader($0)?.kind == .timer } }
+    }
+
     private static let viewChanged = LockstepError(
         .noAnswer, "The view changed before it answered. Ask again, if only its answer matters."
     )

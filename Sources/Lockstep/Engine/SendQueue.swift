@@ -415,11 +415,10 @@ final class SendQueue: Sendable {
         _ progress: RingProgress, received: UInt64, commits: inout [Commit], own: inout OwnMessages
     ) -> Bool {
         var served: [(PendingReply, RingSpace)] = []
-        let isAwaited = state.withLock { state in
+        let isAwaited = forgetAnswered { state in
             isPollerTold.store(false, ordering: .relaxed)
             state.ring?.claims.settle(progress)
             if state.isAwaited { serve(&state, &served) }
-            callers.forgetAnswered(spare: &state.spare)
             if !state.unordered.isEmpty { takeUnordered(&state, received, &own) }
             state.ring?.take(into: &commits, callers)
             return state.isAwaited
@@ -431,8 +430,7 @@ final class SendQueue: Sendable {
     /// Takes the queries that need no message, where nothing else may be taken; true if a caller waits for any other
     /// work.
     func takeUnordered(received: UInt64, own: inout OwnMessages) -> Bool {
-        state.withLock { state in
-            callers.forgetAnswered(spare: &state.spare)
+        forgetAnswered { state in
             takeUnordered(&state, received, &own)
             return look(state)
         }
@@ -448,8 +446,19 @@ final class SendQueue: Sendable {
     var hasTakenCallers: Bool {
         if callers.undeliveredCount > 0 { return true }
         // The usual single caller is left for the next exchange, which takes the lock in any case.
-        if callers.count > 1 { state.withLock { callers.forgetAnswered(spare: &$0.spare) } }
-        return !callers.areAllAnswered
+        if callers.isSpent { return false }
+        forgetAnswered { _ in }
+        return callers.count > 0
+    }
+
+    /// Forgets the answered callers, and runs `body` under the same lock.
+    @inline(__always)
+    private func forgetAnswered<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
+        defer { callers.releaseForgotten() }
+        return state.withLock { state in
+            callers.forgetAnswered(spare: &state.spare)
+            return body(&state)
+        }
     }
 
     /// Takes the callers of the messages that were sent and are not delivered.

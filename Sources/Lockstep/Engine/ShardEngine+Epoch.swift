@@ -112,6 +112,7 @@ extension ShardEngine {
         try active.value.end(at: trim, replica, &backlog)
         if active.value.core.isCanary { active.value.showResults(of: replica) }
         queue.leaveView(dropped: try active.value.takeDropped(but: refused, queue))
+        if refused != nil { queue.dropCarriedTimers() }
         for query in active.value.own.unordered.takeAll() { queue.ask(query) }
     }
 
@@ -213,9 +214,10 @@ extension ShardEngine.Active {
             try core.takeDropped { message in
                 let waiting = callers.take(number)
                 number += 1
-                guard let refused, refused.drops(message, waiting, from: queue) else {
+                guard let refused, refused.position == message.position else {
                     return dropped.append(message.payload, waiting: waiting)
                 }
+                refused.fail(message, waiting, in: queue)
                 RefusedUpdate.placeholder.withUnsafeBytes { dropped.append($0, waiting: nil) }
             }
         } catch {
@@ -228,15 +230,12 @@ extension ShardEngine.Active {
 }
 
 extension RefusedUpdate {
-    /// Returns true if a message behind the trim is not sent again, and tells its callers.
-    fileprivate func drops(_ message: OrderedMulticast.Message, _ waiting: InFlight?, from queue: SendQueue) -> Bool {
-        guard let header = CallHeader(message.payload) else { return false }
-        // Each view proposes its timers anew, and each further timer of a refused method would end another view.
-        guard message.position == position else { return header.kind == .timer }
+    /// Tells the callers of the update that it runs nowhere.
+    fileprivate func fail(_ message: OrderedMulticast.Message, _ waiting: InFlight?, in queue: SendQueue) {
+        guard let header = CallHeader(message.payload) else { return }
         let error = error(for: message.payload)
         waiting?.fail(error, queries: error)
         if let question = header.question(in: message.payload) { queue.questions.finish(question, because: error) }
         if header.kind == .timer { queue.postponeTimers(of: header.method, because: error) }
-        return true
     }
 }

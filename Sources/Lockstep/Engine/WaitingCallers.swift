@@ -53,6 +53,8 @@ final class WaitingCallers: @unchecked Sendable {
     @exclusivity(unchecked) private var others: Deque<InFlight> = []
     /// The length at which `others` is swept: a slow call at its front must not keep all answered calls.
     @exclusivity(unchecked) private var sweepCount = 0
+    /// Answered callers whose results may run a user's `deinit`, which must not happen under the lock.
+    @exclusivity(unchecked) private var forgotten: [InFlight] = []
 
     // MARK: - Without the lock, on the thread that turns the loop
 
@@ -60,7 +62,13 @@ final class WaitingCallers: @unchecked Sendable {
 
     var undeliveredCount: Int { sent.count - delivered }
 
-    var areAllAnswered: Bool { sent.allSatisfy(\.waiting.isAnswered) && others.allSatisfy(\.isAnswered) }
+    /// True if the record holds at most one reply, which is answered and keeps nothing alive.
+    var isSpent: Bool {
+        guard count == 1, case .reply(let reply) = sent.first?.waiting else { return count == 0 }
+        return reply.isAnswered && reply.isPlain
+    }
+
+    func releaseForgotten() { if !forgotten.isEmpty { forgotten.removeAll(keepingCapacity: true) } }
 
     /// Returns the callers of the message that is delivered next; nil if it has none.
     func peek(_ number: UInt64) -> InFlight? {
@@ -92,19 +100,16 @@ final class WaitingCallers: @unchecked Sendable {
     func forgetAnswered(spare: inout PendingReply?) {
         while delivered > 0 {
             delivered -= 1
-            switch sent.removeFirst().waiting {
-            case .reply(let reply):
-                if !reply.isAnswered {
-                    others.append(.reply(reply))
-                } else if spare == nil, reply.isPlain {
-                    spare = reply
-                }
-            case .queries(let queries):
-                others.append(.queries(queries))
+            let waiting = sent.removeFirst().waiting
+            if case .reply(let reply) = waiting, reply.isAnswered, reply.isPlain {
+                if spare == nil { spare = reply }
+            } else {
+                others.append(waiting)
             }
         }
-        while others.first?.isAnswered == true { others.removeFirst() }
+        while others.first?.isAnswered == true { forgotten.append(others.removeFirst()) }
         guard others.count > sweepCount else { return }
+        forgotten += others
         others.removeAll(where: \.isAnswered)
         sweepCount = 2 * others.count + 64
     }

@@ -101,7 +101,6 @@ public actor Membership {
         } catch {
             throw LockstepError(.unsupportedHost, error.description, cause: error)
         }
-        inbox.serve(self)
     }
 
     /// The membership's own thread.
@@ -115,6 +114,7 @@ public actor Membership {
 
     /// Turns and sleeps until this node is out of the cluster. The actor's other methods run between two steps.
     private func run() {
+        inbox.serve(self)
         do {
             let life = try resources.holdLife(resources.region)
             if machine.view.rank(of: me) != nil { try found() }

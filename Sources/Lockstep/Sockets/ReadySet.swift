@@ -18,20 +18,26 @@ final class ReadySet {
     func watch(_ wanted: Watched?, as key: UInt64) -> Bool {
         let former = watched[key]
         guard wanted != former else { return true }
-        watched[key] = wanted
+        watched[key] = nil
         if let former, former.number != wanted?.number {
             _ = lockstep_ready_watch(descriptor.number, former.number, 0, key)
         }
         guard let wanted else { return true }
-        return lockstep_ready_watch(descriptor.number, wanted.number, wanted.events, key) == 0
+        guard lockstep_ready_watch(descriptor.number, wanted.number, wanted.events, key) == 0 else { return false }
+        watched[key] = wanted
+        return true
     }
 
     /// Sleeps until one of the descriptors is ready or the deadline passes, and returns the keys of some ready
     /// descriptors.
     func wait(until deadline: Int64?) -> ArraySlice<UInt64> {
-        let count = lockstep_ready_wait(descriptor.number, &keys, Int32(keys.count), milliseconds(until: deadline))
+        var count: Int32
+        // Unlike `poll`, this wait fails after a SIGSTOP. The loop must read its peers before it finds them silent.
+        repeat {
+            count = lockstep_ready_wait(descriptor.number, &keys, Int32(keys.count), milliseconds(until: deadline))
+        } while count == -EINTR
         // A failing wait must not become a busy loop.
-        if count < 0, count != -EINTR { usleep(10_000) }
+        if count < 0 { usleep(10_000) }
         return keys.prefix(max(0, Int(count)))
     }
 

@@ -159,14 +159,14 @@ final class SocketSet<Message: ControlMessage, Link: Connection<Message>, Order:
     let orders: OrderQueue<Order>
     /// The open connections, oldest first. The fixed order lets a simulation repeat.
     private(set) var links: [Link] = []
-    private(set) var isOpen = true
+    var isOpen: Bool { ready != nil }
     fileprivate(set) var listeners: [any ControlListener]
     /// The subject of the sentences that rejected peers receive.
     fileprivate let owner: String
     fileprivate var rejections: RejectionLog
     /// No connection expires or retries before this time.
     fileprivate var nextCheck = Int64.max
-    private let ready: ReadySet
+    private var ready: ReadySet?
     private var linksByNumber: [UInt64: Link] = [:]
     private var lastNumber: UInt64
 
@@ -178,7 +178,7 @@ final class SocketSet<Message: ControlMessage, Link: Connection<Message>, Order:
         owner = "\"\(name)\" of cluster \"\(cluster)\" (process \(getpid()))"
         rejections = RejectionLog(logger)
         lastNumber = UInt64(listeners.count)
-        guard ready.watch(.init(pollfd(reading: orders.wake.reader)), as: 0) else {
+        guard ready?.watch(.init(pollfd(reading: orders.wake.reader)), as: 0) == true else {
             throw .system(call: "epoll_ctl", errno: errno)
         }
     }
@@ -190,7 +190,7 @@ final class SocketSet<Message: ControlMessage, Link: Connection<Message>, Order:
     /// Stops watching a connection, which must happen before it is closed. Returns false if it was removed before.
     func remove(_ link: Link) -> Bool {
         guard linksByNumber.removeValue(forKey: link.number) != nil else { return false }
-        _ = ready.watch(nil, as: link.number)
+        _ = ready?.watch(nil, as: link.number)
         links.removeAll { $0 === link }
         return true
     }
@@ -199,7 +199,7 @@ final class SocketSet<Message: ControlMessage, Link: Connection<Message>, Order:
     @discardableResult
     func close() -> [Order] {
         for link in links { link.close() }
-        (isOpen, links, linksByNumber, listeners) = (false, [], [:], [])
+        (ready, links, linksByNumber, listeners) = (nil, [], [:], [])
         return orders.close()
     }
 
@@ -214,14 +214,18 @@ final class SocketSet<Message: ControlMessage, Link: Connection<Message>, Order:
     fileprivate func watch(_ link: Link) -> Bool {
         guard link.socket != nil else { return false }
         nextCheck = min(nextCheck, link.expiry, link.retryAt)
-        return ready.watch(.init(link.polled), as: link.number)
+        return ready?.watch(.init(link.polled), as: link.number) == true
     }
 
     /// Sleeps until the deadline at most, and returns the numbers that are ready, in ascending order.
     fileprivate func wait(until deadline: Int64?) -> [UInt64] {
+        guard let ready else { return [] }
+        var deadline = deadline
         for index in listeners.indices {
             listeners[index].endRestIfDue()
-            _ = ready.watch(.init(listeners[index].polled), as: UInt64(index + 1))
+            if !ready.watch(.init(listeners[index].polled), as: UInt64(index + 1)) {
+                deadline = min(deadline ?? .max, lockstep_monotonic_ns() + ControlLimit.retryNanosecondsMax)
+            }
         }
         let numbers = ready.wait(until: deadline).sorted()
         if numbers.first == 0 { orders.wake.clear() }

@@ -64,6 +64,7 @@ struct ForwardedCallTests {
             var hashes: Set<UInt64> = []
             for till in tills { hashes.insert(try await till.group.status().stateHash) }
             #expect(hashes.count == 1)
+            #expect(try await tills[0].group.channel.onPoller { loop, _ in !loop.isAwaited })
         }
     }
 

@@ -51,6 +51,15 @@ struct TimerTests {
         }
     }
 
+    @Test("More timers than the ring holds run without a further call")
+    func fillTheRing() async throws {
+        try await withCluster(of: 2, configure: { $0.ringBytes = 4096 }) { nodes in
+            let locks = try await hostEverywhere("locks", on: nodes) { Locks(actorSystem: $0) }
+            try await locks[1].takeMany(300, milliseconds: 5)
+            #expect(try await locks[1].expired(atLeast: 300) == (0..<300).map { "\($0)" })
+        }
+    }
+
     @Test("A timer can be cancelled")
     func canBeTakenBack() async throws {
         try await withLocks { locks in
