@@ -7,7 +7,7 @@
 
 #include "library.h"
 
-// Objects of libcrypto, and those of its functions that are used here, as its manual pages have them.
+// The libcrypto types and functions used here, declared as in its manual pages.
 typedef struct bio BIO;
 typedef struct evp_pkey EVP_PKEY;
 typedef struct evp_pkey_ctx EVP_PKEY_CTX;
@@ -103,7 +103,7 @@ int lockstep_crypto_load(void) {
     return result;
 }
 
-// Copies what was written as text.
+// Copies the contents of a BIO into a string.
 static int take(BIO *written, char *text, size_t capacity) {
     const int length = crypto.bio_read(written, text, (int)capacity - 1);
     if (length <= 0 || (size_t)length >= capacity - 1) return -EIO;

@@ -39,7 +39,7 @@ int lockstep_life_begin(struct lockstep_life *life) {
     life->list.list.next = &life->entries[0].link;
     life->list.futex_offset = (char *)&life->entries[0].word - (char *)&life->entries[0].link;
     life->list.list_op_pending = NULL;
-    // Before the words say that it lives: who dies in between has not started, and does not live for ever.
+    // Register before setting the words: otherwise a thread that dies in between would appear alive for ever.
     if (syscall(SYS_set_robust_list, &life->list, sizeof life->list) != 0) return -errno;
     set_words(life, own_word());
     return 0;

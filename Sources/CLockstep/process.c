@@ -19,7 +19,7 @@
 
 extern char **environ;
 
-// Not 0: what every clock shows to this thread.
+// If nonzero, the time that every clock returns to this thread.
 static _Thread_local int64_t simulated_ns;
 
 void lockstep_simulate_time(int64_t nanoseconds) { simulated_ns = nanoseconds; }

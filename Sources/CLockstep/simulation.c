@@ -11,7 +11,7 @@ void lockstep_simulate_process(void *process) { simulated_process = process; }
 
 void *lockstep_simulated_process(void) { return simulated_process; }
 
-// Of the concurrency runtime, which calls the hook in place of its own function if there is one.
+// The concurrency runtime calls this hook, if set, in place of its own function.
 typedef __attribute__((swiftcall)) void (*enqueue_global)(void *job);
 extern __attribute__((weak, swiftcall)) void (*swift_task_enqueueGlobal_hook)(void *job, enqueue_global original);
 

@@ -2,7 +2,7 @@
 
 #include <stdint.h>
 
-// Of the concurrency runtime, as compiled programs call it.
+// Entry points of the concurrency runtime, as compiled programs call them.
 #define RUNTIME extern __attribute__((weak, swiftcall))
 
 struct executor {

@@ -55,7 +55,7 @@ void lockstep_verbs_free_domain(struct ibv_pd *domain) { verbs_library.dealloc_p
 
 int lockstep_verbs_register(struct ibv_pd *domain, const void *base, size_t size, int is_writable, struct ibv_mr **memory,
                             struct lockstep_verbs_keys *keys) {
-    // Without IBV_ACCESS_RELAXED_ORDERING: what a counter vouches for must be there before it.
+    // Without IBV_ACCESS_RELAXED_ORDERING: data must arrive before the counter that covers it.
     int access = is_writable ? IBV_ACCESS_LOCAL_WRITE | IBV_ACCESS_REMOTE_WRITE : 0;
     *memory = verbs_library.reg_mr(domain, (void *)base, size, access);
     if (!*memory) return verbs_error(errno);

@@ -3,7 +3,7 @@ import SwiftASN1
 
 /// The fields of a certificate (RFC 5280). They can be trusted once an authority's signature was checked.
 package struct CertificateFields: Sendable {
-    /// In seconds since 1970.
+    /// The validity period, in seconds since 1970.
     package let validFrom, validUntil: Int
     package let organization: String?
     package let name: String?
@@ -40,7 +40,7 @@ package struct CertificateFields: Sendable {
         (organization, name) = (texts[Self.organizationKind], texts[Self.nameKind])
 
         let extensions = try Self.extensions(among: fields)
-        // Of an authority its first field says so.
+        // The first field of the basic constraints marks an authority.
         isAuthority =
             try extensions[Self.basicConstraintsKind].map { value in
                 try Self.children(of: value).first.map { try Bool(derEncoded: $0) } ?? false

@@ -8,7 +8,7 @@ package struct CertificateReport: Sendable {
     /// The cluster whose authority it is, if it is one that ``CertificateAuthority`` has made.
     package let cluster: String?
     package let isAuthority: Bool
-    /// In seconds since 1970.
+    /// The validity period, in seconds since 1970.
     package let validFrom: Int
     package let validUntil: Int
 

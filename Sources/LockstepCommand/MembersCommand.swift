@@ -3,7 +3,7 @@ import Glibc
 import Lockstep
 import LockstepFleet
 
-/// `lockstep members`: what only a person can decide about the members of a cluster.
+/// `lockstep members`: membership decisions that only an operator can make.
 struct MembersCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "members", abstract: "Decide about members that no other member can reach.",

@@ -2,7 +2,7 @@ import Lockstep
 import LockstepFleet
 
 extension NodeStatus {
-    /// For programs.
+    /// The status as JSON.
     var json: JSONText {
         .object([
             "cluster": .text(cluster),

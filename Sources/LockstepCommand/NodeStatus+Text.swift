@@ -3,7 +3,7 @@ import Lockstep
 import LockstepFleet
 
 extension NodeStatus {
-    /// For people.
+    /// The status as readable text.
     var text: String {
         let processes = members.map { member in
             let notes = [
@@ -22,13 +22,13 @@ extension NodeStatus {
 }
 
 extension NodeStatus {
-    /// For how long the cluster has kept its state.
+    /// The age of the cluster's state.
     private var age: String {
         let present = Timestamp(nanoseconds: lockstep_realtime_ns())
         return began.map { ", which began \(max(0, (present - $0).components.seconds).grouped) s ago" } ?? ""
     }
 
-    /// Why each member is reached as it is, those of one reason together.
+    /// The reason for each member's fabric, with members grouped by reason.
     private var links: String {
         let reached = members.filter { !($0.linkReason ?? "").isEmpty }
         return Dictionary(grouping: reached) {
@@ -50,7 +50,7 @@ extension NodeStatus.RDMA {
 }
 
 extension [NodeStatus.Poller] {
-    /// Of one, what it is at; of several, each in a line of its own.
+    /// The mode of a single poller, or a line for each of several.
     fileprivate var text: String {
         guard count != 1 else { return self[0].mode.text }
         return "\(count) pollers\n"
@@ -99,7 +99,7 @@ extension NodeStatus.Group {
             "\(schema.type), \(state)\(level), \(status.updates.grouped) updates, state \(status.stateHash.hexadecimal)"
     }
 
-    /// Where it is, and what is not as it should be.
+    /// Notes on the group's placement and on any problems.
     private var notes: [String] {
         guard let status else { return [] }
         let placement = status.placement

@@ -167,7 +167,7 @@ struct SimCommand: AsyncParsableCommand {
         return summary.failure != nil
     }
 
-    // MARK: - What is printed
+    // MARK: - Output
 
     private func text(_ summary: SimulationCampaign.Summary) -> String {
         guard let failure = summary.failure else {

@@ -13,7 +13,8 @@
 public struct Barrier: Sendable {
     /// The effect on the waiting parties when one of them dies, is cancelled or gives up.
     public enum Departure: Sendable, Hashable {
-        /// They get ``CoordinationError/Code/broken``, and the next generation begins: for those who count on each other.
+        /// The waiting parties get ``CoordinationError/Code/broken``, and the next generation begins. Use this when
+        /// parties depend on each other.
         case breaks
         /// The others keep waiting, and another party may take the free place.
         case isForgotten
@@ -50,7 +51,7 @@ public struct Barrier: Sendable {
 }
 
 extension Coordination {
-    /// The barrier of a name, for a number of tasks on any members. All who use it name the same.
+    /// Returns the named barrier for tasks on any members. All callers must pass the same settings.
     ///
     /// - Throws: ``CoordinationError/Code/invalid`` for less than one party.
     public func barrier(_ name: String, parties: Int, departure: Barrier.Departure = .breaks) throws -> Barrier {

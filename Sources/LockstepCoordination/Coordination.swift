@@ -11,10 +11,10 @@ import Lockstep
 /// Every member asks its node for it once, when it starts; calls wait until all of them have. A client asks for it
 /// too, and has the same then: see ``Lockstep/Client/coordination(through:)``.
 public final class Coordination: Sendable {
-    /// How members share. All of them should have the same.
+    /// The options of coordination, which should be the same on all members.
     public struct Options: Sendable, Hashable {
-        /// For how long what a silent member holds is kept for it, after the others have gone on without it. A member that is cut off
-        /// gives up what it holds after four fifths of this, so that it does no later than others can have it.
+        /// The time that a silent member keeps its holds after the others have excluded it. A member that is cut off
+        /// gives up its holds after four fifths of this time, before others can acquire them.
         ///
         /// The locks of a member that has left or died are free at once. Before a node leaves, it cancels the tasks that run with its
         /// locks, and waits for their end for at most four fifths of this time.
@@ -32,8 +32,8 @@ public final class Coordination: Sendable {
         }()
         /// The number of members that keep the shared state, spread over zones, racks and hosts; nil for all members.
         ///
-        /// The others take over from those that go. Until then their calls throw `notReplica`: a program on such a member uses
-        /// ``Lockstep/Client/coordination(through:)``.
+        /// The other members replace replicas that leave. Until then their calls throw `notReplica`: a program on such
+        /// a member uses ``Lockstep/Client/coordination(through:)``.
         public var replicas: Int?
 
         /// Creates options that suit most clusters.
@@ -44,9 +44,9 @@ public final class Coordination: Sendable {
     let store: Store.Handle
     let requests: PendingRequests
     let scopes: Scopes
-    /// Sees what was published to this process.
+    /// The consistency at which a query sees every change published to this process.
     let consistency: Consistency
-    /// After so long out of touch nothing belongs to this process any more, whatever the cluster says.
+    /// The time out of touch after which this process holds nothing, even without word from the cluster.
     private let forgottenAfter: Duration?
 
     private init(
@@ -86,7 +86,7 @@ public final class Coordination: Sendable {
             Coordinator(grace: grace, actorSystem: $0)
         }
         let store = try await host.host(Self.values, placement: placement, options: options) { Store(actorSystem: $0) }
-        // Its replica has executed what is published; and on its thread no other has to wake up for that.
+        // The local replica has executed every published change, and running on its thread saves a wake-up.
         self.init(coordinator, store, patience: patience, on: host.executor, .local)
     }
 
@@ -96,13 +96,13 @@ public final class Coordination: Sendable {
         let timeout = client.configuration.sessionTimeout
         self.init(
             coordinator, store, patience: timeout * 4 / 5, on: nil, .linearizable, forgottenAfter: timeout * 2)
-        // So that it is not late when its turn comes.
+        // Start reading now, so that the first admission is not delayed.
         requests.beginReading()
     }
 
     private static let turns: GroupID = "coordination.turns"
     private static let values: GroupID = "coordination.values"
-    /// The groups behind all of it.
+    /// The groups that implement coordination.
     package static let groups = [turns, values]
 
     /// True if this process's holds may have passed to another process by now.
@@ -159,8 +159,7 @@ public final class Coordination: Sendable {
         return try await turn.token()
     }
 
-    /// Does something until it is done, or until this process has no part in the cluster: then it holds nothing, and this is
-    /// false.
+    /// Retries `body` until it succeeds. Returns false if this process is out of the cluster, and so holds nothing.
     @discardableResult
     private func insist(_ body: @Sendable () async throws -> Void) async -> Bool {
         while true {
@@ -187,8 +186,8 @@ public final class Coordination: Sendable {
         .excluded, .notMember, .sessionExpired, .clientClosed, .messageTooLarge,
     ]
 
-    /// Gives back what is held, also when the task is cancelled; false if it was not held any more, because this process has
-    /// no part in the cluster, or was cut off for too long. The request goes on in the background then.
+    /// Releases a hold, even if the task is cancelled. Returns false if the hold was already lost, because this process
+    /// is out of the cluster or was cut off for too long. The request then continues in the background.
     @discardableResult
     func giveBack(_ body: @escaping @Sendable () async throws -> Void) async -> Bool {
         // As a rule once is enough, and needs no task of its own.
@@ -233,10 +232,11 @@ extension Client {
     /// try await coordination.lock("runway-3").withLock { token in try await land(token) }
     /// ```
     ///
-    /// Ask once, and keep it. It lives as long as its sessions with the groups behind it: when they have not heard of the
-    /// client for `ClientConfiguration.sessionTimeout`, or the client closes, what it held is free for others. The
-    /// client gives that up by itself after four fifths of that time, so that it does no later than others have it, as
-    /// long as the members' clocks differ by less than the rest. Calls throw `sessionExpired` from then on; ask again.
+    /// Call this once and keep the result, which lasts as long as its sessions. A session ends, and frees its holds,
+    /// when the client closes or has been silent for `ClientConfiguration.sessionTimeout`, measured on one member's
+    /// monotonic clock. A client that is out of touch gives up its holds after four fifths of that time on its own
+    /// clock; the last fifth allows for a difference in clock rates. Calls then throw `sessionExpired`; call this
+    /// method again.
     ///
     /// - Parameter policy: Which member is called.
     /// - Throws: `LockstepError`: `groupNotHosted` if no member shares anything.

@@ -19,11 +19,11 @@ public struct CoordinationError: Error, Codable, Sendable, Hashable, CustomStrin
 
         private init(_ name: String) { description = name }
 
-        /// It was not this one's turn before the deadline. Nothing is held, and nothing waits.
+        /// The request was not granted before the deadline. It holds nothing, and no longer waits.
         public static let timedOut = Code("timedOut")
-        /// A task asks for what it holds already, and would wait for itself.
+        /// A task asks for a resource that it holds already, and would wait for itself.
         public static let reentrant = Code("reentrant")
-        /// The process was out of touch with the others for so long that they may have given away what it held.
+        /// The process was out of touch with the others for so long that they may have given away its holds.
         public static let lost = Code("lost")
         /// A party that others waited for at a barrier has gone.
         public static let broken = Code("broken")

@@ -15,14 +15,14 @@ public struct DoubleBarrier: Sendable {
         (self.coordination, key, self.parties) = (coordination, "doubleBarrier/\(name)", parties)
     }
 
-    /// Waits until all have come, runs something, and waits until all are done with it.
+    /// Waits until all parties have arrived, runs `body`, and waits until all have finished.
     ///
     /// A party that dies before all have arrived frees its place; one that dies later, throws or is cancelled is no
     /// longer awaited. The closure is cancelled like that of ``Lock/withLock(timeout:_:)``.
     ///
     /// - Parameter timeout: How long to wait for the others to come; nil for ever.
-    /// - Throws: As ``Barrier/wait(timeout:)``, ``CoordinationError/Code/full`` if as many are inside already, and what the
-    ///   closure throws.
+    /// - Throws: As ``Barrier/wait(timeout:)``; ``CoordinationError/Code/full`` if all parties are inside already; or
+    ///   the closure's error.
     public func run<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
@@ -44,7 +44,7 @@ public struct DoubleBarrier: Sendable {
 }
 
 extension Coordination {
-    /// The double barrier of a name. All who use it name the same number of tasks.
+    /// Returns the named double barrier. All callers must pass the same number of parties.
     ///
     /// - Throws: ``CoordinationError/Code/invalid`` for less than one party.
     public func doubleBarrier(_ name: String, parties: Int) throws -> DoubleBarrier {

@@ -16,7 +16,7 @@ public struct Election: Sendable {
         gate = SharedGate(coordination: coordination, key: Self.prefix + name, capacity: 1)
     }
 
-    /// Waits to be elected, in the order of the candidates, and runs something as leader.
+    /// Waits to be elected, in the order of the candidates, and runs a closure as leader.
     ///
     /// The closure is cancelled when the office is lost, no later than another may have it; when it ends, it is free. See
     /// ``Lock/withLock(timeout:_:)``.
@@ -97,13 +97,13 @@ public struct Election: Sendable {
 /// The leader of an election, and its term.
 @Wire
 public struct Leader: Codable, Sendable, Hashable {
-    /// As the candidate calls itself.
+    /// The name that the candidate gave.
     public let name: String
     /// The number of its term, which is greater than that of every leader before.
     public let term: FencingToken
 }
 
-/// How an office stands at a version.
+/// The state of an election at a version.
 @Wire
 struct Office: Codable, Sendable {
     let leader: Leader?

@@ -5,8 +5,9 @@ import Lockstep
 /// Pass the token to any external resource that is changed under a lock, and have the resource refuse a token below the
 /// greatest that it has seen. Then no former holder changes it, not even a process that was stopped in between.
 ///
-/// It also grows when all members have ended and a new cluster begins, if the clocks of its hosts are not behind the old ones: it is the
-/// time of the cluster's first turn, in microseconds, and the version of the update that gave this one.
+/// Tokens also grow when all members have ended and a new cluster begins, if its hosts' clocks are not behind the old
+/// ones. A token is the time of the cluster's first grant, in microseconds, plus the version of the update that granted
+/// it.
 @Wire
 public struct FencingToken: Codable, Sendable, Hashable, Comparable, CustomStringConvertible {
     /// The number.

@@ -1,9 +1,9 @@
-/// A turn at something, until it is given back.
+/// A hold on a shared resource, which lasts until it is released.
 ///
 /// The scoped forms, such as ``Lock/withLock(timeout:_:)``, give back by themselves, and are cancelled when the turn is
 /// lost. With a `Hold`, only the ``token`` reveals the loss, and dropping the value does not release the turn.
 public struct Hold: Sendable {
-    /// The number of this turn, for what it changes outside of the cluster.
+    /// The token that fences the holder's changes outside the cluster.
     public let token: FencingToken
     let ticket: Ticket
     private let gate: SharedGate
@@ -14,7 +14,7 @@ public struct Hold: Sendable {
 
     /// Gives it back, and returns when the next in turn may have it. The second time it does nothing.
     ///
-    /// It is done also if the task is cancelled. If the cluster does not answer, this returns when the others may have taken it
-    /// back by themselves (``Coordination/Options/grace``).
+    /// The hold is released even if the task is cancelled. If the cluster does not answer, this returns when the others
+    /// may have taken it back by themselves (``Coordination/Options/grace``).
     public func release() async { await gate.leave(ticket) }
 }

@@ -16,7 +16,7 @@ public struct Lock: Sendable {
         gate = SharedGate(coordination: coordination, key: "lock/\(name)", capacity: 1)
     }
 
-    /// Waits for the lock and runs something under it.
+    /// Waits for the lock and runs a closure under it.
     ///
     /// The closure runs as a task of its own, which begins at once. It is cancelled with the caller, and when the lock may
     /// have passed to another holder; it should end soon then.
@@ -25,8 +25,8 @@ public struct Lock: Sendable {
     ///   - timeout: How long to wait for the turn; nil for ever, but the update that asks ends after the node's `callTimeout`.
     ///   - body: Is given the token of this turn.
     /// - Throws: ``CoordinationError``: ``CoordinationError/Code/timedOut``, ``CoordinationError/Code/reentrant``, or
-    ///   ``CoordinationError/Code/lost`` if it was cancelled because of that; a `LockstepError`; `CancellationError`; or
-    ///   what the closure throws.
+    ///   ``CoordinationError/Code/lost`` if the closure was cancelled because the lock was lost; a `LockstepError`;
+    ///   `CancellationError`; or the closure's error.
     public func withLock<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value
     ) async throws -> Value {

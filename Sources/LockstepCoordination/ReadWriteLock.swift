@@ -1,7 +1,7 @@
 /// A lock that many readers have at a time, or one writer.
 ///
-/// They get it in the order in which they asked. So readers wait behind a writer that came before them, and no writer
-/// waits for ever.
+/// Tasks get the lock in the order in which they asked. So readers wait behind a writer that came before them, and no
+/// writer waits for ever.
 public struct ReadWriteLock: Sendable {
     /// More readers than this wait for each other.
     private static let readersMax = 1 << 30

@@ -4,7 +4,7 @@
 /// try await coordination.semaphore("uploads", permits: 8).withPermits(2) { try await upload(large) }
 /// ```
 ///
-/// Tasks get permits in the order in which they asked: who wants one waits behind who wants many and came before.
+/// Tasks get permits in the order in which they asked: a request for one waits behind an earlier request for many.
 public struct Semaphore: Sendable {
     private let gate: SharedGate
 
@@ -15,7 +15,7 @@ public struct Semaphore: Sendable {
         gate = SharedGate(coordination: coordination, key: "semaphore/\(name)", capacity: permits)
     }
 
-    /// Waits for permits and runs something that needs them. See ``Lock/withLock(timeout:_:)``.
+    /// Waits for permits and runs a closure that needs them. See ``Lock/withLock(timeout:_:)``.
     ///
     /// - Throws: Also ``CoordinationError/Code/differs`` if the semaphore is in use with another number of permits.
     public func withPermits<Value: Sendable>(
@@ -41,7 +41,7 @@ public struct Semaphore: Sendable {
 }
 
 extension Coordination {
-    /// The semaphore of a name. All who use it at a time name the same number of permits.
+    /// Returns the named semaphore. All concurrent users must pass the same number of permits.
     ///
     /// - Throws: ``CoordinationError/Code/invalid`` for less than one permit.
     public func semaphore(_ name: String, permits: Int) throws -> Semaphore {

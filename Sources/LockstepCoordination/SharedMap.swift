@@ -8,7 +8,7 @@ import Lockstep
 /// for try await event in settings.watch(prefix: "theme/") { print(event) }
 /// ```
 ///
-/// It is for what fits well into the memory of each member: settings, addresses, assignments.
+/// Use a map for data that fits well into the memory of each member: settings, addresses, assignments.
 public struct SharedMap<Value: Codable & Sendable>: Sendable {
     private let store: Store.Handle
     private let shelf: String
@@ -45,7 +45,7 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
 
     /// An event that a watcher receives.
     public enum Event: Sendable {
-        /// All there is: at first, and again when so many changes have come at once that some were missed.
+        /// All entries: at first, and again when so many changes have come at once that some were missed.
         case all([String: Versioned<Value>])
         /// A key has another value.
         case set(String, Versioned<Value>)
@@ -59,7 +59,7 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
         let shelf: String
         let prefix: String
 
-        /// Begins with what there is at that moment.
+        /// Returns an iterator that begins with the current contents.
         public func makeAsyncIterator() -> Iterator {
             Iterator(watch: self, changes: store.group.changes.makeAsyncIterator())
         }

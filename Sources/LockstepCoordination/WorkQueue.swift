@@ -10,8 +10,8 @@ import Synchronization
 /// ```
 ///
 /// Items are handed out in the order in which they were added, to consumers in the order in which they asked. An item
-/// whose consumer dies or is cancelled comes back to the front; one whose consumer throws waits for a while, and those behind it go on:
-/// see ``RetryPolicy``. So each is done at least once, or is among the dead.
+/// whose consumer dies or is cancelled comes back to the front; one whose consumer throws waits for a while, and later
+/// items go on: see ``RetryPolicy``. So each is done at least once, or becomes a dead item.
 public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     private let coordination: Coordination
     private let key: String
@@ -96,8 +96,8 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     /// The closure is cancelled as that of ``Lock/withLock(timeout:_:)``.
     ///
     /// - Parameter timeout: How long to wait for an item; nil for ever.
-    /// - Throws: ``CoordinationError/Code/timedOut``; ``CoordinationError/Code/lost`` if others may have been given the item
-    ///   meanwhile, or will be; a `LockstepError`; or what the closure throws.
+    /// - Throws: ``CoordinationError/Code/timedOut``; ``CoordinationError/Code/lost`` if others may have been given the
+    ///   item meanwhile, or will be; a `LockstepError`; or the closure's error.
     public func withNext<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (Item) async throws -> Value
     ) async throws -> Value {
@@ -162,7 +162,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
 
     // MARK: - Looking
 
-    /// How many items wait to be handed out. It is linearizable.
+    /// The number of items that wait to be handed out. The read is linearizable.
     public var count: Int {
         get async throws { try await coordinator.itemCount(of: key) }
     }

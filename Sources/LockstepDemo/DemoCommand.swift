@@ -37,7 +37,7 @@ protocol DemoDisplay: AnyObject {
     /// Shows the members as they are, if it is time to.
     func show(_ members: [DemoWatch])
 
-    /// Says what has happened, between two pictures.
+    /// Reports an event between two frames.
     func note(_ sentence: String)
 
     /// Shows the members a last time, and leaves the terminal as it was.

@@ -21,7 +21,7 @@ struct DemoLoad {
             group.addTask { await followViews() }
             group.addTask { try await reportProgress(of: inventory) }
             try await meter.waitForView()
-            // It waits until all members host the group, which is no part of the calls' times.
+            // Wait until all members host the group, so that the calls' times exclude that wait.
             _ = try await inventory.finished()
             try await makeCalls(to: inventory)
             try await waitForOthers(at: inventory)

@@ -45,12 +45,12 @@ struct DemoMember {
     }
 }
 
-/// How long a demonstration waits before it says that something is wrong.
+/// The timeouts of a demonstration.
 enum DemoLimits {
-    /// For all members to find each other.
+    /// The time for all members to find each other.
     static let join = Duration.seconds(20)
-    /// For the first sign of life after that, or the result after the last call.
+    /// The time for the first sign of life after joining, or for the result after the last call.
     static let answer = Duration.seconds(15)
-    /// For a member to leave, once asked to.
+    /// The time for a member to leave, once asked to.
     static let leave = Duration.seconds(5)
 }

@@ -94,7 +94,7 @@ final class DemoMeter: Sendable {
 
     private static var now: UInt64 { UInt64(lockstep_monotonic_ns()) }
 
-    /// From the first call to the last, or to now.
+    /// Returns the time from the first call to the last, or to now.
     private static func elapsed(_ figures: Figures) -> UInt64 {
         figures.start.map { (figures.stop ?? now) - $0 } ?? 0
     }

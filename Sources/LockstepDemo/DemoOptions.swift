@@ -34,7 +34,7 @@ struct DemoOptions: Equatable {
 
     /// Reads the arguments of the program.
     ///
-    /// - Throws: `ProgramExit`, after it has printed the help or what is wrong.
+    /// - Throws: `ProgramExit`, after it has printed the help or the error.
     init(_ words: some Collection<String>) throws(ProgramExit) {
         do {
             try read(words)

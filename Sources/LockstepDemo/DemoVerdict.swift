@@ -48,7 +48,7 @@ struct Comparison {
 
     init(_ results: [(name: String, result: DemoResult)]) { self.results = results }
 
-    /// How many gave a result.
+    /// The number of members that reported a result.
     var count: Int { results.count }
 
     /// True if all copies are equal and have done something.

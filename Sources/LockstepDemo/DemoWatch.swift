@@ -8,7 +8,7 @@ struct DemoWatch {
     let process: ChildProcess
     private(set) var progress: DemoProgress?
     private(set) var result: DemoResult?
-    /// How it ended while it should have run.
+    /// The member's exit status, if it ended early.
     private(set) var earlyEnd: ProcessStatus?
     /// Calls per second in each of the last reports.
     private(set) var rates: [Double] = []
@@ -35,10 +35,10 @@ struct DemoWatch {
         return names[number % names.count] + (round == 0 ? "" : "\(round + 1)")
     }
 
-    /// Reads what has come.
+    /// Reads the process's new output.
     mutating func update() {
         for line in process.newLines() { read(line) }
-        // Its last lines come before its end.
+        // Note the process's end only after its last lines are read.
         if process.isAtEnd, earlyEnd == nil { earlyEnd = process.status }
     }
 
@@ -62,7 +62,7 @@ struct DemoWatch {
 
     // MARK: - State
 
-    /// True if it runs and has its view.
+    /// True if the member runs and has its view.
     var hasBegun: Bool { progress != nil || result != nil }
 
     /// True if nothing more is expected of it.

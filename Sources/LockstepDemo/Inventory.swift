@@ -1,7 +1,7 @@
 import Distributed
 import Lockstep
 
-/// Thrown by an order that is larger than what is there.
+/// Thrown by an order that exceeds the stock.
 struct OutOfStock: Error, Codable {
     let item: String
     let missing: Int
@@ -27,7 +27,7 @@ distributed actor Inventory {
         return present - quantity
     }
 
-    /// How many there are.
+    /// Returns the quantity of an item in stock.
     @Query
     distributed func quantity(of item: String) -> Int { stock[item, default: 0] }
 

@@ -4,8 +4,8 @@
 /// - two pushes to one peer become visible there in order;
 /// - the bytes within one push have no order, except that each aligned word of 8 bytes is whole.
 ///
-/// So what a counter vouches for is pushed before it. All calls come from the one thread that owns the fabric, or, while
-/// that sleeps and if it ``isWithinHost``, from one other at a time.
+/// So data is pushed before the counter that covers it. All calls come from the one thread that owns the fabric, or,
+/// while that sleeps and if it ``isWithinHost``, from one other at a time.
 package protocol Fabric: AnyObject {
     /// My memory; I alone write it.
     var region: Region { get }
@@ -17,12 +17,12 @@ package protocol Fabric: AnyObject {
     /// order.
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int)
 
-    /// Rings a doorbell at peers, after what was pushed before on the partition: `doorbell` says what has changed, so that a turn there looks
-    /// at that alone. Peers that sleep are woken; where pushes are visible at once, only if `isNeeded` says so, which
-    /// is called after a full fence and may be skipped if no peer sleeps.
+    /// Rings a doorbell at peers, after earlier pushes on the partition: `doorbell` names the changed shard, so that a
+    /// peer's turn checks only that one. Peers that sleep are woken; where pushes are visible at once, only if
+    /// `isNeeded` says so, which is called after a full fence and may be skipped if no peer sleeps.
     ///
-    /// Where it costs a push, a doorbell does not ring for what was pushed if it was the last that rang there: the peer goes on
-    /// looking (``watchedDoorbells``).
+    /// Where ringing costs a push, new data does not ring the doorbell that rang last at that peer: the peer keeps
+    /// polling that shard (``watchedDoorbells``).
     func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool)
 
     /// Sends pending pushes without waking the peers: for peers that are known to poll.
@@ -34,21 +34,21 @@ package protocol Fabric: AnyObject {
     /// The doorbells whose data may change without another ring: the last doorbell of each peer whose doorbells cost a push.
     var watchedDoorbells: [Int] { get }
 
-    /// Says that this thread wants the core that it runs on for itself, and returns those that threads of peers on its host
-    /// have or want while they are awake.
+    /// Announces that this thread wants its current core for itself. Returns the cores that peers' threads on this host
+    /// have or want while awake.
     func coresWantedByPeers(beside core: Int) -> [Int]
 
     /// Sleeps until a peer or ``FabricWaker/wake()`` wakes this node, or the deadline passes, in nanoseconds of the
     /// monotonic clock. `hasWork` is called once more after all threads can see that this node is about to sleep.
     func park(until deadline: @autoclosure () -> Int64?, unless hasWork: () -> Bool)
 
-    /// True if every peer shares its memory with this node: then pushes are visible at once, and only those who sleep need
-    /// anything else.
+    /// True if every peer shares its memory with this node: then pushes are visible at once, and only sleeping peers
+    /// need a wake-up.
     var isWithinHost: Bool { get }
 }
 
 extension Fabric {
-    /// Nothing is kept back.
+    /// Does nothing: by default, pushes are not buffered.
     package func flush(_ peers: PeerSet) {}
 
     package var watchedDoorbells: [Int] { [] }
@@ -57,7 +57,7 @@ extension Fabric {
 
     package func coresWantedByPeers(beside core: Int) -> [Int] { [] }
 
-    /// For who has one partition.
+    /// Pushes on partition 0, for callers that have only one.
     package func push(_ range: Range<Int>, to peers: PeerSet) { push(range, to: peers, on: 0) }
 
     package func notify(_ peers: PeerSet, of doorbell: Int, wakingWhen isNeeded: () -> Bool) {
@@ -67,7 +67,7 @@ extension Fabric {
 
 /// A number below ``Doorbell/all``, agreed between the nodes, that identifies the data that has changed.
 package enum Doorbell {
-    /// Everything may have changed: look at all of it.
+    /// The doorbell that tells a reader to check every shard.
     package static let all = 1 << 16 - 1
 }
 

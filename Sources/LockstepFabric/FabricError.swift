@@ -1,6 +1,6 @@
 import Glibc
 
-/// Why a fabric could not be set up: what failed and how to mend it.
+/// An error in setting up a fabric, with its remedy.
 package struct FabricError: Error, CustomStringConvertible {
     package let description: String
     /// True if a setting of the node is the mend.

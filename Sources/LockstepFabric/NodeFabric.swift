@@ -9,8 +9,8 @@ import Synchronization
 /// write and its read, so that at least one of them sees the other. `docs/models/park-wake` has a model of this that is
 /// checked exhaustively.
 ///
-/// **Between hosts** a ``RemoteLink`` copies what is pushed into the peer's mirror, and wakes the thread there if it
-/// sleeps: it raises the word that all threads of the process do, behind what has arrived.
+/// **Between hosts** a ``RemoteLink`` copies pushed data into the peer's mirror, and wakes the thread there if it
+/// sleeps: after the data has arrived, it raises the same wake word as that process's own threads.
 package final class NodeFabric: Fabric {
     private let own: SharedMemoryRegion
     private let me: Peer
@@ -22,7 +22,7 @@ package final class NodeFabric: Fabric {
     @exclusivity(unchecked) package private(set) var watchedDoorbells: [Int] = []
     private let links = ThreadBound<[SharedMemoryLink]>([])
     private let remotes = ThreadBound<[RemotePeer]>([])
-    /// How often in a row this thread could have slept, but for a peer that had not heard of it.
+    /// The number of consecutive attempts to park that a peer had not acknowledged.
     private var unreadyLooks = 0
     /// The memory of each peer, by its index.
     private var memories = [(any PeerMemory)?](repeating: nil, count: Peer.countMax)
@@ -30,7 +30,7 @@ package final class NodeFabric: Fabric {
     /// The doorbells that this thread rings for peers on its host, in my region.
     private struct DoorbellRing {
         let channel: FabricChannel
-        /// For whom it rings: those of different numbers of pollers share partitions in different ways.
+        /// The shares that this doorbell serves: peers with different numbers of pollers divide partitions differently.
         var shares: [PartitionShare] = []
         var count: UInt64 = 0
 
@@ -50,7 +50,7 @@ package final class NodeFabric: Fabric {
         follow()
     }
 
-    /// Connects a peer. Its place may have been another's, who is disconnected.
+    /// Connects a peer, which may reuse the index of a disconnected one.
     package func connect(_ peer: Peer, _ memory: any PeerMemory) {
         add(peer, memory)
         follow()
@@ -94,7 +94,7 @@ package final class NodeFabric: Fabric {
         }
     }
 
-    /// Those to a peer that are this thread's: several if the peer has more pollers.
+    /// Returns this thread's channels to a peer: several if the peer has more pollers.
     private func channels(to memory: any PeerMemory) -> [FabricChannel] {
         memory.channels(from: own).filter { $0.thread(pollers: own.pollers) == channel }
     }
@@ -118,7 +118,7 @@ package final class NodeFabric: Fabric {
         return memory
     }
 
-    /// Throws if the kernel lacks what the fabric needs.
+    /// Throws if the kernel lacks a feature that the fabric needs.
     package static func checkKernel() throws(FabricError) {
         let result = lockstep_futex_probe()
         guard result == 0 else {
@@ -138,7 +138,7 @@ package final class NodeFabric: Fabric {
 
     /// True if a connected peer on this host lives and wants to go on, and its host has no processor for it.
     ///
-    /// It is woken first: also a clock may be late that should have ended its sleep.
+    /// The peer is woken first, because the timer that should have ended its sleep may be late too.
     package func isStarved(_ peer: Peer) -> Bool {
         precondition(channel == .membership, "only the thread for the membership holds the words of life")
         guard let link = links.value.first(where: { $0.peer == peer }) else { return false }
@@ -160,7 +160,7 @@ package final class NodeFabric: Fabric {
     }
 
     package func notify(_ peers: PeerSet, of doorbell: Int, on partition: Int, wakingWhen isNeeded: () -> Bool) {
-        // First those to whom the way is longer.
+        // Remote peers first, because they take longer to reach.
         for place in remotes.value.indices where remotes.value[place].isReached(among: peers, on: partition) {
             remotes.value[place].ring(doorbell)
         }
@@ -227,9 +227,10 @@ package final class NodeFabric: Fabric {
         waitSet.wait(until: min(deadline() ?? .max, lockstep_monotonic_ns() + nap))
     }
 
-    /// For how long a thread sleeps, in nanoseconds, whose peer has not heard of it so many times; nil for not at all.
+    /// Returns a thread's sleep time in nanoseconds, given how often its peer has not acknowledged that it parks; nil
+    /// for no sleep.
     ///
-    /// A push of that peer may not end this sleep. An answer takes some microseconds. A peer that is longer about it has no
-    /// processor, or is dead: a thread that only looked again would take the processor from the threads that are to answer.
+    /// A push of that peer may not end this sleep. An answer takes some microseconds; a slower peer has no processor,
+    /// or is dead. Polling on would take the processor from the threads that must answer.
     private static func nap(after looks: Int) -> Int64? { looks <= 64 ? nil : 10_000 << Int64(min(looks - 65, 7)) }
 }

@@ -1,9 +1,9 @@
-/// A connected peer's memory, as it is seen here, and what is known of the peer's life through it.
+/// The local view of a connected peer's memory, and of the peer's liveness.
 package protocol PeerMemory: AnyObject, Sendable {
     /// The peer's region.
     var mirror: Mirror { get }
 
-    /// How many pollers the peer has.
+    /// The peer's number of pollers.
     var pollers: Int { get }
 
     /// Whether the peer lives, as the node that has the place `peer` among the others sees it.

@@ -6,8 +6,8 @@ import Synchronization
 /// A handle to memory that the fabric owns: it is valid as long as the fabric lives. Offsets are in bytes from the
 /// start of the region and mean the same in every ``Mirror`` of it.
 ///
-/// `@unchecked Sendable`: the memory is written by the poller of the shard that an offset belongs to, and by those
-/// who have claimed a part of its ring.
+/// `@unchecked Sendable`: the memory is written by the poller of the shard that an offset belongs to, and by tasks that
+/// have claimed a part of its ring.
 @usableFromInline
 package struct Region: @unchecked Sendable {
     @usableFromInline let base: UnsafeMutableRawPointer
@@ -61,7 +61,7 @@ package struct Region: @unchecked Sendable {
         return UnsafeMutableRawBufferPointer(start: base + range.lowerBound, count: range.count)
     }
 
-    /// Takes cache lines back from those who have read them, because they are written next.
+    /// Prefetches cache lines for writing, taking them back from the cores that have read them.
     @inline(__always)
     package func fetchToWrite(_ range: Range<Int>) {
         check(range.lowerBound, range.count)

@@ -1,6 +1,6 @@
-/// How long other threads may keep a busy core from those that want it, in nanoseconds.
+/// Scheduler time slices, in nanoseconds: how long a thread may have to wait for a busy core.
 package enum TimeSlice {
-    /// For threads that move bytes: a tenth of what the kernel gives others. (A member joins, and the calls of the others pause
-    /// for a third less; shorter turns brought nothing, and throughput is the same.)
+    /// The slice of threads that move bytes: a tenth of the kernel's default. It shortens the pause of calls during a
+    /// join by a third, at equal throughput; shorter slices gained nothing.
     package static let ofMovers: Int64 = 300_000
 }

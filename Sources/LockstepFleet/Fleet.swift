@@ -4,15 +4,15 @@ import LockstepTesting
 
 /// Processes of one cluster that come and go while all of them make updates, and their parent's account of it.
 package final class Fleet {
-    /// Those that run, and may go on.
+    /// The members that run and are not due to end.
     package private(set) var members: [FleetMember] = []
-    /// Those whose process is about to end.
+    /// The members whose process is about to end.
     private var ending: [FleetMember] = []
-    /// Those that have ended, as they might: their callers' updates count all the same.
+    /// The members that have ended in a permitted way; their callers' updates still count.
     private var former: [FleetMember] = []
     /// Clients, to whose processes nothing is done.
     private var clients: [FleetMember] = []
-    /// How many have ended though nothing was done to them, in a way that is tolerated.
+    /// The number of members that ended without an injected fault, in a tolerated way.
     package private(set) var unexpectedEnds: UInt64 = 0
     private var startedEver = 0
     private let setup: Setup
@@ -25,15 +25,15 @@ package final class Fleet {
     package static let callersMax = FleetSheet.callersMax
 
     package struct Setup {
-        /// In the first view.
+        /// The number of members in the first view.
         package var members: Int
-        /// Of each member.
+        /// Each member's number of pollers.
         package var pollers = 1
         /// Tasks of each member that make updates.
         package var callers = 2
-        /// How any of them may end, though nothing was done to it.
+        /// The exit statuses tolerated from a member without an injected fault.
         package var tolerated: Set<ProcessStatus> = []
-        /// True if members also use locks, barriers, queues and what else they share.
+        /// True if members also use locks, barriers, queues and the other coordination primitives.
         package var sharesMore = false
         /// True if callers also have several updates on their way, and make queries.
         package var mixesCalls = false
@@ -74,7 +74,7 @@ package final class Fleet {
     /// Starts one more.
     package func start() throws {
         let (name, address) = ("m\(startedEver)", address(of: startedEver))
-        // A newcomer asks the members that run, and those of the first view ask each other.
+        // A newcomer asks the members that run, and members of the first view ask each other.
         let seeds = startedEver < setup.members ? firstAddresses : members.prefix(setup.members).map(\.address)
         startedEver += 1
         let words = MemberArguments.words([
@@ -136,12 +136,12 @@ package final class Fleet {
         return place
     }
 
-    /// Begins to look for the longest pause of those that end after a time.
+    /// Starts tracking the longest pause that ends after `time`.
     package func watchPauses(endingAfter time: Int64) {
         for index in members.indices { members[index].watchPauses(endingAfter: time) }
     }
 
-    /// The longest that any of those who run saw.
+    /// The longest pause that a running member saw.
     package var longestPause: UInt64 { members.map(\.longestPause).max() ?? 0 }
 
     /// The longest pause in a time in which nothing happens to them.
@@ -172,7 +172,7 @@ package final class Fleet {
 
     // MARK: - Time
 
-    /// Reads what comes until something is so.
+    /// Reads the members' output until a condition holds.
     ///
     /// - Throws: A sentence if it takes too long, or if a member ends that should not, or not so.
     package func wait(for what: String, until isSo: (Fleet) throws -> Bool) throws {
@@ -187,7 +187,7 @@ package final class Fleet {
     private func look() throws {
         if let signal = Interruption.signal { throw ProgramExit(signal: signal) }
         let ended = Set((members + ending).filter { $0.process.status != nil }.map(\.name))
-        // After that, so that the last words of those who have ended are read too.
+        // Read afterwards, to include the last output of members that have ended.
         for index in members.indices { members[index].update() }
         for index in ending.indices { ending[index].update() }
         for index in clients.indices { clients[index].update() }
@@ -234,7 +234,7 @@ package final class Fleet {
 
     // MARK: - The end
 
-    /// Lets all callers end, and compares what they know with what the replicas have.
+    /// Stops all callers, and compares their results with the replicas' state.
     package func conclude() throws -> FleetVerdict {
         for client in clients { client.process.signal(SIGUSR1) }
         try wait(for: "The end of the clients") { fleet in fleet.clients.allSatisfy { $0.process.status != nil } }

@@ -5,7 +5,7 @@ struct FleetAccount: Codable {
     private(set) var repeated: UInt64 = 0
     /// Updates that had not run when a later one of the same caller did.
     private(set) var skipped: UInt64 = 0
-    /// Of all updates, in the order in which they ran.
+    /// A digest of all updates, in the order in which they ran.
     private var digest: UInt64 = 0
 
     /// Calls that one caller has on their way at most.
@@ -17,18 +17,18 @@ struct FleetAccount: Codable {
     struct Entry: Codable {
         var sequence: UInt64 = 0
         var attempt: UInt64 = 0
-        /// Of its last updates, each in the place of its number.
+        /// The results of the caller's last updates, indexed by update number.
         fileprivate(set) var results = Array(repeating: UInt64(0), count: resultsKept)
 
-        /// Its last results, by the updates' numbers.
+        /// The caller's last results, by the updates' numbers.
         var lastResults: [(sequence: UInt64, result: UInt64)] {
             let first = sequence - min(sequence, UInt64(resultsKept)) + 1
             return sequence == 0 ? [] : (first...sequence).map { ($0, results[Int($0) % resultsKept]) }
         }
     }
 
-    /// Notes an update of a caller. A higher attempt begins again with the first update whose result the caller does not know:
-    /// that one and those behind it may have run before.
+    /// Notes an update of a caller. A higher attempt begins again with the first update whose result the caller does
+    /// not know: that one and later ones may have run before.
     ///
     /// - Returns: A digest of all updates so far. A caller that is told the right one has the result of the right place.
     mutating func note(_ sequence: UInt64, attempt: UInt64, of caller: UInt64) -> UInt64 {

@@ -13,8 +13,8 @@ package struct FleetCall: Hashable {
         case countDown, wait
         /// Counters.
         case add
-        /// Registers and maps: ``argument`` is the key, ``value`` what is put. Where it is to ``replace`` a version, that is
-        /// ``version``.
+        /// Registers and maps: ``argument`` is the key, ``value`` the value to store, and ``version`` the version that
+        /// ``replace`` expects.
         case get, put, replace
         /// Queues: ``argument`` is the item, except for ``take``, which is answered with it.
         case offer, take, finish, giveBack
@@ -24,7 +24,7 @@ package struct FleetCall: Hashable {
         case publish
     }
 
-    /// How many meet, and how often a latch is counted down.
+    /// The number of parties at a barrier, and the count of a latch.
     package static let (parties, steps) = (3, 5)
     package static let permits = 3
     /// A reader takes one of these.
@@ -32,7 +32,7 @@ package struct FleetCall: Hashable {
 
     package let part: Part
     package let action: Action
-    /// Which of its kind it is.
+    /// The number of the primitive within its kind.
     package let name: UInt64
     package var argument: UInt64 = 0
     package var value: UInt64 = 0
@@ -48,9 +48,9 @@ package struct FleetCall: Hashable {
 
 /// The answer to a call.
 package struct FleetAnswer: Hashable {
-    /// A token, a generation, a sum, what is there or was told, or the version that was put; 0 if none was.
+    /// A token, a generation, a sum, a value read or received, or the version stored; 0 if none was.
     package var output: UInt64 = 0
-    /// Of what is there.
+    /// The version of the value read.
     package var version: UInt64 = 0
 
     package init(output: UInt64 = 0, version: UInt64 = 0) { (self.output, self.version) = (output, version) }

@@ -2,8 +2,8 @@ import CLockstep
 import Glibc
 import Synchronization
 
-/// One that makes a call after the other, and tells each before it makes it: so what a member does right before it is
-/// killed is known too.
+/// A client that makes one call at a time and reports each beforehand, so that the history includes a call made just
+/// before its member is killed.
 package final class FleetClient: Sendable {
     private let id: UInt64
     private let calls = Atomic<UInt64>(0)

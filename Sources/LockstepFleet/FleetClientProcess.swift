@@ -2,8 +2,8 @@ import Glibc
 import Lockstep
 import LockstepTesting
 
-/// A client that calls the members of a fleet, in a process that ``Fleet`` has started. SIGUSR1 asks it to end with what it has
-/// begun.
+/// A client that calls the members of a fleet, in a process that ``Fleet`` has started. SIGUSR1 asks it to end after
+/// its current calls.
 package struct FleetClientProcess {
     /// The first argument of such a process.
     package static let command = "fleet-client"

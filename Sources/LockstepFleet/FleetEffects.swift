@@ -1,9 +1,9 @@
 /// The effects that the members of a fleet have done outside, for the updates that asked for them.
 struct FleetEffects {
-    /// A caller that makes queries asks for an effect after so many updates.
+    /// The number of updates per effect, for a caller that makes queries.
     static let updatesPerEffect: UInt64 = 64
 
-    /// By the version that identifies an effect.
+    /// The updates, by the version that identifies an effect.
     private var updates: [UInt64: FleetUpdate] = [:]
     private var done: Set<FleetUpdate> = []
     /// A sentence if one identity stands for two effects.

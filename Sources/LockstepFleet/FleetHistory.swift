@@ -4,10 +4,10 @@ import LockstepTesting
 /// The calls and answers of a fleet's clients, across all members.
 struct FleetHistory {
     private var calls: [Thing: [FleetRecord]] = [:]
-    /// How many calls were made.
+    /// The number of calls made.
     private(set) var count: UInt64 = 0
 
-    /// Of what is wrong.
+    /// The limit of lines in the description of a violation.
     private static let linesMax = 50
 
     private struct Thing: Hashable, Comparable {
@@ -21,7 +21,7 @@ struct FleetHistory {
 
     /// The calls that one member reported.
     struct Member {
-        /// By number, of which the upper half is the client.
+        /// The calls by number, whose upper half identifies the client.
         private var calls: [UInt64: FleetRecord] = [:]
 
         mutating func note(_ call: FleetCall, as number: UInt64, at time: UInt64) {
@@ -46,7 +46,7 @@ struct FleetHistory {
         }
     }
 
-    /// Adds what a member told.
+    /// Adds a member's reported calls.
     ///
     /// - Parameter isOut: True if the others have gone on without it.
     mutating func add(_ member: Member, process: pid_t, isOut: Bool) {
@@ -59,7 +59,7 @@ struct FleetHistory {
         }
     }
 
-    // MARK: - What is wrong
+    // MARK: - Violations
 
     /// The history's violation, as one sentence and the conflicting calls; nil if there is none.
     var flaw: String? {

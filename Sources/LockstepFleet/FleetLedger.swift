@@ -25,16 +25,16 @@ distributed actor FleetLedger {
         self.actorSystem = actorSystem
     }
 
-    /// Notes an update of a caller, who has the result of the one before.
+    /// Notes an update of a caller that has the result of the one before.
     ///
-    /// - Parameter attempt: Grows when the caller does not know what became of the update, and sends it again.
+    /// - Parameter attempt: Grows when the caller does not know the update's outcome, and sends it again.
     /// - Returns: A digest of all updates so far.
     distributed func note(_ sequence: UInt64, attempt: UInt64, of caller: UInt64) throws -> UInt64 {
         if refusesGaps, sequence > (noted.callers[caller]?.sequence ?? 0) + 1 { throw Gap() }
         return noted.note(sequence, attempt: attempt, of: caller)
     }
 
-    /// Has something done outside for an update of a caller.
+    /// Requests an external effect for a caller's update.
     distributed func askForEffect(_ sequence: UInt64, of caller: UInt64) throws {
         try perform(Effect(caller: caller, sequence: sequence))
     }

@@ -10,7 +10,7 @@ final class FleetLoad: Sendable {
     private let isMixed: Bool
     private let isOver = Atomic<Bool>(false)
 
-    /// A caller that makes queries makes one after so many updates.
+    /// The number of updates per query, for a caller that makes queries.
     private static let updatesPerQuery: UInt64 = 16
 
     /// - Parameter isMixed: Every second caller has several updates on their way, and the others also make queries. Else each awaits
@@ -37,7 +37,7 @@ final class FleetLoad: Sendable {
         }
     }
 
-    /// Lets the callers end with what they have begun.
+    /// Stops the callers once their current calls finish.
     func stop() { isOver.store(true, ordering: .relaxed) }
 
     private func call(as caller: Int, atOnce callsAtOnce: Int) async throws {

@@ -10,9 +10,9 @@ struct FleetMeetings {
     private struct Meeting {
         let generation: UInt64
         var released = 0
-        /// When the last of those came that are known to have been let go.
+        /// The latest arrival among the parties known to have been released.
         var lastCame = UInt64.min
-        /// When the first was told.
+        /// The time at which the first party was notified.
         var firstTold = UInt64.max
     }
 
@@ -66,7 +66,7 @@ struct FleetMeetings {
     /// One client's stay inside a double barrier.
     private struct Visit {
         let entered: UInt64
-        /// When it was done inside, and when it was let go.
+        /// The times at which the party finished its work, and was released.
         let (done, left): (UInt64, UInt64)
     }
 
@@ -94,7 +94,7 @@ struct FleetMeetings {
         }
     }
 
-    /// By the arrival of each.
+    /// The visits, keyed by their arrival call.
     private var visits: [FleetRecord.Place: Visit] {
         var found: [FleetRecord.Place: Visit] = [:]
         var arrivals: [Int: FleetRecord] = [:]

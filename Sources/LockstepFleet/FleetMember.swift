@@ -3,12 +3,12 @@ import LockstepTesting
 /// The parent's record of one member of its fleet.
 package struct FleetMember {
     package let name: String
-    /// Where it listens if the fleet is over TCP.
+    /// The member's address if the fleet is over TCP.
     let address: String
     package let process: ChildProcess
-    /// How it may end, which it does not by itself.
+    /// The exit statuses allowed for this member.
     package var allowedEnds: Set<ProcessStatus> = []
-    /// Nil until its callers begin.
+    /// The reader of the member's sheet; nil until its callers begin.
     package private(set) var reading: FleetReading?
     /// The last view that it has told.
     package private(set) var view: FleetView?
@@ -23,28 +23,28 @@ package struct FleetMember {
     /// The longest pause of its callers since they are watched, in nanoseconds.
     package private(set) var longestPause: UInt64 = 0
     private var watchedSince: Int64 = .max
-    /// How many results its callers had when it told its view.
+    /// The number of results that the member's callers had when it reported its view.
     private var resultsBefore: UInt64 = 0
     private let callers: Int
 
     private static let logMax = 16
-    /// With so many results in a view, what it has begun with is over.
+    /// The number of results in a view after which the member's start-up is over.
     private let resultsAtWork: UInt64
 
-    /// - Parameter sharesMore: True if its clients do more than updates, which leaves little time for those.
+    /// - Parameter sharesMore: True if its clients do more than updates, which leaves little time for updates.
     package init(name: String, address: String, process: ChildProcess, callers: Int, sharesMore: Bool) {
         (self.name, self.address, self.process, self.callers) = (name, address, process, callers)
         resultsAtWork = sharesMore ? 20 : 200
         replica = FleetVerdict.Replica(name: name)
     }
 
-    /// Reads what has come.
+    /// Reads the process's new output.
     package mutating func update() {
         for line in process.newLines() { read(line) }
         longestPause = max(longestPause, reading?.longestPause(endingAfter: watchedSince) ?? 0)
     }
 
-    /// Begins to look for the longest pause of those that end after a time.
+    /// Starts tracking the longest pause that ends after `time`.
     package mutating func watchPauses(endingAfter time: Int64) { (watchedSince, longestPause) = (time, 0) }
 
     private mutating func read(_ line: String) {
@@ -61,7 +61,7 @@ package struct FleetMember {
         }
     }
 
-    /// Of a member that has ended since it said so, there is nothing to be read.
+    /// Opens the member's sheet, which cannot be read if the member has ended since announcing it.
     private mutating func open(_ descriptor: Int32) {
         do {
             reading = try FleetReading(of: process.id, descriptor: descriptor)
@@ -93,7 +93,7 @@ package struct FleetMember {
         return Dictionary(uniqueKeysWithValues: results)
     }
 
-    /// How many queries of its callers had wrong answers.
+    /// The number of queries with wrong answers.
     var wrongAnswers: UInt64 { reading?.wrongAnswers ?? 0 }
 
     private var results: UInt64 { acknowledged.reduce(0) { $0 + $1.sequence } }
@@ -101,7 +101,7 @@ package struct FleetMember {
     /// True if its callers get results in the view that it has told last.
     package var isAtWork: Bool { view != nil && results > resultsBefore + resultsAtWork }
 
-    /// How it stands or has ended, with what it said last, for people.
+    /// The member's state or exit status, with its last output, as readable text.
     package var whereabouts: String {
         let view = view.map { "view \($0.number) of \($0.members) members" } ?? "no view"
         let state = process.status.map { "\($0)" } ?? "runs"

@@ -1,6 +1,6 @@
 /// A message from a member of a fleet to its parent.
 package enum FleetMessage: MemberMessage {
-    /// Its callers begin, and it writes down how far they get.
+    /// The member's callers begin, and record their progress in the memory of this descriptor.
     case begins(descriptor: UInt64)
     case view(FleetView)
     /// The last update that its replica ran of a caller.
@@ -9,11 +9,11 @@ package enum FleetMessage: MemberMessage {
     case result(FleetUpdate, UInt64)
     /// The member has done the effect of an update, which has this version.
     case effect(FleetUpdate, version: UInt64)
-    /// A client of what all share begins a call, by the monotonic clock.
+    /// A coordination client begins a call, at a time on the monotonic clock.
     case call(UInt64, FleetCall, time: UInt64)
-    /// It has an answer.
+    /// A coordination client receives an answer.
     case answer(UInt64, FleetAnswer, time: UInt64)
-    /// Nothing more comes.
+    /// The member's last message.
     case end(FleetEnd)
 
     package static let mark = "#lockstep-fleet"

@@ -58,7 +58,7 @@ struct FleetNews {
 }
 
 extension FleetRecord {
-    /// True if it may have been heard.
+    /// True if listeners may have seen this call's effect.
     fileprivate var isSaid: Bool {
         switch call.action {
         case .publish, .put: true

@@ -1,12 +1,12 @@
 import LockstepTesting
 
-/// A call of a client of a fleet, and what it was answered.
+/// A call of a fleet's client, with its answers.
 struct FleetRecord {
     var call: FleetCall
     var client: Int
-    /// By the monotonic clock.
+    /// The start of the call, by the monotonic clock.
     var began: UInt64
-    /// One, if the caller has it; of what is to be heard, any number.
+    /// The answers received: at most one for a call, any number for a listener.
     var answers: [(answer: FleetAnswer, time: UInt64)] = []
 
     /// Returns the operations that may have followed from this call, though no client called them.
@@ -22,7 +22,7 @@ struct FleetRecord {
         }
     }
 
-    /// True if the client has something since it was answered.
+    /// True if the answer gave the client a hold or an item.
     var givesSomething: Bool { !answers.isEmpty && (call.action == .acquire || call.action == .take) }
 
     private func unanswered(_ action: FleetCall.Action, _ argument: UInt64) -> FleetRecord {

@@ -20,15 +20,15 @@ package struct FleetSheet: Sendable {
         acknowledged(by: callersMax) + (caller * FleetAccount.resultsKept + Int(sequence) % FleetAccount.resultsKept)
             * 8
     }
-    /// How many queries had wrong answers.
+    /// The offset of the number of queries with wrong answers.
     fileprivate static let wrongAnswers = result(of: 0, by: callersMax)
     /// When the last result of any caller came.
     private static let latest = wrongAnswers + 8
-    /// How many pauses there were.
+    /// The offset of the number of pauses.
     package static let pauses = latest + 8
     /// When a pause ended; its length is in the word behind.
     package static func pause(_ number: UInt64) -> Int { pauses + 8 + Int(number % UInt64(pausesMax)) * 16 }
-    /// As regions give memory: in cache lines.
+    /// The sheet's size, rounded up to whole cache lines.
     package static let size = (pause(UInt64(pausesMax - 1)) + 16 + 63) & ~63
 
     package init() throws {
@@ -84,7 +84,7 @@ package struct FleetReading {
         }
     }
 
-    /// How many queries had wrong answers.
+    /// The number of queries with wrong answers.
     var wrongAnswers: UInt64 { memory.mirror.loadAcquiring(FleetSheet.wrongAnswers) }
 
     /// The longest of the pauses that were not read before and ended after a time: 0 if there is none.

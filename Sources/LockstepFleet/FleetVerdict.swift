@@ -3,14 +3,14 @@
 package struct FleetVerdict {
     /// Updates whose result a caller has.
     package let acknowledged: UInt64
-    /// Of those, how many some replica has not.
+    /// The number of acknowledged updates that some replica lacks.
     package let lost: UInt64
     /// Updates that ran more than once.
     package let duplicated: UInt64
-    /// Results and answers that callers were given, and that are not those of the replicas.
+    /// The number of results and answers given to callers that differ from the replicas'.
     package let wrong: UInt64
     package let isEqual: Bool
-    /// Calls of what all share that were checked.
+    /// The number of coordination calls checked.
     package let checked: UInt64
     /// The violation found in the coordination calls, if any.
     package let flaw: String?

@@ -9,7 +9,7 @@ import Logging
 package struct FleetWorker {
     /// The first argument of such a process.
     package static let command = "fleet-member"
-    /// How a member ends that the others have gone on without.
+    /// The exit status of an excluded member.
     package static let excluded = ProcessStatus.code(EX_TEMPFAIL)
     /// Bytes that one update adds to the state.
     private static let fillStep = 1 << 24
@@ -40,7 +40,7 @@ package struct FleetWorker {
 
     /// Works until the member leaves.
     ///
-    /// - Parameter makeMore: Makes what members do beside updates, if the fleet is to do more.
+    /// - Parameter makeMore: Creates the activity that members run beside updates, if any.
     package func run(
         sharing makeMore: @escaping @Sendable (Node) async throws -> (any FleetActivity)? = { _ in nil }
     ) async throws {
@@ -139,7 +139,7 @@ package struct FleetWorker {
         }
     }
 
-    /// Says what this member's replica has.
+    /// Reports the state of this member's replica.
     private func tellEnd(_ ledger: FleetLedger.Handle) async throws {
         let account = try await ledger.account()
         for (caller, entry) in account.callers {
@@ -160,12 +160,12 @@ package protocol FleetActivity: Sendable {
     /// Calls until ``stop()``, or until this member is out.
     func run() async throws
 
-    /// Notes what is told to all members, until ``conclude()``.
+    /// Records the changes published to all members, until ``conclude()``.
     func listen() async throws
 
-    /// Lets what was begun end.
+    /// Stops the activity once its current calls finish.
     func stop()
 
-    /// Ends what listens, when all members have stopped.
+    /// Ends the listeners, when all members have stopped.
     func conclude() async throws
 }

@@ -16,7 +16,7 @@ enum OpenSockets {
         option(SO_DOMAIN, of: descriptor) == AF_INET && option(SO_ACCEPTCONN, of: descriptor) == 0
     }
 
-    /// Nil for what is no socket.
+    /// Returns a socket option; nil if the descriptor is not a socket.
     private static func option(_ name: Int32, of descriptor: Int32) -> Int32? {
         var value: Int32 = 0
         var size = socklen_t(MemoryLayout<Int32>.size)

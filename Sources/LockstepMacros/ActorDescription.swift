@@ -4,7 +4,7 @@ import SwiftSyntax
 struct ActorDescription {
     /// The name as spelled, perhaps in backticks.
     let name: String
-    /// The access modifier of what the macro adds, with a space after it, or nothing.
+    /// The access modifier of generated declarations, with a trailing space; or empty.
     let access: String
     /// The release of the actor.
     let level: Int

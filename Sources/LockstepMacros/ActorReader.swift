@@ -1,7 +1,7 @@
 import SwiftDiagnostics
 import SwiftSyntax
 
-/// Reads the members of an actor and says what is wrong with them.
+/// Reads the members of an actor and diagnoses their mistakes.
 ///
 /// Invalid members are left out of the description, so that the generated code causes no further errors.
 struct ActorReader {
@@ -10,12 +10,12 @@ struct ActorReader {
     let attribute: AttributeSyntax
     private let declaration: ActorDeclSyntax
     private let surroundings: Surroundings
-    /// Where a token of the source stands.
+    /// Returns a token's source location.
     private let place: (TokenSyntax) -> SourcePlace?
     private var propertyCount = 0
     /// The level of the last migration.
     var migrated = 1
-    /// The names of the properties in snapshots, and whether they are those of earlier releases.
+    /// The names of the properties in snapshots, and whether each is from an earlier release.
     private var labels: [String: Bool] = [:]
     /// The methods so far that can exist together with the next one.
     private var named: [MethodNumber: NamedMethod] = [:]

@@ -1,5 +1,5 @@
 extension ActorDescription {
-    /// The part of the handle whose calls return what every member says.
+    /// The part of the handle whose calls return every member's result.
     var allMembers: String {
         face(
             "all", typed: "All",

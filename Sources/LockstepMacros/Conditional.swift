@@ -1,4 +1,4 @@
-/// An element of a list, or an `#if` around elements, so that what is made from the list keeps the condition.
+/// An element of a list, or an `#if` around elements, so that code generated from the list keeps the condition.
 indirect enum Conditional<Element> {
     case element(Element)
     case branches([Branch])

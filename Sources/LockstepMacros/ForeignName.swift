@@ -1,6 +1,6 @@
 import SwiftSyntax
 
-/// A name of a library in an expression, with what is done with it.
+/// A library name in an expression, and its use there.
 struct ForeignName {
     let token: TokenSyntax
     /// The call whose callee is the name itself, if it is called.

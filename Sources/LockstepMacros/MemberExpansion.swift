@@ -55,7 +55,7 @@ extension ActorDescription {
 }
 
 extension MethodDescription {
-    /// Of what is generated for a method, this has the error if its types are not `Sendable`.
+    /// The method's schema entry. The compiler reports types that are not `Sendable` here.
     fileprivate var schemaItem: [String] {
         let types = signature.map { "(\($0)).self" }
         let parameters = types.dropLast().joined(separator: ", ")

@@ -40,7 +40,7 @@ struct MethodDescription {
     let isDeprecated: Bool
     /// The level of the group from which on it may be called, if not from the first.
     let since: Int?
-    /// Where it is declared, if the compiler tells.
+    /// The method's source location, if known.
     let place: SourcePlace?
     /// The access modifier with a space after it, or nothing.
     let access: String

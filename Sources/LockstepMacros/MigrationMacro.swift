@@ -1,7 +1,7 @@
 import SwiftSyntax
 import SwiftSyntaxMacros
 
-/// Marks a function that brings what an earlier release has saved to a level.
+/// Marks a function that migrates an earlier release's saved state to a level.
 struct MigrationMacro: MarkerMacro {
     static func mistake(
         of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool

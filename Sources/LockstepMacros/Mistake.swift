@@ -1,7 +1,7 @@
 import SwiftDiagnostics
 import SwiftSyntax
 
-/// An error in the use of a macro: what is wrong, what to do, and the edit that does it where there is one.
+/// An error in the use of a macro: the problem, the remedy, and a fix-it if there is one.
 struct Mistake {
     /// The node that the error points at.
     let node: Syntax

@@ -2,7 +2,7 @@ import SwiftSyntax
 
 /// The meanings of the names in an actor's code, as far as declarations show them.
 struct NamesInScope {
-    /// The members of the actor, of which those are given that are unordered.
+    /// The actor's members by name; the value is nil unless the member is unordered.
     private(set) var members: [String: UnorderedValue?] = [:]
     private(set) var localProperties: Set<String> = []
     /// The properties that are the same on every replica.
@@ -173,7 +173,7 @@ private final class VariableFinder: SyntaxVisitor {
 
     override func visit(_ node: IdentifierPatternSyntax) -> SyntaxVisitorContinueKind {
         if node.parent?.is(PatternBindingSyntax.self) == true { return .visitChildren }
-        // `if let stock` is of the type of what it unwraps, which is not an unordered one.
+        // `if let stock` unwraps an optional, which does not count as unordered.
         add(node.identifier, nil)
         return .visitChildren
     }

@@ -6,9 +6,9 @@ struct PropertyDescription {
     let name: String
     /// The name in earlier releases, if it was another one.
     let oldName: String?
-    /// Its place among the properties, which names its value before the value is assigned.
+    /// The property's index, which names its value before the value is assigned.
     let index: Int
-    /// Where it is declared, if the compiler tells.
+    /// The property's source location, if known.
     let place: SourcePlace?
     /// True of a `let`.
     let isConstant: Bool

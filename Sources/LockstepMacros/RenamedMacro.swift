@@ -28,7 +28,7 @@ extension DeclSyntax {
         return modifiers?.contains("distributed") == true
     }
 
-    /// True of what calls or snapshots name.
+    /// True if calls or snapshots refer to the declaration by name.
     fileprivate var hasNameInReleases: Bool {
         guard let variable = self.as(VariableDeclSyntax.self) else { return isDistributed }
         let isReplicated = !variable.isComputed && !variable.modifiers.isStatic && !variable.attributes.has("Local")

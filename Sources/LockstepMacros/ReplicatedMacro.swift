@@ -3,7 +3,7 @@ import SwiftSyntax
 import SwiftSyntaxBuilder
 import SwiftSyntaxMacros
 
-/// Adds to a `distributed actor` what makes it replicated.
+/// Generates the members that make a `distributed actor` replicated.
 struct ReplicatedMacro {}
 
 extension ReplicatedMacro: MemberMacro {

@@ -25,7 +25,7 @@ extension ActorDescription {
         let level = ["try reader.check(level: \(level))"]
         let migrated = migrations.flatMap { migration in migration.lines { [$0.running] } }
         let read = properties.flatMap { property in property.lines { [$0.reading] } }
-        // Observers may change other properties, so those without observers come last.
+        // Observers may change other properties, so properties without observers come last.
         let observed = properties.flatMap { property in property.lines { $0.isObserved ? [$0.assignment] : [] } }
         let plain = properties.flatMap { property in
             property.lines { $0.isObserved || $0.isConstant ? [] : [$0.assignment] }
@@ -45,7 +45,7 @@ extension MigrationDescription {
 }
 
 extension PropertyDescription {
-    /// Of what is generated for a property, this has the error if it cannot be replicated.
+    /// The code that hashes the property. The compiler reports a type that cannot be replicated here.
     fileprivate var hashing: [String] {
         let code = "hasher.combine(self.\(name), named: \(label))"
         return place?.reporting(code) ?? [code]

@@ -1,7 +1,7 @@
 import SwiftSyntax
 import SwiftSyntaxMacros
 
-/// Where a declaration stands.
+/// The scope that encloses a declaration.
 enum Surroundings {
     case file
     case type

@@ -16,7 +16,7 @@ extension AttributeListSyntax {
             .contains { $0.isNamed("available") && $0.arguments?.description.contains("deprecated") == true }
     }
 
-    /// The attributes that mean for the caller of a handle what they mean for the caller of the method.
+    /// The method's attributes that also apply to a call through the handle.
     var carriedOver: [String] {
         let names = ["available", "discardableResult", "warn_unqualified_access", "_spi"]
         return compactMap { $0.as(AttributeSyntax.self) }

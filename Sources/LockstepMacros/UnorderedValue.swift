@@ -56,11 +56,11 @@ enum UnorderedValue {
         "forEach", "joined", "makeIterator", "map", "popFirst", "prefix", "randomElement", "reduce", "removeFirst",
         "reversed", "shuffled", "split", "startIndex", "suffix",
     ]
-    /// Those that would change a sorted copy, or for which there is none.
+    /// The members that would mutate a sorted copy, or have no equivalent on one.
     static let membersOfTheOriginal: Set = [
         "firstIndex", "makeIterator", "popFirst", "removeFirst", "startIndex",
     ]
-    /// Those whose result has the elements of the original, in its order.
+    /// The methods whose result has the elements of the original, in its order.
     static let transformations: Set = ["compactMap", "flatMap", "map"]
     /// The members whose results do not depend on the order of the elements.
     static let harmlessMembers: Set = ["allSatisfy", "contains", "count", "isEmpty", "max", "min", "sorted"]

@@ -1,8 +1,8 @@
 import SwiftSyntax
 
-/// Reads the code that every replica runs, for what would make them differ.
+/// Checks the code that every replica runs for nondeterminism.
 ///
-/// It sees the spelling alone, so that it finds the common mistakes and not all of them.
+/// The check is syntactic, so it finds the common mistakes but not all.
 struct UpdateReader {
     private(set) var mistakes: [Mistake] = []
     private let names: NamesInScope
@@ -34,7 +34,7 @@ struct UpdateReader {
         if function.attributes.has("Migration"), let body = function.body {
             return read(migration: body, declaredIn: function)
         }
-        // No update can call what is asynchronous.
+        // An update cannot call an asynchronous function.
         guard runsOnReplicas(function.modifiers), function.signature.effectSpecifiers?.asyncSpecifier == nil,
             function.body != nil
         else { return }
@@ -63,7 +63,7 @@ struct UpdateReader {
         mistakes += visitor.mistakes
     }
 
-    /// Reads what makes the initial state, for which an update's context does not exist yet.
+    /// Checks code that creates the initial state, for which an update's context does not exist yet.
     private mutating func read(initial code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol) {
         var names = names
         names.addVariables(in: declaration)
@@ -72,7 +72,7 @@ struct UpdateReader {
         mistakes += visitor.mistakes.compactMap(\.inInitialState)
     }
 
-    /// Reads what makes a replica's state of an older one, for which there is no context either.
+    /// Checks migration code, which runs without an update's context.
     private mutating func read(migration code: some SyntaxProtocol, declaredIn function: FunctionDeclSyntax) {
         var names = names
         names.addVariables(in: function)

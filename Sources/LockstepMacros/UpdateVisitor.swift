@@ -4,7 +4,7 @@ import SwiftSyntax
 final class UpdateVisitor: SyntaxVisitor {
     private(set) var mistakes: [Mistake] = []
     private let names: NamesInScope
-    /// Why the code runs on one replica, which may tell what is its own; nil if it runs on all.
+    /// The reason that the code runs on one replica, and so may use local values; nil if it runs on all.
     private let mark: String?
     private var runsOnOne: Bool { mark != nil }
 
@@ -173,7 +173,7 @@ extension FunctionCallExprSyntax {
         return ["append", "insert"].contains(name) && arguments.first?.label?.text == "contentsOf"
     }
 
-    /// True if what the call gives is used where order does not matter.
+    /// True if the call's result is used where order does not matter.
     fileprivate var isUsedInAnyOrder: Bool {
         if let access = parent?.as(MemberAccessExprSyntax.self), access.base?.id == ExprSyntax(self).id {
             return UnorderedValue.harmlessMembers.contains(access.declName.baseName.text)

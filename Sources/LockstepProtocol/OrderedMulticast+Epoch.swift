@@ -1,8 +1,8 @@
 import LockstepFabric
 
-// How an epoch ends: wedge, publish, go on delivering what all members hold, and then deliver to the trim.
+// How an epoch ends: wedge, publish, go on delivering stable messages, and then deliver to the trim.
 extension OrderedMulticast {
-    /// How much of the epoch is over.
+    /// The stage that the epoch has reached.
     enum EpochStage: Sendable {
         case running
         /// Nothing is sent or received any more.
@@ -14,7 +14,8 @@ extension OrderedMulticast {
     /// Freezes the shard, and returns how far this member has received: that never changes again. In a shard with a canary it
     /// returns how far that one got.
     ///
-    /// The host publishes once more, and delivers what becomes stable until it learns the trim; with a canary it waits for the trim.
+    /// The host publishes once more, and delivers messages that become stable until it learns the trim; with a canary
+    /// it waits for the trim.
     package mutating func wedge() -> (position: UInt64, canary: ReceivedAtWedge.Canary) {
         if let atWedge { return atWedge }
         if stage == .running { stage = .wedged }
@@ -25,8 +26,9 @@ extension OrderedMulticast {
 
     /// Makes everything below the trim deliverable, and nothing else.
     ///
-    /// - Throws: `ProtocolError.wrongTrim` if the trim does not lie between what this member has delivered and what it has received: then
-    ///   the members do not agree. Only without a total order may a member have delivered what others have not received.
+    /// - Throws: `ProtocolError.wrongTrim` if the trim is not between this member's delivered and received positions:
+    ///   then the members disagree. Only without a total order may a member have delivered messages that others have
+    ///   not received.
     package mutating func end(at trim: UInt64) throws(ProtocolError) {
         precondition(stage == .wedged, "a shard must be wedged before it ends")
         guard cursor <= trim || delivery == .senders, trim <= line.received else { throw .wrongTrim(trim) }
@@ -43,8 +45,8 @@ extension OrderedMulticast {
         stable = trim
     }
 
-    /// Reads what a wedged shard has received and not delivered, in its order. Other members may have delivered it: the trim says
-    /// how much of it counts.
+    /// Visits, in order, the messages that a wedged shard has received but not delivered. Other members may have
+    /// delivered them: the trim decides how many count.
     package func forEachUndelivered(_ body: (Message) -> Void) throws(ProtocolError) {
         var messages: [(position: UInt64, sender: Int, bytes: [UInt8])] = []
         for (place, source) in sources.enumerated() {
@@ -77,14 +79,15 @@ extension OrderedMulticast {
     /// The position below which all messages are here, stable or not. They include all that any member has delivered.
     package var received: UInt64 { line.received }
 
-    /// Everything below has been delivered here.
+    /// The position below which this member has delivered every message.
     package var delivered: UInt64 { cursor }
 
-    /// False if the trim may lie before a position of another member: the final of a shard with a canary does not cover it.
+    /// Returns false if the trim may lie before another member's position: the shard has a canary, and this member
+    /// reported a lower position at the wedge.
     package func maySkip(to position: UInt64) -> Bool { canary == nil || position <= atWedge?.position ?? .max }
 
-    /// Passes over what another member has delivered already, whose state this one has been given. By then every member
-    /// has received it.
+    /// Skips the messages already delivered by the member whose state this one was given. By then every member has
+    /// received them.
     package mutating func skip(to position: UInt64) throws(ProtocolError) {
         observe()
         let all = max(stable, position)

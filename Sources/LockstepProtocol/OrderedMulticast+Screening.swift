@@ -19,7 +19,7 @@ extension OrderedMulticast {
     /// True if rounds were filled that ``screen(_:)`` has still to read.
     var owesScreening: Bool { screened < screening.refused && stage == .running && screened < filledPrefix }
 
-    /// Shows a function the messages that ``observe()`` has found, and receives those before the first that it refuses.
+    /// Passes the messages that ``observe()`` has found to `accepts`, and receives all before the first one refused.
     ///
     /// - Parameter accepts: Is given only messages before all that it has refused.
     package mutating func screen(_ accepts: (Message) -> Bool) throws(ProtocolError) {

@@ -8,8 +8,8 @@ import Synchronization
 /// position is **stable** when every member has received all positions up to it; stable messages are delivered, in
 /// order (Derecho's SMC over an SST: Jha et al., *Derecho: Fast State Machine Replication for Cloud Services*, 2019).
 ///
-/// This is a plain value: it does no I/O, owns no thread and reads no clock. A turn of its poller is ``send(_:)``
-/// for what was committed, ``observe()``, ``publish(_:)``, and ``next()`` until it returns nil.
+/// This is a plain value: it does no I/O, owns no thread and reads no clock. A turn of its poller is ``send(_:)`` for
+/// each commit, ``observe()``, ``publish(_:)``, and ``next()`` until it returns nil.
 @usableFromInline
 package struct OrderedMulticast: ~Copyable, Sendable {
     private let inPlace = InPlace()
@@ -19,7 +19,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     private let keepsOrder: Bool
     let tag: ViewTag
     let delivery: DeliveryOrder
-    /// The number of rounds that an idle sender keeps ahead of those in use, so that no member waits for its nulls.
+    /// The number of rounds that an idle sender keeps ahead of the rounds in use, so that no member waits for its
+    /// nulls.
     private let nullWindow: UInt64
     /// A view that delivers up to here has to end.
     private let positionMax: UInt64
@@ -32,7 +33,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     var sources: [Source]
     /// True if rounds were filled that this member has not examined yet.
     private(set) var hasMoreFilled = false
-    /// The values of this node's counter row: the current ones, and those last pushed.
+    /// The values of this node's counter row: current, and as last pushed.
     var line = Counters()
     private var published = Counters()
     /// The member that runs each message before the others; nil if there is none.
@@ -55,20 +56,20 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     private var paddedBelow: UInt64 = 0
     /// Every position below is stable.
     package internal(set) var stable: UInt64 = 0
-    /// How much of the epoch is over.
+    /// The stage that the epoch has reached.
     var stage = EpochStage.running
     /// The position that this member reported as it wedged, and how it found the canary; nil before that.
     var atWedge: (position: UInt64, canary: ReceivedAtWedge.Canary)?
     /// The stability that others have been woken for.
     private var announced: UInt64 = 0
-    /// Nil if messages are read in the memory of their senders.
+    /// The copies of taken messages; nil if messages are read in the memory of their senders.
     private nonisolated(unsafe) let copies: ThreadBound<MessageCopies>.Place?
     /// Keeps ``copies``, so that taking a message counts no references.
     private nonisolated(unsafe) let copiesOwner: ThreadBound<MessageCopies>?
 
     /// A sender, and how far it has been read.
     struct Source {
-        /// Its place among the members.
+        /// The sender's index among the members.
         let member: Int
         var reader: RingReader
         /// The position of the next message in its ring, `.max` if there was none at the last look.
@@ -77,13 +78,13 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var filled: UInt64 = 0
     }
 
-    /// Another member, and what it said at the last look.
+    /// Another member, and its counters as last read.
     struct Other {
-        /// Its place among the members.
+        /// The member's index in the shard.
         let member: Int
         let mirror: Mirror
         let line: Int
-        /// Its place among the senders, nil if it does not send.
+        /// The member's index among the senders, nil if it does not send.
         let place: Int?
         var sent: UInt64 = 0
         var received: UInt64 = 0
@@ -95,7 +96,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         /// True if the member has begun another view in the same memory.
         func isGone(_ tag: ViewTag) -> Bool { hasBegun && Counter.unpack(load(CounterRow.received), tag) == nil }
 
-        /// True if it has said more since.
+        /// True if the member's counter row has changed since it was last read.
         var hasNews: Bool {
             (load(CounterRow.received) ^ received) | (load(CounterRow.sent) ^ sent)
                 | (load(CounterRow.messagesBelow) ^ messagesBelow)
@@ -156,7 +157,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     package struct Message: @unchecked Sendable {
         /// The sender's place among the members of the shard.
         @usableFromInline package let sender: Int
-        /// Its place in the total order.
+        /// The message's position in the total order.
         @usableFromInline package let position: UInt64
         /// Valid until the next ``OrderedMulticast/publish(_:)`` and until more messages are taken.
         @usableFromInline package let payload: UnsafeRawBufferPointer
@@ -169,7 +170,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     }
 
     /// - Parameters:
-    ///   - mirrors: Those of the members, in their order; this node's own is its region.
+    ///   - mirrors: The members' mirrors, in member order; this node's own is its region.
     ///   - copies: False if messages are read in the memory of their senders. A message can change while it is read then: if
     ///     this process is stopped, and left out of the view after the next.
     ///   - canary: The member that runs each message before the others. It needs the total order.
@@ -258,14 +259,14 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     // MARK: - A turn
 
-    /// True if a turn may find something here: others have pushed since ``observe()``, or the last turn left something.
+    /// True if a turn may find work: others have pushed since ``observe()``, or the last turn left some.
     package var hasNews: Bool {
         hasMoreFilled || hasStable || owesCanaryStep || owesRelease || hasFilledMore || owesScreening
             || seesNews(looks: 1)
     }
 
-    /// Looks so many times whether others have pushed since ``observe()``, and nothing else: how soon a message is seen
-    /// depends on how short this loop is.
+    /// Polls up to `looks` times whether others have pushed since ``observe()``, and nothing else: how soon a message
+    /// is seen depends on how short this loop is.
     package func seesNews(looks: Int) -> Bool {
         for _ in 0..<looks {
             for other in others where other.hasNews { return true }
@@ -278,7 +279,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         for _ in 0..<looks where others.allSatisfy(\.hasNews) { break }
     }
 
-    /// True if something may be delivered that has not been taken.
+    /// True if a deliverable position has not been taken.
     package var hasStable: Bool {
         switch delivery {
         case .total: cursor < stable && (cursor < cleared || restedAt < stable)
@@ -291,7 +292,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// True if this node has filled rounds that it has not received yet.
     private var hasFilledMore: Bool { sendingPlace.map { line.sent > sources[$0].filled } ?? false }
 
-    /// Reads what the others have pushed: fills rounds for those who speak, and raises what is received and stable.
+    /// Reads the other members' counter rows, fills rounds in use with nulls, and raises `received` and `stable`.
     package mutating func observe() {
         guard stage != .trimmed else { return }
         let (messagesBelow, received) = readLines()
@@ -304,14 +305,14 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         stable = rules.contains(.stability) ? min(received, line.received) : line.received
     }
 
-    /// Receives what this node has sent itself, without a look at the others.
+    /// Receives this node's own messages, without reading the other members' counter rows.
     package mutating func observeOwn() {
         guard stage == .running, let sendingPlace else { return }
         noteFilled(line.sent, at: sendingPlace)
         line.received = min(filledPrefix, screened)
     }
 
-    /// True if this node has sent something that was not stable at the last look: it is likely to send more.
+    /// True if this node has sent a message that was not stable when last checked: it is likely to send more.
     private var isInFlight: Bool {
         sendingPlace.map { line.messagesBelow > 0 && position(line.messagesBelow - 1, $0) >= stable } ?? false
     }
@@ -440,7 +441,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// The working state of ``take(upTo:_:)``.
     private struct Run {
-        /// How many senders there are.
+        /// The number of senders.
         let places: UInt64
         let deliverable: UInt64
         let keepsOrder: Bool
@@ -510,8 +511,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             return rounds &* speakers
         }
 
-        /// Takes so many messages of the sender at hand, or as many as its record has, and returns how many. Their indices
-        /// are `step` apart.
+        /// Takes `countMax` messages of the current sender, or as many as its record has, and returns how many. Their
+        /// indices are `step` apart.
         @inline(__always)
         mutating func take(
             _ countMax: Int, of source: inout Source, every step: Int, from first: Int,
@@ -529,7 +530,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             return count
         }
 
-        /// Notes what was taken and looks for the next message of the ring, which may be damaged.
+        /// Advances the cursor and looks for the next message of the ring, which may be damaged.
         @inline(__always)
         private mutating func look(_ source: inout Source) {
             cursor = max(cursor, position &- places &+ 1)
@@ -544,8 +545,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         }
     }
 
-    /// Writes this node's counters, and pushes what of its region has changed: the ring first, and last the line that
-    /// vouches for it.
+    /// Writes this node's counters, and pushes the changed ranges: first the ring, then the counter row that covers it.
     ///
     /// `released` alone is pushed only when it frees a good part of a ring: it travels with whatever is pushed next.
     @inline(__always)
@@ -586,9 +586,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         return true
     }
 
-    // MARK: - What a turn is made of
+    // MARK: - The steps of a turn
 
-    /// Reads the line of each other member; returns the last round in use, and what all of them have received.
+    /// Reads the other members' counter rows. Returns the end of the rounds in use, and the least received position.
     @inline(__always)
     private mutating func readLines() -> (messagesBelow: UInt64, received: UInt64) {
         var (messagesBelow, received) = (UInt64(0), UInt64.max)
@@ -610,7 +610,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         hasMoreFilled = true
     }
 
-    /// A sender that has nothing to say fills its rounds up to those in use by others, and some ahead.
+    /// Fills this sender's rounds with nulls up to `inUse`, and some further if it sent nothing in this turn.
     @inline(__always)
     private mutating func fillNulls(upTo inUse: UInt64) {
         guard let sendingPlace, rules.contains(.null) else { return }
@@ -668,7 +668,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         hasMoreFilled = false
     }
 
-    /// Everything that may be delivered has been.
+    /// Advances the counters once every deliverable message has been taken.
     @inline(__always)
     private mutating func rest() throws(ProtocolError) {
         guard stable <= positionMax else { throw .countersExhausted }
@@ -700,7 +700,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 }
 
 extension OrderedMulticast {
-    /// How far each member has received, in the order of the members: who is least holds the shard back.
+    /// Each member's received position, in member order. The member with the lowest delays delivery.
     package var receivedByMember: [UInt64] {
         var all: [UInt64] = []
         for other in others { all.append(count(other.load(CounterRow.received))) }

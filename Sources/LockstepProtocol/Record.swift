@@ -3,8 +3,8 @@ import LockstepFabric
 /// How messages lie in a ring: two words of header, then the payloads of one or more messages of one length, each at a
 /// multiple of 8 bytes, to a multiple of 16.
 ///
-/// **Long** payloads begin with a cache line each, behind padding if need be, because who writes or reads words that lie
-/// in two lines takes half as long again. Their records go on to where the next such header lies.
+/// **Long** payloads begin with a cache line each, behind padding if need be, because accessing words that span two
+/// cache lines takes half as long again. Their records go on to where the next such header lies.
 ///
 /// The first word is the round of the first message with the view tag; 0 means that nothing has been written behind
 /// the last record yet. The second is the kind, a number and a length. The messages of a record take consecutive
@@ -19,7 +19,7 @@ package enum Record {
     enum Kind: UInt64 {
         /// The payloads follow, as many as the number says.
         case messages = 1
-        /// So many bytes to step over.
+        /// A number of bytes to skip.
         case padding = 2
         /// One payload that was stepped over before. It begins a header's size behind the place that the number is.
         case late = 3
@@ -28,11 +28,11 @@ package enum Record {
     /// The longest payload for a ring: any message fits into a ring whose peers have read everything.
     package static func payloadMax(ring size: Int) -> Int { size / 4 - headerSize }
 
-    /// A few lines that are begun anew take little of a payload from this length on.
+    /// The payload length from which alignment to cache lines wastes little space.
     static let longMin = 1024
     private static let cacheLine = 64
 
-    /// From payload to payload.
+    /// The distance between payloads, in bytes.
     @inline(__always)
     static func stride(payload length: Int) -> Int {
         let unit = length < longMin ? 8 : cacheLine
@@ -43,7 +43,7 @@ package enum Record {
     @inline(__always)
     static func overhead(payload length: Int) -> Int { length < longMin ? headerSize : cacheLine }
 
-    /// Of a record with so many payloads; nothing if there are none.
+    /// Returns the size of a record with `count` payloads; 0 if there are none.
     @inline(__always)
     static func size(payload length: Int, count: Int = 1) -> Int {
         count == 0 ? 0 : overhead(payload: length) &+ (stride(payload: length) &* count &+ 15) & ~15
@@ -66,13 +66,13 @@ package enum Record {
 
 /// A record's header, read and checked.
 struct RecordHeader {
-    /// That of the first message.
+    /// The round of the first message.
     let round: UInt64
     let kind: Record.Kind
     /// Where the first payload begins, from the start of the ring; for padding, where it does not matter.
     let payload: Int
     let length: Int
-    /// How many messages it holds; none if it is padding.
+    /// The number of messages in the record; 0 for padding.
     let count: Int
 
     /// Reads the header at a place of a ring; nil if no record of this view and of a round below `sent` is there
@@ -104,7 +104,7 @@ struct RecordHeader {
         payload = start &+ Record.headerSize
     }
 
-    /// How far the next header is.
+    /// The distance to the next header, in bytes.
     @inline(__always)
     var step: Int {
         switch kind {
@@ -117,7 +117,7 @@ struct RecordHeader {
 
 /// Why a shard cannot go on in this view.
 package enum ProtocolError: Error, Hashable, CustomStringConvertible {
-    /// A peer's memory holds what no correct peer writes.
+    /// A peer's memory holds a word that no correct peer writes.
     case corruptRecord(offset: Int, word: UInt64)
     /// The view has delivered as much as its counters can count.
     case countersExhausted

@@ -2,11 +2,11 @@
 ///
 /// The holder of a claim writes only the payloads, and then commits or abandons the claim.
 package struct Claim: Hashable, Sendable {
-    /// In bytes claimed since the ring began; where that is in the ring is its remainder.
+    /// The claim's bounds, in bytes claimed since the ring began; modulo the ring's size, they are offsets.
     let start: UInt64
     let end: UInt64
     package let payloadSize: Int
-    /// How many messages.
+    /// The number of messages.
     package let count: Int
 
     @inline(__always)
@@ -17,14 +17,14 @@ package struct Claim: Hashable, Sendable {
         end = start + UInt64(Record.size(payload: payloadSize, count: count))
     }
 
-    /// Padding, or what is left of a claim whose first messages have been committed: it may only be abandoned.
+    /// Creates padding, or the rest of a claim whose first messages have been committed: it may only be abandoned.
     fileprivate init(rest: Range<UInt64>, count: Int) {
         (start, end) = (rest.lowerBound, rest.upperBound)
         self.count = count
         payloadSize = 0
     }
 
-    /// From payload to payload.
+    /// The distance between payloads, in bytes.
     package var stride: Int { Record.stride(payload: payloadSize) }
 
     /// Where one of the payloads lies in a ring.
@@ -36,13 +36,13 @@ package struct Claim: Hashable, Sendable {
         return payload..<payload + payloadSize
     }
 
-    /// From the first payload to the end of the last.
+    /// Returns the range from the first payload to the end of the last.
     package func payloads(in ring: Range<Int>) -> Range<Int> {
         let first = payload(0, in: ring).lowerBound
         return first..<first + (count - 1) * stride + payloadSize
     }
 
-    /// True if it was claimed earlier.
+    /// Returns true if this claim was made before `other`.
     package func isBefore(_ other: Claim) -> Bool { start < other.start }
 
     /// The first messages, to be committed, and the rest, to be abandoned.
@@ -58,7 +58,7 @@ package struct Commit: Sendable {
     package let claim: Claim
     package let isAbandoned: Bool
 
-    /// How many messages go into the order.
+    /// The number of messages that enter the total order.
     package var messages: Int { isAbandoned ? 0 : claim.count }
 }
 
@@ -133,7 +133,7 @@ package struct RingClaims {
         commits.append(Commit(claim: claim, isAbandoned: true))
     }
 
-    /// Exchanges an empty list for what was committed and abandoned since the last call, in that order.
+    /// Swaps an empty list for the claims committed or abandoned since the last call, oldest first.
     package mutating func take(into list: inout [Commit]) {
         precondition(list.isEmpty, "commits must be sent before more are taken")
         swap(&commits, &list)

@@ -11,7 +11,7 @@ struct RingWriter {
     private let region: Region
     private let ring: Range<Int>
     private let tag: ViewTag
-    /// Bytes that have headers, and those of them that have been published.
+    /// The counts of bytes that have headers, and of bytes published.
     private var written: UInt64 = 0
     private var published: UInt64 = 0
     /// Up to here there is no padding that a message behind it does not vouch for.
@@ -168,8 +168,8 @@ struct RingWriter {
         return lastPaddingRound + 1
     }
 
-    /// Pushes what was written since the last call, the word that says that nothing follows included: late payloads one
-    /// by one, and at most two pieces.
+    /// Pushes the bytes written since the last call, including the end marker: late payloads one by one, and at most
+    /// two pieces.
     @inline(__always)
     mutating func publish(_ push: (Range<Int>) -> Void) {
         if !lateUnpublished.isEmpty {
@@ -185,7 +185,7 @@ struct RingWriter {
         if end > ring.count { push(ring.lowerBound..<ring.lowerBound + end - ring.count) }
     }
 
-    /// Fetches the lines where a short message comes next, so that its sender does not wait for them.
+    /// Prefetches the cache lines of the next short message, so that its sender does not wait for them.
     func prepare() {
         let start = ring.lowerBound + place(written)
         region.fetchToWrite(start..<min(start + Self.preparedSize, ring.upperBound))
@@ -196,7 +196,7 @@ struct RingWriter {
 
     // MARK: - Using space again
 
-    /// Frees what all members have released, given how far that is in the total order.
+    /// Frees the ring space below `released`, the position up to which all members have released messages.
     mutating func free(released: UInt64, of sender: Int, among senders: Int) {
         func isReleased(_ round: UInt64) -> Bool { round * UInt64(senders) + UInt64(sender) < released }
         while let mark = marks.first, isReleased(mark.round) {

@@ -6,19 +6,19 @@ package struct Rules: OptionSet, Sendable {
 
     /// Deliver in the order of positions.
     package static let order = Rules(rawValue: 1 << 0)
-    /// Fill rounds with nulls for those who speak.
+    /// Fill rounds that other senders use with nulls.
     package static let null = Rules(rawValue: 1 << 1)
-    /// Deliver only what all members hold.
+    /// Deliver only messages that all members hold.
     package static let stability = Rules(rawValue: 1 << 2)
     /// Use ring bytes again only when all members have released them.
     package static let ringReuse = Rules(rawValue: 1 << 3)
-    /// Push what a counter vouches for before the counter.
+    /// Push data before the counter that covers it.
     package static let pushOrder = Rules(rawValue: 1 << 4)
     /// Give rounds in the order of commits, whatever the order of claims.
     package static let claimOrder = Rules(rawValue: 1 << 5)
     /// Take no word of another view.
     package static let viewTag = Rules(rawValue: 1 << 6)
-    /// Wake those who sleep when this node is the last to receive.
+    /// Wake sleeping peers when this node is the last to receive.
     package static let wake = Rules(rawValue: 1 << 7)
 
     /// Take a peer for heard only while it echoes my heartbeats.
@@ -29,15 +29,15 @@ package struct Rules: OptionSet, Sendable {
     package static let wedge = Rules(rawValue: 1 << 10)
     /// Accept no ballot below the one that was promised.
     package static let promise = Rules(rawValue: 1 << 11)
-    /// Propose again what was accepted in the highest ballot.
+    /// Propose again the proposal accepted in the highest ballot.
     package static let adopt = Rules(rawValue: 1 << 12)
-    /// Trim a shard at the least final of its survivors.
+    /// Trim a shard at the least position that its survivors had received at the wedge.
     package static let trim = Rules(rawValue: 1 << 13)
-    /// Take for decided what a majority accepted in the same ballot.
+    /// Decide only on a proposal that a majority accepted in the same ballot.
     package static let sameBallot = Rules(rawValue: 1 << 14)
-    /// When a view ends, drop what lies behind the trim.
+    /// When a view ends, drop the messages beyond the trim.
     package static let drop = Rules(rawValue: 1 << 15)
-    /// Keep what was decided in a view readable through the next.
+    /// Keep a view's decision readable through the next.
     package static let slots = Rules(rawValue: 1 << 16)
     /// Bring newcomers up to date before they take part.
     package static let transfer = Rules(rawValue: 1 << 17)
@@ -45,7 +45,7 @@ package struct Rules: OptionSet, Sendable {
     package static let stop = Rules(rawValue: 1 << 18)
     /// Never reduce the majority that was heard to a minority: survivors are more than half of a view.
     package static let quorum = Rules(rawValue: 1 << 19)
-    /// End a view whose channels have broken, because something that was pushed may be lost.
+    /// End a view whose channels have broken, because pushed data may be lost.
     package static let channel = Rules(rawValue: 1 << 20)
 
     /// Leave no member out before the grants to it have expired.
@@ -56,9 +56,9 @@ package struct Rules: OptionSet, Sendable {
     /// Begin no view without a member that has the state, as long as one may live.
     package static let holder = Rules(rawValue: 1 << 23)
 
-    /// Make majorities of those who vote alone.
+    /// Count only voters toward a majority.
     package static let votes = Rules(rawValue: 1 << 24)
-    /// Publish what was accepted ahead of a higher promise.
+    /// Publish an acceptance ahead of a higher promise.
     package static let ahead = Rules(rawValue: 1 << 25)
 
     /// Wait for a silent member that alone has the state of a group.
@@ -68,9 +68,9 @@ package struct Rules: OptionSet, Sendable {
 
     /// Decide nothing against the promise of a member that is dead.
     package static let deadPromise = Rules(rawValue: 1 << 28)
-    /// Propose again what a member accepted that is dead.
+    /// Propose again a proposal that a dead member accepted.
     package static let deadValue = Rules(rawValue: 1 << 29)
-    /// Keep what was accepted readable while something else is written.
+    /// Keep the accepted proposal readable while another is written.
     package static let halfWritten = Rules(rawValue: 1 << 30)
 
     /// Run a message on one member before the others.

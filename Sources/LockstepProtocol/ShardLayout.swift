@@ -21,11 +21,11 @@ package struct ShardLayout: Sendable {
     }
 
     package let tag: ViewTag
-    /// In rank order.
+    /// The members, in rank order.
     package let members: [Member]
     /// This node's place among the members.
     package let me: Int
-    /// The places of those who send, in rank order.
+    /// The member indices of the senders, in rank order.
     package let senders: [Int]
 
     package init(view number: UInt64, members: [Member], me: Int) {

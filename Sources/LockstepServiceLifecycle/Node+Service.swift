@@ -8,7 +8,7 @@ import ServiceLifecycle
 /// try await group.run()
 /// ```
 ///
-/// Services stop in the reverse order, so the node comes before those that use it.
+/// Services stop in the reverse order, so the node comes before the services that use it.
 extension Node: Service {}
 
 private final class GroupShutdown: ShutdownListener {
@@ -19,7 +19,7 @@ private final class GroupShutdown: ShutdownListener {
     }
 }
 
-/// Gives `Lockstep` what hears that a service group shuts down.
+/// Gives `Lockstep` the observer of a service group's shutdown.
 @_cdecl("lockstep_shutdown")
 public func lockstepShutdown() -> UnsafeRawPointer {
     UnsafeRawPointer(Unmanaged.passUnretained(GroupShutdown.shared).toOpaque())

@@ -20,7 +20,7 @@ package struct StabilityChecker {
 
     package init(memberCount: Int) { self.memberCount = memberCount }
 
-    /// `holds` knows what really has arrived at a member by now.
+    /// Checks a delivery. `holds` returns whether the message has really arrived at a member.
     package func note(_ delivery: SimulatedDelivery, at member: Int, holds: (Int) -> Bool) throws(Violation) {
         guard let missing = (0..<memberCount).first(where: { !holds($0) }) else { return }
         throw Violation(
@@ -31,7 +31,7 @@ package struct StabilityChecker {
 
 /// In the end everything that was sent has been delivered everywhere.
 package struct CompletenessChecker: DeliveryChecker {
-    /// How many messages have been delivered, by member and sender.
+    /// The number of delivered messages, by member and sender.
     private var counts: [[Int]]
 
     package init(memberCount: Int) {

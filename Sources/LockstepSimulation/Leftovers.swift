@@ -13,7 +13,7 @@ package struct LeftoverWriter {
         self.random = random
     }
 
-    /// Fills a member's line and ring with what a view before this one would have left there.
+    /// Fills a member's counter row and ring with data that an earlier view could have left.
     package func writeLastView(of member: ShardLayout.Member, into memory: SimulatedMemory) {
         let tag = WireWord.tag(of: group.view + 65_534)
         for offset in stride(from: 0, to: CounterRow.size, by: 8) {
@@ -28,9 +28,9 @@ package struct LeftoverWriter {
         }
     }
 
-    /// Fills a member's line and ring with noise.
+    /// Fills a member's counter row and ring with noise.
     ///
-    /// A view begins with lines that do not bear its tag; in a ring any word may, by chance.
+    /// A view begins with counter rows that do not bear its tag; in a ring any word may, by chance.
     package func writeGarbage(of member: ShardLayout.Member, into memory: SimulatedMemory) {
         let tag = WireWord.tag(of: group.view)
         for offset in stride(from: 0, to: CounterRow.size, by: 8) {
@@ -59,7 +59,7 @@ package struct LeftoverWriter {
 
 /// The words of the protocol as they lie in memory, written down a second time.
 enum WireWord {
-    /// Where a line holds the count of positions received.
+    /// The offset of `received` in a counter row.
     static let receivedOffset = 8
 
     static func tag(of view: UInt64) -> UInt64 { view % 65_535 + 1 }

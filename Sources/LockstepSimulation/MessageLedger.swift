@@ -5,13 +5,13 @@ import LockstepTesting
 package struct MessageLedger {
     private struct Entry {
         let payload: [UInt8]
-        /// How many pushes had been posted to each node, once those of this message had.
+        /// The number of pushes posted to each node, up to and including this message's.
         var postedCounts: [Int] = []
     }
 
     private let group: Int
     private var entries: [[Entry]]
-    /// How many messages of each sender have been pushed.
+    /// The number of pushed messages, by sender.
     private var pushedCounts: [Int]
 
     package init(group: Int, memberCount: Int) {
@@ -20,7 +20,7 @@ package struct MessageLedger {
         pushedCounts = Array(repeating: 0, count: memberCount)
     }
 
-    /// How many messages each member wanted to send.
+    /// The number of messages that each member wanted to send.
     package var sentCounts: [Int] { entries.map(\.count) }
 
     /// Makes a sender's next message, which says whose it is and is like no other: its number in the ledger.
@@ -41,7 +41,7 @@ package struct MessageLedger {
         pushedCounts[sender] = max(count, pushedCounts[sender])
     }
 
-    /// How many pushes of the sender a node must have got to hold a message; nil if it has not been pushed.
+    /// Returns the number of the sender's pushes that a node needs to hold a message; nil if it has not been pushed.
     package func pushesNeeded(_ sequence: Int, of sender: Int, at node: Int) -> Int? {
         sequence < pushedCounts[sender] ? entries[sender][sequence].postedCounts[node] : nil
     }

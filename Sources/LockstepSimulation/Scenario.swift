@@ -5,13 +5,13 @@ package struct Scenario: Sendable {
     package struct Group: Sendable {
         /// The nodes of the members, in rank order.
         package let nodes: [Int]
-        /// Where each member keeps its line and ring.
+        /// Where each member keeps its counter row and ring.
         package let members: [ShardLayout.Member]
         package let view: UInt64
         package let nullWindow: UInt64
         package let delivery: OrderedMulticast.DeliveryOrder
 
-        /// The places of those who send.
+        /// The member indices of the senders.
         package var senders: [Int] { members.indices.filter { !members[$0].ring.isEmpty } }
     }
 
@@ -30,11 +30,11 @@ package struct Scenario: Sendable {
         package let holdMax: Int
         /// One in so many claims is abandoned; 0 for none.
         package let abandonOneIn: Int
-        /// How many messages of one size it claims at once, at most.
+        /// The limit of messages of one size in a claim.
         package let batchMax: Int
     }
 
-    /// A node that gets no processor for a while; what is pushed to it arrives all the same.
+    /// A node that gets no processor for a while; pushes to it still arrive.
     package struct Pause: Sendable {
         package let node: Int
         package let time: Int64
@@ -46,7 +46,7 @@ package struct Scenario: Sendable {
         /// The longest delays before a turn and before each step of it.
         package let turn: Int
         package let step: Int
-        /// How many messages a shard delivers in one turn at most.
+        /// The number of messages that a shard delivers in one turn at most.
         package let deliveriesMax: Int
         package static let calm = Pace(turn: 5, step: 0, deliveriesMax: .max)
     }
@@ -70,7 +70,7 @@ package struct Scenario: Sendable {
     /// When all faults end.
     package let healTime: Int64
 
-    /// How many messages it sends, and to how many members in all.
+    /// The scenario's total numbers of messages and members.
     package var messageCount: Int { bursts.reduce(0) { $0 + $1.sizes.count } }
     package var memberCount: Int { groups.reduce(0) { $0 + $1.nodes.count } }
 }

@@ -2,7 +2,7 @@ import LockstepFabric
 
 /// A fabric of one simulated node: memory of its own, and a private copy of each peer's.
 ///
-/// It keeps the promise of ``Fabric`` and breaks everything that the promise leaves open: a push is late, and
+/// This fabric keeps the promise of ``Fabric`` and breaks everything that the promise leaves open: a push is late, and
 /// its words become visible in any order; or, on a coherent network, at once. Parking is a state: a parked node gets no
 /// turn until it is woken, so that a lost wake-up shows as a node that never continues.
 package final class SimulatedFabric: Fabric {
@@ -71,12 +71,12 @@ package final class SimulatedFabric: Fabric {
         onWake()
     }
 
-    // MARK: - What really happened
+    // MARK: - Counts for the checkers
 
-    /// How many pushes to each peer have been posted.
+    /// The number of pushes posted to each peer.
     package var postedCounts: [Int] { posted }
 
-    /// How many pushes of a peer are here, whole.
+    /// Returns the number of a peer's pushes that have arrived completely.
     package func arrivedCount(from peer: Int) -> Int { arrived[peer] }
 
     // MARK: - Arrivals

@@ -7,7 +7,7 @@ package final class SimulatedMemory {
     /// The owner of the memory, if this is not.
     private let owner: AnyObject?
 
-    /// The memory of something else.
+    /// Wraps a region that another object owns.
     init(_ region: Region, of owner: AnyObject) {
         let bytes = region.bytes(0..<region.size)
         guard let base = bytes.baseAddress else { preconditionFailure("a region has memory") }
@@ -27,7 +27,7 @@ package final class SimulatedMemory {
     package var region: Region { Region(base: base, size: size) }
     package var mirror: Mirror { Mirror(base: base, size: size) }
 
-    /// Starts as what another memory holds.
+    /// Copies the contents of another memory.
     package func copy(_ other: SimulatedMemory) {
         precondition(size == other.size, "a mirror must be as large as its region")
         base.copyMemory(from: other.base, byteCount: size)
@@ -47,7 +47,7 @@ package final class Snapshot {
 
     package var wordCount: Int { bytes.count / 8 }
 
-    /// Writes all of it.
+    /// Writes all the bytes to `memory`.
     func apply(to memory: SimulatedMemory) {
         bytes.withUnsafeBytes { memory.region.write($0, at: offset) }
     }

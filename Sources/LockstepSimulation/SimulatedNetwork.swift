@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepTesting
 
-/// The links between simulated fabrics: what is pushed arrives later, in order on each link.
+/// The links between simulated fabrics: pushes arrive later, in order on each link.
 package final class SimulatedNetwork {
     package let clock: VirtualClock
     package let random: SharedRandom
@@ -19,9 +19,9 @@ package final class SimulatedNetwork {
     package struct Delays: Sendable {
         package var least = 1
         package var most = 10
-        /// One in so many takes up to a hundred times as long; 0 for none.
+        /// One push in this many takes up to a hundred times as long; 0 for none.
         package var spikeOneIn = 0
-        /// One in so many arrives in pieces; 0 for none.
+        /// One push in this many arrives in pieces; 0 for none.
         package var tearOneIn = 0
         /// Links from these nodes take ten times as long.
         package var slowSenders: Set<Int> = []

@@ -1,21 +1,21 @@
 import LockstepFabric
 
-/// One node: a poller that takes turns over those of its shards that have changed, as the real one does, and parks
-/// when there is nothing to do.
+/// One node: a poller that takes turns over its changed shards, as the real one does, and parks when there is nothing
+/// to do.
 package final class SimulatedNode {
     let index: Int
     let fabric: SimulatedFabric
-    /// How slow it is.
+    /// The node's speed.
     var pace: Scenario.Pace
     private let world: SimulatedWorld
     private let shards: [SimulatedShard]
     private var pausedUntil: Int64 = 0
     /// The shards, by group, that the next turn has to look at.
     private var changed: Set<Int> = []
-    /// Where the turn is.
+    /// The steps of the current turn.
     private var steps: [(shard: SimulatedShard, step: SimulatedShard.Step)] = []
     private var nextStep = 0
-    /// How many messages the shard at hand has delivered in this turn.
+    /// The number of messages that the current shard has delivered in this turn.
     private var deliveryCount = 0
     private var hasWorked = false
 
@@ -83,7 +83,7 @@ package final class SimulatedNode {
         nextStep = 0
     }
 
-    /// Takes the steps of a turn, with what arrives meanwhile between them if this node is slow.
+    /// Runs the steps of a turn. If this node is slow, pushes arrive between the steps.
     private func goOn() {
         guard world.clock.now >= pausedUntil else {
             return world.clock.schedule(at: pausedUntil) { [unowned self] in goOn() }

@@ -2,11 +2,11 @@ import DequeModule
 import LockstepFabric
 import LockstepProtocol
 
-/// One member of one group: what a poller keeps for it, the steps that it takes in a turn, and the program that
-/// writes its messages.
+/// One member of one group: its state on the poller, the steps that it takes in a turn, and the program that writes its
+/// messages.
 package final class SimulatedShard {
     let group: SimulatedGroup
-    /// Its place among the members.
+    /// The member's index in the shard.
     let member: Int
     /// Runs when the program has something for the poller.
     var onCommit: () -> Void = {}
@@ -110,7 +110,7 @@ package final class SimulatedShard {
 
     // MARK: - Steps
 
-    /// Gives rounds to what was committed: how many messages that were, nil if nothing was committed or abandoned.
+    /// Assigns rounds to committed messages. Returns their number; nil if nothing was committed or abandoned.
     func send() -> Int? {
         claims.settle(multicast.takeProgress())
         claimForWaiting()
@@ -127,7 +127,7 @@ package final class SimulatedShard {
         return sentCount - before
     }
 
-    /// Looks at what has arrived and pushes what has changed: the bytes pushed, nil if there was nothing.
+    /// Observes the peers and pushes the changes. Returns the number of bytes pushed; nil if there were none.
     func publish() -> Int? {
         // As on a poller, a turn that would find nothing ends at once.
         guard hasCommitted || multicast.hasNews else { return nil }
@@ -149,7 +149,7 @@ package final class SimulatedShard {
 
     var owesRelease: Bool { multicast.owesRelease }
 
-    /// Delivers up to so many of the next messages, and returns them; none if there are none.
+    /// Delivers up to `count` of the next messages, and returns them; none if there are none.
     func deliver(
         upTo count: Int, among fabrics: [SimulatedFabric]
     ) throws(Violation) -> [SimulatedDelivery] {

@@ -37,7 +37,7 @@ package final class SimulatedWorld {
         if self.violation == nil { self.violation = violation }
     }
 
-    /// Cuts what holds itself in circles.
+    /// Breaks reference cycles.
     func dissolve() {
         clock.stop()
         network.disconnect()

@@ -19,7 +19,7 @@ package struct Simulation {
         package let violation: Violation?
         package let deliveryCount: Int
         package let eventCount: Int
-        /// In nanoseconds of virtual time.
+        /// The run's duration, in nanoseconds of virtual time.
         package let duration: Int64
         /// Empty unless asked for.
         package let trace: [String]
@@ -74,7 +74,7 @@ package struct Simulation {
         for node in world.nodes { node.start() }
     }
 
-    /// From here on nothing goes wrong any more.
+    /// Ends all faults.
     private static func heal(_ world: SimulatedWorld) {
         world.trace.note(at: world.clock.now, "all faults end")
         world.network.delays = SimulatedNetwork.Delays()
@@ -101,7 +101,7 @@ package struct Simulation {
         return nil
     }
 
-    /// How many events may follow the end of all faults: enough for every message to go round by itself.
+    /// Returns the limit of events after the end of all faults: enough for every message to go round by itself.
     private static func eventMax(_ scenario: Scenario) -> Int {
         let turnsPerMessage = 8 * scenario.nodeCount * scenario.nodeCount
         return 2_000 + scenario.messageCount * turnsPerMessage + scenario.memberCount * 100

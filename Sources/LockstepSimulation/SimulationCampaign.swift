@@ -16,7 +16,7 @@ package struct SimulationCampaign: Sendable {
 
     /// The results of a campaign.
     package struct Summary: Sendable {
-        /// How many seeds were run.
+        /// The number of seeds run.
         package var runCount = 0
         package var deliveryCount = 0
         package var eventCount = 0

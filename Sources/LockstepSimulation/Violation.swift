@@ -1,4 +1,4 @@
-/// A promise that was broken: which, by whom, and with which message.
+/// A violated guarantee, with the member and the message involved.
 package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
     /// A guarantee of the ordered multicast or the membership.
     package enum Property: String, CaseIterable, Sendable {
@@ -45,9 +45,9 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
 package struct SimulatedDelivery: Hashable, Sendable, CustomStringConvertible {
     /// The sender's place among the members.
     package let sender: Int
-    /// Its number among the sender's messages, from 0; nil if the sender never sent such bytes.
+    /// The message's number among the sender's messages, from 0; nil if the sender never sent such bytes.
     package let sequence: Int?
-    /// Its place in the total order.
+    /// The message's position in the total order.
     package let position: UInt64
 
     package init(sender: Int, sequence: Int?, position: UInt64) {
@@ -64,7 +64,7 @@ package struct SimulatedDelivery: Hashable, Sendable, CustomStringConvertible {
 
 /// Something that a group's history must keep, watched delivery by delivery.
 package protocol DeliveryChecker {
-    /// Takes note of what a member delivers next.
+    /// Records a member's next delivery.
     mutating func note(_ delivery: SimulatedDelivery, at member: Int) throws(Violation)
 }
 

@@ -5,7 +5,7 @@
 package final class VirtualClock {
     /// Nanoseconds since the start.
     private(set) package var now: Int64 = 0
-    /// How many events have run.
+    /// The number of events that have run.
     private(set) package var eventCount = 0
     private var scheduledCount = 0
     private var events = EventHeap()
@@ -34,7 +34,7 @@ package final class VirtualClock {
         return true
     }
 
-    /// Forgets what is scheduled, and with it what the actions hold.
+    /// Drops all scheduled events, and releases the objects that they retain.
     package func stop() { events = EventHeap() }
 }
 

@@ -12,8 +12,8 @@ import Logging
 /// ```
 ///
 /// - Parameters:
-///   - count: How many nodes; their names are `a`, `b` and so on, which is their rank order too.
-///   - logger: Gets what the nodes log.
+///   - count: The number of nodes; their names are `a`, `b` and so on, which is their rank order too.
+///   - logger: Receives the nodes' log messages.
 ///   - configure: Changes a node's configuration before it joins.
 ///   - body: The test; the nodes come in rank order.
 public func withCluster<Result: Sendable>(
@@ -44,7 +44,7 @@ public func withCluster<Result: Sendable>(
     }
 }
 
-/// All the nodes, or none: if one cannot join, those that have joined leave.
+/// Joins all nodes or none: if one cannot join, the others leave.
 private func join(_ configurations: [NodeConfiguration], _ logger: Logger) async throws -> [Node] {
     let outcomes: [Result<Node, any Error>] = try await concurrentMap(configurations) { configuration in
         do {

@@ -22,7 +22,7 @@ public struct DeterminismError: Error, CustomStringConvertible {
 /// - Parameters:
 ///   - make: Makes an instance.
 ///   - history: Calls the group.
-/// - Throws: ``DeterminismError`` if the replicas differ, and what `history` throws.
+/// - Throws: ``DeterminismError`` if the replicas differ, or the error of `history`.
 public func checkDeterminism<Replica: ReplicatedActor>(
     of make: @escaping @Sendable (LockstepSystem) throws -> Replica,
     _ history: (Replica.Handle) async throws -> Void
@@ -39,7 +39,7 @@ public func checkDeterminism<Replica: ReplicatedActor>(
     }
 }
 
-/// Effects outside count as done at once: what matters here is the state.
+/// Hosts the actor. External effects count as done at once, because only the state is compared.
 private func host<Replica: ReplicatedActor>(
     on node: Node, _ options: GroupOptions, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
 ) async throws -> Replica.Handle {

@@ -19,7 +19,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
         choices[pick(0...choices.count - 1)]
     }
 
-    /// True once in so many times.
+    /// Returns true with a probability of 1 in `count`.
     package mutating func oneIn(_ count: Int) -> Bool { pick(1...count) == 1 }
 
     package mutating func shuffled<Element>(_ elements: [Element]) -> [Element] {

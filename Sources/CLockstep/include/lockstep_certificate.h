@@ -6,7 +6,7 @@
 
 // X.509 certificates, made by the system's libcrypto (OpenSSL 1.1 or 3), which is opened at run time.
 
-// 0: libcrypto can be used. -ENOENT: it is not installed; -ENOSYS: it lacks what is needed.
+// 0: libcrypto can be used. -ENOENT: it is not installed; -ENOSYS: it lacks a required function.
 int lockstep_crypto_load(void);
 
 struct lockstep_certificate {

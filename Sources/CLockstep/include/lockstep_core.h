@@ -29,14 +29,14 @@ int lockstep_core_current(void);
 // Claims a core: a descriptor that holds the claim until it is closed, also by the end of the process, whatever
 // ends it. -EADDRINUSE: the core is already claimed.
 //
-// The claim is an abstract address, and those belong to a network namespace: two containers may both claim one core.
-// Each then sees that the kernel interrupts it for the other.
+// The claim is an abstract address, which belongs to a network namespace: two containers may both claim one core. Each
+// then detects that the other preempts it.
 int lockstep_core_claim(int core);
 
 // Returns how often the kernel has preempted the calling thread.
 int64_t lockstep_involuntary_switches(void);
 
-// For how long in all the calling thread was ready to run while others had its core. -errno: the kernel does not tell.
+// Returns the total time that the calling thread was runnable but waited for its core; -errno if unknown.
 int64_t lockstep_core_lost_ns(void);
 
 // How long the calling thread may run before others have their turn, if it does not sleep first: the shorter that is, the

@@ -3,7 +3,8 @@
 
 #include <stddef.h>
 
-// How many cases a Swift type has, given its metadata: 0 if it is no enum. With `payloads`, those that carry values.
+// Returns the number of cases of a Swift type, given its metadata; 0 if it is not an enum. `payloads` receives the
+// number of cases with associated values.
 size_t lockstep_enum_case_count(const void *type, size_t *payloads);
 
 #endif

@@ -45,7 +45,7 @@ pid_t lockstep_life_holder(uint32_t word);
 // go the kernel does not know of other robust mutexes that it holds. -ENOSYS, -EPERM: the kernel does not offer it.
 int lockstep_life_begin(struct lockstep_life *life);
 
-// Says that the thread leaves, and wakes who waits. -EPERM: another thread holds the words.
+// Marks the thread as having left, and wakes the waiters. -EPERM: another thread holds the words.
 int lockstep_life_end(struct lockstep_life *life);
 
 #endif

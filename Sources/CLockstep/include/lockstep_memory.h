@@ -17,7 +17,7 @@ int lockstep_mirror_map(int descriptor, size_t size, const void **base);
 // Maps zeroed memory of this process alone, which takes room only where it is written.
 int lockstep_memory_map(size_t size, void **base);
 
-// Copies words to an aligned place, each whole: who reads one there gets all of it, or all of what was there before.
+// Copies words to an aligned address, each atomically: a reader sees a word's old or new value, never a mix.
 void lockstep_store_words(void *to, const void *from, size_t words);
 
 // Prefetches the cache line of an address for writing: the core that last used the line gives it up now, and not while
@@ -42,7 +42,7 @@ void lockstep_interrupt_access(uint32_t accesses, lockstep_interruption then, vo
 // Interrupts the calling thread no more. Returns how many accesses were left until then.
 uint32_t lockstep_end_interruption(void);
 
-// How many threads are to be interrupted: 0 outside simulations.
+// The number of threads to interrupt; 0 outside simulations.
 extern int lockstep_interruptions;
 
 void lockstep_count_access(void);

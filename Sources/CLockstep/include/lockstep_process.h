@@ -14,7 +14,7 @@ int64_t lockstep_monotonic_coarse_ns(void);
 // The clock that people set, in nanoseconds since the beginning of 1970.
 int64_t lockstep_realtime_ns(void);
 
-// Sets what all these clocks show to the calling thread, for a simulation. 0: the time again.
+// Sets the time of all these clocks for the calling thread, in a simulation. 0 restores the real time.
 void lockstep_simulate_time(int64_t nanoseconds);
 
 bool lockstep_time_is_simulated(void);

@@ -5,8 +5,8 @@
 
 // librdmacm, which is opened at run time: it asks the network which way leads to a port of another host.
 
-// 0: it can be used. -ENOTSUP: built without the header rdma/rdma_cma.h; -ENOENT: it is not installed; -ENOSYS: it lacks what
-// is needed.
+// 0: librdmacm can be used. -ENOTSUP: built without the header rdma/rdma_cma.h; -ENOENT: it is not installed; -ENOSYS:
+// it lacks a required function.
 int lockstep_rdmacm_load(void);
 
 struct lockstep_rdmacm_route {

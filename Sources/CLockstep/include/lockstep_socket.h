@@ -30,7 +30,7 @@ ssize_t lockstep_receive(int socket, void *bytes, size_t capacity, int *descript
 // The user and process at the other end of a connection.
 int lockstep_peer(int socket, uid_t *user, pid_t *process);
 
-// A pair of connected descriptors: writing to the second wakes who polls the first.
+// A pair of connected descriptors: writing to the second wakes a thread that polls the first.
 int lockstep_wake_pair(int *reader, int *writer);
 
 // A set of descriptors of which the kernel tells which have something.

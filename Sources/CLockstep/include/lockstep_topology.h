@@ -5,8 +5,8 @@
 
 #include "lockstep_core.h"
 
-// NUMA nodes are found with libnuma, which is opened at run time. -ENOTSUP: built without the header numa.h;
-// -ENOENT: libnuma is not installed; -ENOSYS: it lacks what is needed. Then there is one node.
+// NUMA nodes are found with libnuma, which is opened at run time. -ENOTSUP: built without the header numa.h; -ENOENT:
+// libnuma is not installed; -ENOSYS: it lacks a required function. Then there is one node.
 int lockstep_numa_load(void);
 
 // The number of NUMA nodes with memory; 1 where there is no NUMA.

@@ -15,8 +15,8 @@ struct ibv_mr;
 struct ibv_pd;
 struct ibv_qp;
 
-// Must have returned 0 before any other function is called. -ENOTSUP: built without the header infiniband/verbs.h; -ENOENT:
-// libibverbs is not installed; -ENOSYS: it lacks what is needed.
+// Must have returned 0 before any other function is called. -ENOTSUP: built without the header infiniband/verbs.h;
+// -ENOENT: libibverbs is not installed; -ENOSYS: it lacks a required function.
 int lockstep_verbs_load(void);
 
 #pragma clang attribute push(__attribute__((weak)), apply_to = function)
@@ -28,11 +28,11 @@ void lockstep_verbs_close(struct ibv_context *context);
 struct lockstep_verbs_port {
     int is_active;
     int is_ethernet;
-    // Its writes may be placed in another order than they were sent in: iWARP.
+    // Nonzero if the device may place writes out of order: iWARP.
     int is_unordered;
     // Bytes that one packet carries.
     uint32_t mtu;
-    // Its address in an InfiniBand subnet.
+    // The port's address in an InfiniBand subnet.
     uint16_t lid;
     // Limits of the device.
     uint32_t queue_depth_max, completions_max;
@@ -96,7 +96,7 @@ struct lockstep_verbs_path {
     uint8_t gid[16];
     uint16_t lid;
     int is_ethernet;
-    // Of both ports, the less.
+    // The smaller MTU of the two ports.
     uint32_t mtu;
     uint32_t number;
     // The first packet's number, which both ends must know.
@@ -117,7 +117,7 @@ enum lockstep_verbs_flags {
     LOCKSTEP_VERBS_INLINE = 1,
     // A completion tells when it is done, and with it all before it.
     LOCKSTEP_VERBS_SIGNALLED = 2,
-    // It also uses up a receive request at the other end, which gives a completion there.
+    // The write also uses up a receive request at the other end, which gives a completion there.
     LOCKSTEP_VERBS_WAKING = 4,
 };
 

@@ -112,7 +112,7 @@ struct Bench {
                 sequence += UInt64(count)
                 tally.messages += UInt64(count)
             }
-            // The poller sends what was posted.
+            // Let the poller send the posted messages.
             await Task.yield()
         }
         try await sendMark()

@@ -4,15 +4,15 @@ import LockstepFleet
 
 /// Where the benchmark's own words lie, at the same place in the region of every member.
 struct BenchmarkMemory: Sendable {
-    /// Each has a cache line of its own, and the one beside it, which processors like to fetch with it.
+    /// The benchmark's words. Each has two cache lines, because processors prefetch the adjacent one.
     enum Word: Int, CaseIterable {
-        /// How many parts this member has come to, and how many it has begun.
+        /// The number of parts that this member has reached, and has begun.
         case arrived, started
         /// The bare ring of the first member.
         case ringStart, ringSize, written, consumed, ended
         /// The token, and how often it came back.
         case token, echo
-        /// The plain connection to the first member, and the sum of what it has sent.
+        /// The plain connection to the first member, and the sum of the data that it has sent.
         case streamPort, writtenSum
 
         static let stride = 128
@@ -47,7 +47,7 @@ struct BenchmarkMemory: Sendable {
 extension Node {
     /// Does a part of a measurement on the poller, which does nothing else meanwhile.
     ///
-    /// - Throws: A sentence if a member is gone, or what the part throws.
+    /// - Throws: An error if a member is gone, or the error of `body`.
     func runOnPoller<Value: Sendable>(
         with memory: BenchmarkMemory, _ body: @escaping @Sendable (BenchmarkWords, View) throws -> Value
     ) async throws -> Value {
@@ -91,7 +91,7 @@ struct BenchmarkWords {
         (0..<memory.count).allSatisfy { get(word, of: $0) >= value }
     }
 
-    /// Wakes those of the peers that sleep.
+    /// Wakes each of `peers` that sleeps.
     func wake(_ peers: PeerSet) { fabric.notify(peers, of: Doorbell.all) { true } }
 
     /// Sleeps until a condition holds; the member that makes it true wakes this one.

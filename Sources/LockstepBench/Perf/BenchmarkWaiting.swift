@@ -1,10 +1,10 @@
 import Glibc
 
-/// How long a member looks for what another does before it sleeps.
+/// Ways for a member to wait for another: polling, yielding and sleeping.
 extension BenchmarkWords {
     private static let looksPerYield = 64
 
-    /// Looks all the time, and now and then lets others run, who may make it so where processors are few.
+    /// Polls a condition, and yields now and then so that other members can run when processors are few.
     func look(until isSo: () -> Bool) {
         while true {
             for _ in 0..<Self.looksPerYield where isSo() { return }
@@ -12,10 +12,10 @@ extension BenchmarkWords {
         }
     }
 
-    /// Lets others run a few times, and sleeps only if that has not made it so.
+    /// Yields a few times, and sleeps only if the condition still does not hold.
     ///
-    /// That was the fastest of what was tried where much follows each other: a bare loop starves the others where
-    /// processes outnumber processors, and to sleep at once halves the rate there.
+    /// This measured fastest under sustained traffic: when processes outnumber processors, spinning starves the other
+    /// members, and sleeping at once halves the rate.
     func yieldThenSleep(until isSo: () -> Bool) {
         for _ in 0..<Self.yieldsBeforeSleep {
             if isSo() { return }

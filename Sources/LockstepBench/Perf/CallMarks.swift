@@ -2,7 +2,7 @@ import Synchronization
 
 /// Counts the last calls of callers as this process's replica runs them, and tells when all have come.
 ///
-/// It is no part of the actor's state, where the time would differ between replicas.
+/// The marks are not part of the actor's state, where the time would differ between replicas.
 final class CallMarks: Sendable {
     static let shared = CallMarks()
 
@@ -17,10 +17,10 @@ final class CallMarks: Sendable {
 
     private init() { (ends, ended) = AsyncStream.makeStream(of: Void.self) }
 
-    /// Expects so many.
+    /// Sets the number of marks to expect.
     func begin(_ marks: Int) { state.withLock { $0.missing = marks } }
 
-    /// When the last one came.
+    /// The time of the last mark.
     var end: Moment { state.withLock { $0.end } }
 
     /// Notes one.

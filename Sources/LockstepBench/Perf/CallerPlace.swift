@@ -13,6 +13,6 @@ enum CallerPlace: String, ExpressibleByArgument, CaseIterable {
     /// Returns the executor that a node's calling tasks prefer.
     func executor(of node: Node) -> (any TaskExecutor)? { self == .poller ? node.executor : nil }
 
-    /// For headings.
+    /// The description in a report's heading.
     var note: String { self == .poller ? "on the poller" : "from tasks" }
 }

@@ -28,7 +28,7 @@ struct CallsMember: AsyncParsableCommand {
 }
 
 extension CallsSetup {
-    /// Does one member's part, and says after each round, and at the end, what it has found.
+    /// Runs one member's part, and reports its results after each round and at the end.
     func measure(with node: Node, _ say: @escaping PerfSaying) async throws {
         try await Task(executorPreference: caller.executor(of: node)) { try await goThrough(node, say) }.value
     }

@@ -7,7 +7,7 @@ struct CallsReport {
     private let figures: MulticastReport
     private let limits: LimitFigures
 
-    /// Takes the messages of each member, and throws if not every one has executed what was called.
+    /// Builds the report from each member's messages. Throws unless every member has executed every call.
     init(_ setup: CallsSetup, _ members: [[PerfMessage]], names: [String]? = nil) throws {
         self.setup = setup
         figures = try MulticastReport(
@@ -24,7 +24,7 @@ struct CallsReport {
 
     var callsPerSecond: Double { figures.messagesPerSecond }
 
-    /// Of all members together, for one call.
+    /// The CPU time per call, summed over all members.
     var cpuNanosecondsPerCall: Double { figures.cpuNanosecondsPerMessage }
 
     /// The latency of an awaited call, with no other caller.

@@ -4,7 +4,7 @@ import ArgumentParser
 enum CallMode: String, ExpressibleByArgument, CaseIterable {
     /// Many are on their way at once.
     case pipelined
-    /// Each waits for the result of the one before.
+    /// Each call waits for the result of the previous one.
     case awaited
 }
 
@@ -17,10 +17,10 @@ struct CallsSetup: Equatable {
     var seconds: Double
     var pollers = 1
     var fabric = PerfFabric.sharedMemory
-    /// True to see what ``GroupOptions/usesCanary`` costs.
+    /// True to measure the cost of ``GroupOptions/usesCanary``.
     var usesCanary = false
 
-    /// For a member's command line.
+    /// The setup as a member's command-line arguments.
     var arguments: [String] {
         [
             "--callers", "\(callers)", "--mode", mode.rawValue, "--caller", caller.rawValue, "--seconds", "\(seconds)",

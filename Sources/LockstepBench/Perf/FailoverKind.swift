@@ -15,7 +15,7 @@ enum FailoverKind: String, ExpressibleByArgument, CaseIterable {
     case join
     case freeze
 
-    /// Lets it happen. Returns the longest pause of those to whom nothing happened, in nanoseconds.
+    /// Runs one trial. Returns the longest pause of the unaffected members, in nanoseconds.
     func tryOnce(with fleet: Fleet, number: Int) throws -> UInt64 {
         let victims = (0..<victimCount(among: fleet.members.count)).map { _ in dismissOne(of: fleet, number: number) }
         fleet.watchPauses(endingAfter: lockstep_monotonic_ns())

@@ -5,9 +5,9 @@ struct FailoverReport {
     let kind: FailoverKind
     let members: Int
     let stateBytes: Int
-    /// Of each trial, in nanoseconds.
+    /// The longest pause of each trial, in nanoseconds.
     let pauses: [UInt64]
-    /// Of the tenth of a second before each trial, in which nothing happened, in nanoseconds.
+    /// The longest pause in the undisturbed tenth of a second before each trial, in nanoseconds.
     let quiet: [UInt64]
     let verdict: FleetVerdict
 

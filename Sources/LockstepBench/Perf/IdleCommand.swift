@@ -1,7 +1,7 @@
 import ArgumentParser
 import LockstepFleet
 
-/// Measures what nodes cost that have nothing to do.
+/// Measures the cost of idle nodes.
 struct IdleCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "idle",

@@ -16,12 +16,12 @@ struct MemberOptions: ParsableArguments {
     @Option var fabric = PerfFabric.sharedMemory
     /// The folder with this member's certificate.
     @Option var credentials: String?
-    /// For how long a member may be silent, in milliseconds, unless what is usual for its fabric will do.
+    /// The time that a member may be silent, in milliseconds; nil for the fabric's default.
     @Option var failureTimeout: Int?
-    /// How many pollers the member has.
+    /// The member's number of pollers.
     @Option var pollers = 1
 
-    /// Joins the others; those that the first view is for, unless it shall be for fewer.
+    /// Joins the cluster. The first view waits for all members, unless `expecting` gives a smaller number.
     func join(regionBytes: Int, logLevel: Logger.Level = .warning, expecting: Int? = nil) async throws -> Node {
         // Without a parent, the output of a member has no reader.
         guard lockstep_die_with_parent(parent) == 0 else { throw ProgramExit.failure }
@@ -45,6 +45,6 @@ struct MemberOptions: ParsableArguments {
 }
 
 extension NodeAddress: ExpressibleByArgument {
-    /// Reads what stands on a command line.
+    /// Parses a command-line argument.
     public init?(argument: String) { self.init(argument) }
 }

@@ -29,9 +29,9 @@ struct MulticastMember: AsyncParsableCommand {
 }
 
 extension MulticastSetup {
-    /// Does one member's part, and says after each round, and at the end, what it has found.
+    /// Runs one member's part, and reports its results after each round and at the end.
     func measure(with node: Node, _ say: @escaping PerfSaying) async throws {
-        // On the poller's thread, so that what is sent needs no other.
+        // On the poller's thread, so that sending involves no other thread.
         let task = Task(executorPreference: node.executor) {
             let memory = try await BenchmarkMemory(node, ringBytes: ringBytes)
             var bench = try await Bench(node, memory, self)

@@ -1,4 +1,4 @@
-/// When what is measured. The parts take turns, several times, so that a machine that becomes slower or faster
+/// The schedule of a measurement. The parts take turns, several times, so that a machine that becomes slower or faster
 /// changes all of them alike.
 struct MulticastPlan {
     /// Rounds that count; one before them, a fifth as long, warms up.

@@ -15,19 +15,19 @@ extension MulticastReport {
 
     private var peers: Double { Double(setup.members - 1) }
 
-    /// Of all members together, when messages are sent as fast as they can be; nil over other fabrics.
+    /// The write cost of all members together at the full message rate; nil over other fabrics.
     var writeCost: WriteCost? {
         setup.fabric == .verbs ? WriteCost(sentWrites, Double(messages) * peers) : nil
     }
 
-    /// Of the sender of an awaited message, and of each of the others.
+    /// The write cost of an awaited message, at its sender and at each other member.
     var awaitedWriteCost: (sender: WriteCost, other: WriteCost)? {
         guard setup.fabric == .verbs else { return nil }
         let times = Double(latency.count) * peers
         return (WriteCost(awaitedWrites.first, times), WriteCost(awaitedWrites.others, times * peers))
     }
 
-    /// For people.
+    /// The write costs as rows of the text report.
     var writeRows: [(name: String, figures: String)] {
         guard let cost = writeCost, let awaited = awaitedWriteCost else { return [] }
         let many =
@@ -37,7 +37,7 @@ extension MulticastReport {
         return [("RDMA", "\(many) a message and peer"), ("RDMA, awaited", "\(one), a message and peer")]
     }
 
-    /// For programs.
+    /// The write costs as JSON.
     var writeJSON: JSONText {
         guard let cost = writeCost, let awaited = awaitedWriteCost else { return .null }
         return .object([

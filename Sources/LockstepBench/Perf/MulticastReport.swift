@@ -12,7 +12,7 @@ struct MulticastReport {
     /// One round, of all members together.
     fileprivate struct Round {
         var messages: UInt64
-        /// Of the member that took longest.
+        /// The time of the slowest member.
         var nanoseconds: UInt64
         var processorNanoseconds: UInt64
         var ringMessages: UInt64
@@ -20,7 +20,7 @@ struct MulticastReport {
         var writes: WriteFigures
     }
 
-    /// Takes the messages of each member, and throws if not every one has received what was sent.
+    /// Builds the report from each member's messages. Throws unless every member has received all data sent.
     init(
         _ setup: MulticastSetup, _ members: [[PerfMessage]], names: [String]? = nil,
         subjects: RoundCheck.Subjects = .init()
@@ -54,12 +54,12 @@ struct MulticastReport {
 
     var bytesPerSecond: Double { messagesPerSecond * Double(setup.size) }
 
-    /// Of all members together, for one message.
+    /// The CPU time per message, summed over all members.
     var cpuNanosecondsPerMessage: Double {
         Double(rounds.reduce(0) { $0 + $1.processorNanoseconds }) / Double(max(1, messages))
     }
 
-    /// Nothing with a single member, which has no peer, and where no memory is shared.
+    /// The bare ring's message rate; nil with a single member, or without shared memory.
     var ringLimitMessagesPerSecond: Double? {
         setup.members > 1 && setup.fabric == .sharedMemory ? rawMessagesPerSecond : nil
     }
@@ -69,7 +69,7 @@ struct MulticastReport {
         setup.members > 1 && setup.fabric.isStream ? rawMessagesPerSecond * Double(setup.size) : nil
     }
 
-    /// To how much of that the multicast comes, of which every byte goes to each of the others.
+    /// The multicast's share of the plain stream's bandwidth, counting each byte once for each receiver.
     var streamLimitRatio: Double? {
         streamLimitBytesPerSecond.map { bytesPerSecond * Double(setup.members - 1) / max(1, $0) }
     }
@@ -88,7 +88,7 @@ struct MulticastReport {
     /// Messages a second in each round.
     var roundRates: [Double] { rounds.map { rate($0.messages, $0.nanoseconds) } }
 
-    /// Of the bare ring.
+    /// The message rate of the bare ring in each round.
     var roundRingRates: [Double] { rounds.map { rate($0.ringMessages, $0.ringNanoseconds) } }
 
     /// The RDMA operations of all members for the messages of all rounds.
@@ -119,9 +119,9 @@ extension MulticastReport.Round {
     }
 }
 
-/// Whether all members have received what was sent in a round, and nothing else.
+/// Checks that all members have received exactly the messages sent in a round.
 struct RoundCheck {
-    /// How a sentence names what was counted.
+    /// The names of the counts in error messages.
     struct Subjects {
         var messages = "received"
         var ring = "In the bare ring"

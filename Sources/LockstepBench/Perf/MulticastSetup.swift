@@ -12,7 +12,7 @@ struct MulticastSetup: Equatable {
     /// True if messages are sent one by one, as calls are, and not many together.
     var areSingle = false
 
-    /// For a member's command line.
+    /// The setup as a member's command-line arguments.
     var arguments: [String] {
         [
             "--senders", "\(senders)", "--size", "\(size)", "--seconds", "\(seconds)", "--groups", "\(groups)",

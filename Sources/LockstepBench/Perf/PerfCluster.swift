@@ -43,7 +43,7 @@ final class PerfCluster {
 
     deinit { end() }
 
-    /// How the members are called, by their number.
+    /// Returns the members' names, by number.
     static func names(count: Int) -> [String] { (0..<count).map { "m\($0)" } }
 
     /// Goes through a plan with members, and shows how far they are: the messages of each. They may be silent for as long
@@ -122,6 +122,6 @@ struct PerfFindings {
 
     init(names: [String], _ messages: [[PerfMessage]]) { (self.names, self.messages) = (names, messages) }
 
-    /// Of members that a parent has started.
+    /// Creates the findings of members that a parent has started.
     init(_ messages: [[PerfMessage]]) { self.init(names: PerfCluster.names(count: messages.count), messages) }
 }

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// Measures hosts: how fast writes and messages are, and what waiting costs.
+/// Measures hosts: the speed of writes and messages, and the cost of waiting.
 package struct PerfCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "perf",
@@ -18,15 +18,15 @@ package struct PerfCommand: ParsableCommand {
     package init() {}
 }
 
-/// How long a measurement waits before it says that something is wrong.
+/// The timeouts of a measurement.
 enum PerfLimits {
-    /// For all members to find each other.
+    /// The time for all members to find each other.
     static let join = Duration.seconds(20)
     /// The time for members to find each other when they are started by hand, one host after another.
     static let joinByHand = Duration.seconds(300)
-    /// For the next report of any member, beyond the time that it measures.
+    /// The time for the next report of any member, beyond the time that it measures.
     static let answer = Duration.seconds(60)
-    /// For a member to end, once it is told to.
+    /// The time for a member to end, once it is told to.
     static let leave = Duration.seconds(5)
     /// The longest measurement: a day.
     static let secondsMax = 86_400.0

@@ -9,7 +9,7 @@ package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
     case tcp
     /// TCP with TLS.
     case tls
-    /// By the RDMA devices of this host: the members take turns with them.
+    /// RDMA, with this host's devices assigned to the members in turn.
     case verbs
 
     static let help = ArgumentHelp(
@@ -47,7 +47,7 @@ package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
         }
     }
 
-    /// For the heading of a report.
+    /// The description in a report's heading.
     var note: String {
         switch self {
         case .sharedMemory: ""

@@ -1,17 +1,17 @@
 import Lockstep
 import LockstepFleet
 
-/// How a member says what it has found out: to the parent that has started it, or to the other members.
+/// Reports a member's result to its parent process, or to the other members.
 typealias PerfSaying = @Sendable (PerfMessage) -> Void
 
 extension MemberOptions {
-    /// Says what was found out, and stays for the others until the parent ends this process.
+    /// Reports a result, and stays in the cluster until the parent ends this process.
     func stay(saying message: PerfMessage) async throws {
         say(message)
         try await stay()
     }
 
-    /// Says something that was found out.
+    /// Reports a result on standard output.
     var say: PerfSaying { { Terminal.writeLine($0.line) } }
 
     /// Stays for the others until the parent ends this process.

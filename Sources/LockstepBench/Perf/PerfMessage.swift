@@ -54,9 +54,9 @@ struct RoundFigures: Equatable {
     var received = Tally()
     var nanoseconds: UInt64 = 0
     var processorNanoseconds: UInt64 = 0
-    /// Messages in the bare ring: what its writer wrote, or a reader read.
+    /// The messages that this member wrote to the bare ring, or read from it.
     var ring = Tally()
-    /// Of the writer, until all had read; 0 elsewhere.
+    /// The writer's time until all readers had finished; 0 at other members.
     var ringNanoseconds: UInt64 = 0
     /// The hash of the replica's state after the round; 0 where there is none.
     var state: UInt64 = 0
@@ -115,7 +115,7 @@ struct LimitFigures: Equatable {
     var writes = WriteFigures()
 }
 
-/// The times of something, in nanoseconds.
+/// The percentiles of measured times, in nanoseconds.
 struct Percentiles: Equatable {
     var count: UInt64 = 0
     var p50: UInt64 = 0
@@ -146,6 +146,6 @@ struct TransferFigures: Equatable {
     var nanoseconds: UInt64 = 0
     /// How long it took, right before, to fill as much memory that was not in use.
     var memoryNanoseconds: UInt64 = 0
-    /// How many trials will follow.
+    /// The number of remaining trials.
     var left: UInt64 = 0
 }

@@ -2,7 +2,7 @@ import Glibc
 import Lockstep
 import LockstepFleet
 
-/// A plain TCP socket, for what the fabric is compared with. It blocks.
+/// A plain, blocking TCP socket: the baseline for the fabric.
 struct PlainSocket: ~Copyable {
     private let descriptor: Int32
 
@@ -32,7 +32,7 @@ struct PlainSocket: ~Copyable {
         PlainSocket(try check(socket(address.family, Int32(SOCK_STREAM.rawValue), 0), "socket", at: place))
     }
 
-    /// Where it listens.
+    /// Returns the socket's local port.
     func port() throws -> UInt16 {
         guard let port = SocketAddress(ofSocket: descriptor)?.numeric?.port else {
             throw ProgramFailure("A socket of this host has no port.")
@@ -40,12 +40,12 @@ struct PlainSocket: ~Copyable {
         return UInt16(port)
     }
 
-    /// Waits for one who calls.
+    /// Waits for a connection, and accepts it.
     func accepted() throws -> PlainSocket {
         PlainSocket(try Self.check(accept(descriptor, nil, nil), "accept"))
     }
 
-    /// Sends all of it.
+    /// Sends all the bytes.
     func send(_ bytes: UnsafeRawBufferPointer) throws {
         var rest = bytes
         while !rest.isEmpty {

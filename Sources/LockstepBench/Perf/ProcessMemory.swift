@@ -4,7 +4,7 @@ import Glibc
 struct ProcessMemory {
     /// All that is in memory now, code included.
     let residentBytes: UInt64
-    /// The part that is not mapped from files: what it has allocated, and the rings that it has touched.
+    /// The memory that is not mapped from files: the process's allocations, and the rings that it has touched.
     let ownBytes: UInt64
 
     /// Reads the lines of `/proc/self/status`.

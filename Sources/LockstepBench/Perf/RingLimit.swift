@@ -4,12 +4,12 @@ import LockstepFabric
 
 /// How fast a bare ring is between these processes: the first member fills it, the others read it.
 ///
-/// No order, no agreement, no headers: messages of one size, one counter of what was written and one of what each
-/// reader has consumed. Counters move an eighth of the ring at a time.
+/// No order, no agreement, no headers: messages of one size, one counter for the writer and one for each reader.
+/// Counters move an eighth of the ring at a time.
 struct RingLimit {
     private let words: BenchmarkWords
     private let messageSize: Int
-    /// From message to message: whole words, so that none crosses a cache line.
+    /// The distance between messages: whole words, so that none crosses a cache line.
     private let stride: Int
     private let start: Int
     /// Messages that the ring holds.
@@ -77,7 +77,7 @@ struct RingLimit {
         let first = words.get(.consumed, of: words.memory.rank)
         var consumed = first
         while true {
-            // In this order: what was written before the end is seen with the end.
+            // Load the end mark first: if it is set, the count loaded next is complete.
             let isOver = writer.loadAcquiring(endedWord) >= part
             let written = writer.loadAcquiring(writtenWord)
             if consumed == written {

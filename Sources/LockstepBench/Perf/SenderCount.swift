@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// How many of the members send: the first by rank.
+/// The number of members that send, from the lowest rank.
 enum SenderCount: Equatable, ExpressibleByArgument {
     case all
     case first(Int)
@@ -15,7 +15,7 @@ enum SenderCount: Equatable, ExpressibleByArgument {
         }
     }
 
-    /// As a number.
+    /// Returns the number of senders among `members` members.
     func count(of members: Int) -> Int {
         switch self {
         case .all: members

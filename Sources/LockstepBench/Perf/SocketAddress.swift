@@ -51,7 +51,7 @@ struct SocketAddress {
         return NodeAddress(Self.text(host), port: number)
     }
 
-    /// Calls something of the system's with the address.
+    /// Calls `body` with the address in the form that system calls take.
     func withPointer<Result>(_ body: (UnsafePointer<sockaddr>?, socklen_t) throws -> Result) rethrows -> Result {
         try bytes.withUnsafeBytes { bytes in
             try body(bytes.assumingMemoryBound(to: sockaddr.self).baseAddress, socklen_t(bytes.count))

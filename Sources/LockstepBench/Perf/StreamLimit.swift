@@ -1,8 +1,7 @@
 import CLockstep
 import Lockstep
 
-/// How fast one plain TCP connection is between the members: the first member fills what it sends, the second reads
-/// and adds up what comes.
+/// Measures one plain TCP connection: the first member fills and sends buffers, the second reads and sums them.
 struct StreamLimit {
     private let words: BenchmarkWords
     private let messageSize: Int
@@ -26,7 +25,7 @@ struct StreamLimit {
         case 0: return try write(part, nanoseconds)
         case 1: return (try read(part), 0)
         default:
-            // It has no part in it, and takes the writer's word.
+            // This member takes no part, and uses the writer's result.
             words.startTogether(part)
             words.sleep { words.get(.ended, of: 0) >= part }
             return (Tally(messages: words.get(.written, of: 0), sum: words.get(.writtenSum, of: 0)), 0)

@@ -19,7 +19,7 @@ struct TransferMember: AsyncParsableCommand {
     @Option var trials: Int
 
     private static let group = GroupID("payload")
-    /// The state is made in so many updates.
+    /// The number of updates that build the state.
     private static let steps = 64
 
     func run() async throws {
@@ -93,7 +93,7 @@ enum TransferShape: String, ExpressibleByArgument, CaseIterable {
     case bytes
     case map
 
-    /// How many elements make a state of so many bytes.
+    /// Returns the number of elements in a state of `bytes` bytes.
     func count(of bytes: Int) -> Int {
         switch self {
         case .bytes: bytes

@@ -10,7 +10,7 @@ struct WakeLimit {
 
     /// Passes the token around for a time.
     func run(part: UInt64, nanoseconds: Int64, into histogram: LatencyHistogram) -> LatencyHistogram {
-        // The token is never what it was in another part.
+        // Tokens never repeat across parts.
         let first = part << 32
         guard words.memory.rank == 0 else {
             answer(first: first)

@@ -16,15 +16,15 @@ final class FleetShares: FleetActivity {
     private let clientsEver = Atomic<UInt64>(0)
     /// Behind this nothing comes.
     private let lastMessage = Atomic<UInt64>(0)
-    /// For longer than what a silent member held is kept.
+    /// The time to drain the queue: longer than a silent member keeps its holds.
     private let drainTime: Duration
 
     /// Clients of one member, for each part.
     private static let clients = 2
-    /// In nanoseconds.
+    /// The length of a round, in nanoseconds.
     private static let round: Int64 = 250_000_000
     private static let keysOfRound: UInt64 = 3
-    /// Those who meet need others, who may be in the next round.
+    /// The limit on waiting for other parties, which may be in the next round.
     private static let patience = Duration.milliseconds(300)
     /// The transient errors expected by clients that meet at a barrier or are stopped.
     private static let passing: Set<CoordinationError.Code> = [.lost, .broken, .full]
@@ -52,7 +52,7 @@ final class FleetShares: FleetActivity {
         }
     }
 
-    /// Lets the clients end with what they have begun.
+    /// Stops the clients once their current calls finish.
     func stop() { isOver.store(true, ordering: .relaxed) }
 
     private func newClient() -> FleetClient { FleetClient(id: clientsEver.add(1, ordering: .relaxed).newValue) }
@@ -156,7 +156,7 @@ final class FleetShares: FleetActivity {
             do {
                 return FleetAnswer(output: try await barrier.wait(timeout: Self.patience))
             } catch let error as CoordinationError where error.code == .broken {
-                // That says for certain that it was not let go.
+                // This error proves that the party was not released.
                 return FleetAnswer()
             }
         }
@@ -280,7 +280,7 @@ final class FleetShares: FleetActivity {
         }
     }
 
-    /// Hears what is published and put until the last of it, or until this member is out.
+    /// Records published messages and stored values until the last one, or until this member is excluded.
     func listen() async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { _ = try await self.ending(of: self.hearNews) }
@@ -321,8 +321,7 @@ final class FleetShares: FleetActivity {
 
     // MARK: - The end
 
-    /// Does what is left in the queue, and lets those who listen hear the last message and value. No other client of the
-    /// fleet uses anything any more.
+    /// Drains the queue, and sends listeners the last message and value. All other clients must have stopped.
     func conclude() async throws {
         let client = newClient()
         drain: while true {

@@ -3,7 +3,7 @@ import Glibc
 import LockstepFleet
 import LockstepTesting
 
-/// Lets real processes come to grief for a long time, and checks that no update does.
+/// Injects faults into real processes for a long time, and checks that no update is lost or repeated.
 package struct SoakCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "soak",

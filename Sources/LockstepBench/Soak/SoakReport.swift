@@ -3,7 +3,7 @@ import LockstepFleet
 /// The results of a soak.
 struct SoakReport {
     let members: Int
-    /// Of the first cluster.
+    /// The seed of the first cluster.
     let seed: UInt64
     /// Other options of the soak, as they are written.
     let options: String
@@ -13,9 +13,9 @@ struct SoakReport {
     private(set) var acknowledged: UInt64 = 0
     private(set) var lost: UInt64 = 0
     private(set) var duplicated: UInt64 = 0
-    /// Results and answers that were not those of the replicas.
+    /// The number of results and answers given to callers that differ from the replicas'.
     private(set) var wrong: UInt64 = 0
-    /// Calls of locks, barriers, queues and what else members share.
+    /// The number of coordination calls checked.
     private(set) var checked: UInt64 = 0
     /// The violation found in the last cluster, if any.
     private(set) var violation: String?
@@ -42,7 +42,7 @@ struct SoakReport {
         (self.violation, self.story) = (violation, story)
     }
 
-    // MARK: - What is printed
+    // MARK: - Output
 
     var json: JSONText {
         .object([

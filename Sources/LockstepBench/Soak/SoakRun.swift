@@ -24,7 +24,7 @@ final class SoakRun {
                 mixesCalls: true, clients: Self.clients, isOverTCP: isOverTCP, usesCanary: usesCanary))
     }
 
-    /// Lets events happen for a time, and then compares the replicas with what the callers know.
+    /// Injects events for a time, and then compares the replicas with the callers' results.
     func run(until end: ContinuousClock.Instant, _ onNews: (SoakCounts) -> Void) throws -> FleetVerdict {
         try fleet.settle()
         repeat {
@@ -67,7 +67,7 @@ final class SoakRun {
     private func tell(_ line: String) { story = (story + [line]).suffix(Self.storyMax) }
 }
 
-/// How much has happened in a soak.
+/// The counts of events in a soak.
 struct SoakCounts: Equatable {
     var kills: UInt64 = 0
     var stops: UInt64 = 0
@@ -96,7 +96,7 @@ struct SoakCounts: Equatable {
         )
     }
 
-    /// For people, as the middle of a sentence.
+    /// The counts as a phrase for use within a sentence.
     var text: String {
         let cuts = cuts > 0 ? ", \(cuts.grouped) cuts" : ""
         let stops = "\(stops.grouped) stops\(cuts)"

@@ -2,7 +2,7 @@ import LockstepTesting
 
 /// Events that hit the members of a fleet at about the same time, drawn from a seed.
 struct SoakWave: Equatable {
-    /// In the order in which it happens.
+    /// The steps, in chronological order.
     let steps: [Step]
 
     struct Step: Equatable {
@@ -24,7 +24,8 @@ struct SoakWave: Equatable {
     private static let eventsMax = 4
     /// Within this time everything begins, so that much of it happens while a view changes.
     private static let spread = 0...40
-    /// Of a stop, in milliseconds: for less or more than what the others wait for a member, and for long enough to be replaced.
+    /// The lengths of a stop, in milliseconds: below the failure timeout, above it, and long enough for the member to
+    /// be replaced.
     private static let (shortStop, longStop, longestStop) = (5...60, 150...500, 500...5000)
 
     /// Draws for a fleet of so many members, all at work, which shall have about `wanted`.
@@ -57,8 +58,8 @@ struct SoakWave: Equatable {
         self.steps = steps.sorted { $0.start < $1.start }
     }
 
-    /// True if the members that are not away are a majority of those that live, even of a view with newcomers that are of no help
-    /// yet. On one host those who have been killed do not count.
+    /// Returns true if the members that are not away are a majority of the live ones, even in a view whose newcomers
+    /// cannot help yet. On one host, killed members do not count.
     private static func hasMajority(_ living: Int, away: Int, joining: Int) -> Bool {
         2 * (living - away) > living + joining
     }

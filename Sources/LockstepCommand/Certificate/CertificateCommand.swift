@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// Makes what nodes of several hosts need for TLS.
+/// Creates the certificates and keys for TLS between hosts.
 struct CertificateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certificate",

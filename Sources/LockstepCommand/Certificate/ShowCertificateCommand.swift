@@ -4,7 +4,7 @@ import Lockstep
 import LockstepCertificates
 import LockstepFleet
 
-/// Says for whom certificates are, and until when.
+/// Prints the subjects and expiry dates of certificates.
 struct ShowCertificateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",

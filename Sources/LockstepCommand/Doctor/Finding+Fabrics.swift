@@ -2,7 +2,7 @@ import LockstepBench
 import LockstepFabric
 import LockstepFleet
 
-/// Whether two processes of this host can speak with each other, over each fabric that it has.
+/// Checks that two processes of this host can communicate over each fabric that it has.
 extension Finding {
     /// Takes about a second for each fabric.
     ///

@@ -23,7 +23,7 @@ extension Finding {
             )
     }
 
-    /// - Parameter count: Those that this process may use.
+    /// - Parameter count: The number of cores that this process may use.
     static func cores(_ count: Int) -> Finding {
         count > 1
             ? .good(

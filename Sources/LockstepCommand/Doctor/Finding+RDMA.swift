@@ -39,7 +39,7 @@ extension Finding {
         }
     }
 
-    /// The port, its addresses with the one to use, and what is between it and its best.
+    /// Returns findings on a port: its addresses, the one to use, and settings that limit its performance.
     static func findings(on port: RDMAPort, root: String) -> [Finding] {
         let name = "\(port.device):\(port.number)"
         let what = "\(name) is \(port.linkLayer.rawValue), \(port.rate)"

@@ -33,7 +33,7 @@ struct Finding: Equatable {
     static func warning(_ fact: String, mend: String) -> Finding { Finding(grade: .warning, fact: fact, mend: mend) }
     static func bad(_ fact: String, mend: String) -> Finding { Finding(grade: .bad, fact: fact, mend: mend) }
 
-    /// The finding and, below it, what to do.
+    /// The finding and, below it, the remedy.
     var text: String {
         let word = grade.word.rightPadded(to: 4)
         let line = "\(Terminal.hasColor ? grade.style(word) : word)  \(fact)\n"

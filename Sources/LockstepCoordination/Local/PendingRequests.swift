@@ -1,7 +1,8 @@
 import Lockstep
 import Synchronization
 
-/// The requests of this process that wait for their turn. From the first one on it reads what the coordinator publishes.
+/// The requests of this process that wait for their turn. The first request starts a reader of the coordinator's
+/// changes.
 final class PendingRequests: Sendable {
     private let group: Group<Coordinator>
     private let executor: (any TaskExecutor)?
@@ -34,7 +35,7 @@ final class PendingRequests: Sendable {
         return (ticket, turn)
     }
 
-    /// Reads what is published from now on, if it does not already.
+    /// Starts reading the coordinator's changes, unless already started.
     func beginReading() {
         let changes = state.withLock { state -> Changes<Coordinator>? in
             defer { state.isReading = true }

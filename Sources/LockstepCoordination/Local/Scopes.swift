@@ -3,7 +3,7 @@ import Synchronization
 
 /// The tasks that run under this process's holds. All are cancelled when the holds may have passed to another process.
 final class Scopes: Sendable {
-    /// For how long this process may be out of touch: less than the others wait with what belongs to who is silent.
+    /// The time that this process may be out of touch: less than the cluster keeps a silent process's holds.
     private let patience: Duration
     private let timeSinceLeaseExpired: @Sendable () -> Duration
     private let state = Mutex(State())
@@ -11,7 +11,7 @@ final class Scopes: Sendable {
     fileprivate struct State {
         var cancellations: [UInt64: @Sendable () -> Void] = [:]
         var isWatching = false
-        /// How many bodies run, also those that were cancelled.
+        /// The number of running bodies, including cancelled ones.
         var runningCount = 0
         var hasEnded = false
     }
@@ -20,14 +20,14 @@ final class Scopes: Sendable {
         (self.patience, self.timeSinceLeaseExpired) = (patience, timeSinceLeaseExpired)
     }
 
-    /// Runs something for as long as this process holds a ticket.
+    /// Runs a closure for as long as this process holds a ticket.
     ///
     /// - Throws: The error of `body`, or ``CoordinationError/Code/lost`` if the hold may have passed to another
     ///   process. In that case `body` was cancelled, unless it had ended.
     func run<Value: Sendable>(
         _ ticket: Ticket, of key: String, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
-        // It begins on this thread at once, and can be cancelled without its caller.
+        // The task begins on this thread at once, and can be cancelled without its caller.
         let task = Task.immediate { try await body() }
         begin(ticket, task.cancel)
         let outcome = await withTaskCancellationHandler {
@@ -59,7 +59,7 @@ final class Scopes: Sendable {
         return isKnown && !isLost
     }
 
-    /// True if what this process holds may be another's by now.
+    /// True if this process's holds may have passed to another process.
     var isLost: Bool { timeSinceLeaseExpired() >= patience }
 
     /// True if no view can exist without this process.
@@ -70,7 +70,7 @@ final class Scopes: Sendable {
         while case let left = patience - timeSinceLeaseExpired(), left > .zero { try await sleep(for: left) }
     }
 
-    /// Looks whether this process is in touch, as long as something runs.
+    /// Checks that this process is in touch with the cluster, while any body runs.
     private func watch() async throws {
         while !state.withLock({ $0.stopsWatching() }) {
             let left = patience - timeSinceLeaseExpired()
@@ -101,7 +101,7 @@ final class Scopes: Sendable {
 }
 
 extension Scopes.State {
-    /// True if nothing runs: who begins next watches.
+    /// Returns true if no body runs; the next body to begin then restarts the watch.
     fileprivate mutating func stopsWatching() -> Bool {
         isWatching = !cancellations.isEmpty
         return !isWatching

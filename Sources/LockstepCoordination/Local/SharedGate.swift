@@ -30,7 +30,7 @@ struct SharedGate: Sendable {
         await coordination.giveBack { try await coordinator.leave(key, ticket: ticket) }
     }
 
-    /// Waits for a turn, and runs something during it.
+    /// Waits for a turn, and runs a closure during it.
     ///
     /// - Parameter isExclusive: True if a task that has a turn must not ask for another.
     func during<Value: Sendable>(

@@ -1,4 +1,4 @@
-/// Those who go through a double barrier: they begin together, and end together.
+/// The parties of a double barrier, which begin together and end together.
 struct Assembly: Codable, Sendable, Equatable {
     let parties: Int
     /// True from when all have come.
@@ -25,7 +25,7 @@ struct Assembly: Codable, Sendable, Equatable {
         return takeLeaving()
     }
 
-    /// Some have gone, who are waited for no longer.
+    /// Removes parties that have gone, so that the others no longer wait for them.
     mutating func remove(where isGone: (Party) -> Bool) -> [Party] {
         inside.removeAll(where: isGone)
         leaving.removeAll(where: isGone)

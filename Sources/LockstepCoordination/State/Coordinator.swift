@@ -5,7 +5,7 @@ import Lockstep
 @Replicated
 distributed actor Coordinator: ViewAware, ClientAware {
     enum Change: Codable, Sendable, Equatable {
-        /// These have what they waited for, under a token.
+        /// These requests are granted, with a fencing token.
         case admitted([Ticket], token: UInt64)
         /// These requests have failed: a party that they waited for has gone.
         case broken([Ticket])
@@ -13,10 +13,10 @@ distributed actor Coordinator: ViewAware, ClientAware {
         case leads(office: String, Leader?)
     }
 
-    /// For how long what a silent member holds is kept for it: see ``Coordination/Options/grace``.
+    /// The time that a silent member keeps its holds: see ``Coordination/Options/grace``.
     private let grace: Duration
-    /// A token is this and a version: the time of the first token, in microseconds. So the tokens of a new cluster are greater than
-    /// those of all that had its name before.
+    /// The time of the first token, in microseconds. A token is this base plus a version, so a new cluster's tokens
+    /// exceed the tokens of earlier clusters of the same name.
     private var tokenBase: UInt64 = 0
     private var gates: [String: Gate] = [:]
     private var gatherings: [String: Gathering] = [:]
@@ -44,7 +44,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return admit(key, except: ticket) ? token : nil
     }
 
-    /// That of a turn which this update gives.
+    /// The token for a grant made by the current update.
     private var token: UInt64 { tokenBase + context.version }
 
     /// Withdraws a ticket's claim, whether held or waiting.
@@ -53,7 +53,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         _ = admit(key)
     }
 
-    /// Lets in who comes next, and tells them. True if the one was among them who is told otherwise.
+    /// Admits the next requests and notifies them, except `asking`. Returns true if `asking` was admitted.
     private func admit(_ key: String, except asking: Ticket? = nil) -> Bool {
         if tokenBase == 0 { tokenBase = UInt64(max(context.now.nanoseconds, 0)) / 1000 }
         let admitted = gates[key]?.admit(token: token).map(\.party) ?? []
@@ -64,13 +64,13 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return others.count < admitted.count
     }
 
-    /// How many hold something, and how many wait for it.
+    /// Returns the numbers of holders and waiters at a gate.
     @Query
     distributed func occupancy(at key: String) -> Occupancy {
         Occupancy(holders: gates[key]?.holds.count ?? 0, waiting: gates[key]?.waitingCount ?? 0)
     }
 
-    /// How many wait at a barrier.
+    /// Returns the number of parties that wait at a barrier.
     @Query
     distributed func arrivals(at key: String) -> Int { gatherings[key]?.arrived.count ?? 0 }
 
@@ -84,7 +84,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     // MARK: - Offices
 
     private func tellLeader(of office: String) {
-        // It is asked after each change of the gate, and not all of them are changes of the holder.
+        // This runs after each change of the gate, including changes that keep the holder.
         let leader = holder(of: office)
         guard leader == nil || leader?.term.value == token else { return }
         publish(.leads(office: office, leader))
@@ -173,7 +173,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return open(key, except: ticket)
     }
 
-    /// Tells those who have waited long enough, but for the one that asks, which gets the version.
+    /// Notifies the waiters whose goal is reached, except `asking`, for which the version is returned.
     @discardableResult
     private func open(_ key: String, except asking: Ticket? = nil) -> UInt64? {
         let passing = latches[key]?.open() ?? []
@@ -285,7 +285,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         if let queue = queues[key], queue.isIdle, queue.dead.isEmpty { queues[key] = nil }
     }
 
-    /// Tells those who get an item, but for the one that asks, whose item is returned.
+    /// Notifies the consumers that get an item, except `asking`, whose item is returned.
     private func handOut(_ key: String, except asking: Ticket? = nil) -> UInt64? {
         let handed = queues[key]?.handOut() ?? []
         for one in handed where one.party.ticket != asking {
@@ -312,7 +312,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// A client knows when its session may have ended: see ``Group/timeSinceLeaseExpired``.
     func sessionEnded(_ session: SessionKey) { takeBack(from: [.client(session)]) }
 
-    /// Takes back everything that members hold and wait for who fell silent.
+    /// Removes all holds and waiting requests of members that fell silent.
     distributed func release(_ members: [UInt64]) { takeBack(from: members.map { .member($0) }) }
 
     private func takeBack(from owners: [Owner]) {

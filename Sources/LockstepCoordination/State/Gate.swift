@@ -7,7 +7,7 @@ struct Gate: Codable, Sendable, Equatable {
     /// A party's request for capacity, admitted or waiting.
     struct Claim: Codable, Sendable, Equatable {
         let party: Party
-        /// How much of the capacity it takes.
+        /// The share of the capacity that the claim takes.
         let weight: Int
         /// The name under which other processes see the claim, if it needs one.
         let label: String?
@@ -35,7 +35,7 @@ struct Gate: Codable, Sendable, Equatable {
     /// Appends a claim to the queue.
     mutating func add(_ claim: Claim) { waiting.append(claim) }
 
-    /// Lets in who comes next, as long as there is room, and returns them.
+    /// Admits waiting claims in order while there is room, and returns them.
     mutating func admit(token: UInt64) -> [Claim] {
         var admitted: [Claim] = []
         while let next = waiting.first, next.weight <= capacity - used {
@@ -70,7 +70,7 @@ struct Gate: Codable, Sendable, Equatable {
     }
 }
 
-/// How many hold something, and how many wait for it.
+/// The numbers of holders and waiters at a gate.
 struct Occupancy: Codable, Sendable, Equatable {
     let holders: Int
     let waiting: Int

@@ -1,7 +1,7 @@
-/// Those who wait at a barrier for each other.
+/// The parties that wait at a barrier.
 struct Gathering: Codable, Sendable, Equatable {
     let parties: Int
-    /// True if all who wait are turned away when one of them goes; false if its place is free again.
+    /// True if all waiting parties fail when one of them goes; false if its place becomes free.
     let breaks: Bool
     private(set) var arrived: [Party] = []
 
@@ -12,7 +12,7 @@ struct Gathering: Codable, Sendable, Equatable {
 
     mutating func add(_ party: Party) { arrived.append(party) }
 
-    /// Some have gone; returns whom they leave behind in vain.
+    /// Removes parties that have gone, and returns the parties whose wait fails as a result.
     mutating func remove(where isGone: (Party) -> Bool) -> [Party] {
         let before = arrived.count
         arrived.removeAll(where: isGone)

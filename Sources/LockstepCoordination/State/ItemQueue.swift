@@ -30,7 +30,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
 
     /// The consequence of a failure.
     enum Failure: Equatable {
-        /// The item waits for so long.
+        /// The item is paused for this duration.
         case paused(UInt64, Duration)
         /// The item is dead. The party has waited for its result.
         case dead(Party?)
@@ -63,7 +63,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
     /// Keeps an item until ``resume(_:)``.
     mutating func pause(_ item: Item) { paused[item.number] = item }
 
-    /// The time of an item has come. It goes before those that were added later.
+    /// Requeues a paused item that is due, ahead of items added later.
     mutating func resume(_ number: UInt64) {
         if let item = paused.removeValue(forKey: number) { takeBack([item]) }
     }

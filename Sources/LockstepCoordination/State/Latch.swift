@@ -1,4 +1,4 @@
-/// How often something has happened, and those who wait until it has happened often enough.
+/// A count of events, and the parties that wait for it to reach their goal.
 struct Latch: Codable, Sendable, Equatable {
     struct Waiter: Codable, Sendable, Equatable {
         let party: Party
@@ -19,7 +19,7 @@ struct Latch: Codable, Sendable, Equatable {
 
     mutating func wait(for goal: Int, _ party: Party) { waiting.append(Waiter(party: party, goal: goal)) }
 
-    /// Lets those go who have waited for no more than there is.
+    /// Removes and returns the parties whose goal is reached.
     mutating func open() -> [Party] {
         let passing = waiting.filter { $0.goal <= counted }
         waiting.removeAll { $0.goal <= counted }
@@ -28,6 +28,6 @@ struct Latch: Codable, Sendable, Equatable {
 
     mutating func remove(where isGone: (Party) -> Bool) { waiting.removeAll { isGone($0.party) } }
 
-    /// Counts from the beginning; who waits goes on waiting.
+    /// Resets the count to zero; waiting parties keep waiting.
     mutating func reset() { counted = 0 }
 }

@@ -30,7 +30,7 @@ distributed actor Store {
     private var counters: [String: Int] = [:]
     private var shelves: [String: [String: Entry]] = [:]
 
-    /// Adds to a counter, and returns what it has then.
+    /// Adds to a counter, and returns its new value.
     distributed func add(_ amount: Int, to counter: String) throws -> Int {
         let (sum, isTooLarge) = counters[counter, default: 0].addingReportingOverflow(amount)
         guard !isTooLarge else {
@@ -43,8 +43,8 @@ distributed actor Store {
     @Query
     distributed func count(of counter: String) -> Int { counters[counter, default: 0] }
 
-    /// Puts a value, or removes it, if what is there has a version: 0 for nothing, nil for anything. Returns the version
-    /// of the new value, nil if it was not put.
+    /// Stores or removes a value if the current version is `version`: 0 means absent, and nil matches any. Returns the
+    /// new version, or nil on a mismatch.
     distributed func put(_ bytes: [UInt8]?, at key: String, on shelf: String, replacing version: UInt64?) -> UInt64? {
         let present = shelves[shelf]?[key]?.version ?? 0
         guard version == nil || version == present else { return nil }

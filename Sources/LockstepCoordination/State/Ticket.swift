@@ -8,7 +8,7 @@ struct Ticket: Codable, Sendable, Hashable {
     let number: UInt64
 }
 
-/// With whom everything ends that it holds or waits for.
+/// The owner of holds and waiting requests, which end when it does.
 enum Owner: Codable, Sendable, Hashable {
     /// The incarnation of a member.
     case member(UInt64)
@@ -27,7 +27,7 @@ struct Party: Codable, Sendable, Hashable {
 }
 
 extension [Party] {
-    /// Those outside the group, who are told of nothing but what concerns them.
+    /// The sessions of the clients among these parties. A client receives only the changes that concern it.
     var clients: Set<SessionKey> {
         Set(compactMap { party in if case .client(let session) = party.owner { session } else { nil } })
     }

@@ -1,5 +1,4 @@
-/// The memory of a peer with which the way to it is agreed on: both sides tell each other what they have made for it, over a
-/// connection that they have.
+/// The memory of a peer whose link is negotiated: both sides exchange endpoints over an existing connection.
 package protocol AgreedMemory: RemoteMemory {
     /// The connection details to send to the peer.
     var offer: [UInt8] { get }
@@ -7,11 +6,10 @@ package protocol AgreedMemory: RemoteMemory {
     /// Connects to the peer, which has told this. From here on it may write.
     func connect(to offer: [UInt8]) throws(FabricError)
 
-    /// Sends something on each channel that changes nothing, to see whether the way is open. When the peer has connected
-    /// too, and before a link is opened.
+    /// Tests each channel with a harmless write. Call it after the peer has connected, and before opening a link.
     func probe() throws(FabricError)
 
-    /// Nothing leaves or comes any more.
+    /// Stops all sending and receiving.
     func fence()
 
     /// True when all of that has arrived. Throws when it never will.

@@ -1,10 +1,10 @@
 import CLockstep
 
-/// Memory of this process for a remote peer's region, in which a link puts what the peer pushes.
+/// The local copy of a remote peer's region, in which a link stores the peer's pushes.
 ///
-/// It is zero in the beginning, as the peer's own region was, and takes room only where something has arrived.
+/// The memory starts zeroed, like the peer's region, and takes space only where data has arrived.
 package final class MirrorMemory: Sendable {
-    /// For the link, which alone writes it.
+    /// The writable region; only the link writes it.
     package let region: Region
 
     package var mirror: Mirror { region.mirror }

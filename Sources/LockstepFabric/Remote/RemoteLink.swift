@@ -1,5 +1,5 @@
-/// The memory of a peer on another host, or of one that is spoken with as if it were: a local copy of its region, into
-/// which the peer's pushes are put where they belong.
+/// The memory of a peer on another host, or of one treated as such: a local copy of its region, which receives the
+/// peer's pushes at their offsets.
 package protocol RemoteMemory: PeerMemory {
     /// The way to the peer for one channel, from a node whose region is `own`. It is asked for once for each of
     /// ``PeerMemory/channels(from:)``.
@@ -30,12 +30,12 @@ package protocol RemoteLink: AnyObject {
     /// flush at the latest.
     func push(_ range: Range<Int>)
 
-    /// Everything that was pushed leaves.
+    /// Sends all pushed data.
     ///
     /// - Parameter isWaking: True if the peer's thread must be woken behind it, if it sleeps.
     func flush(waking isWaking: Bool)
 
-    /// Does what software must do, once a turn, for what was pushed to leave and what has come to be seen.
+    /// Does the link's work for one turn, so that pushes leave and received data becomes visible.
     func poll()
 
     /// The channel's thread is about to sleep: whatever wakes it from here on must not be lost. Everything is looked at

@@ -28,7 +28,7 @@ struct RemotePeer {
         theirDoorbells = RemoteDoorbells(channel, for: me)
     }
 
-    /// True if it is one of these, and has the partition.
+    /// True if the peer is in `peers`, and has the partition.
     func isReached(among peers: PeerSet, on partition: Int) -> Bool {
         peers.contains(peer) && partitions.contains(partition)
     }
@@ -44,7 +44,7 @@ struct RemotePeer {
         hasPushed = false
     }
 
-    /// Rings a doorbell behind what was pushed, and sends it all. Whether the peer sleeps is not known here.
+    /// Rings a doorbell after the earlier pushes, and flushes them all. Whether the peer sleeps is not known here.
     mutating func ring(_ doorbell: Int) {
         if !hasPushed || doorbell != lastRung || doorbell == Doorbell.all {
             rung += 1
@@ -64,16 +64,16 @@ struct RemotePeer {
         let count = Doorbell.count(word)
         guard count >= next else { return nil }
         taken = count
-        // Of a doorbell that was missed this is a later one, and in the end the last.
+        // If doorbells were missed, this is a later one; repeated calls reach the latest.
         watchedDoorbell = Doorbell.number(word)
         return count == next ? Doorbell.number(word) : Doorbell.all
     }
 }
 
-/// The place of the doorbells for one peer on another host, who sees only those that it is sent.
+/// The location of the doorbells for one remote peer, which sees only the doorbells sent to it.
 struct RemoteDoorbells {
     static let countMax = 16
-    /// For all peers of a channel.
+    /// The size of the doorbells for all peers of a channel, in bytes.
     static let size = Peer.countMax * countMax * 8
 
     private let start: Int

@@ -16,7 +16,7 @@ package struct FabricWaker: Sendable {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
     }
 
-    /// To be called after the work that the thread shall find is where it looks for it.
+    /// Wakes the thread. Call it after storing the work that the thread is to find.
     package func wake() {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         guard parked.value != 0 else { return }

@@ -13,7 +13,7 @@ struct FutexWord: @unchecked Sendable {
 
     func store(_ value: UInt32) { atomic.pointee.store(value, ordering: .releasing) }
 
-    /// Raises the word: who is about to sleep on it sees another value than the expected one.
+    /// Increments the word, so that a thread about to sleep on it does not find its expected value.
     func raise() { atomic.pointee.wrappingAdd(1, ordering: .acquiringAndReleasing) }
 
     /// Wakes all threads that sleep on the word, in any process.

@@ -7,14 +7,14 @@ package enum Life: Sendable {
     /// The thread that held the words has ended without a word, as with its process.
     case died
     case left
-    /// It is on another host and cannot be reached any more. Whether it lives is not known here.
+    /// The peer is on another host and cannot be reached any more. Whether it lives is not known here.
     case lost
 }
 
 /// Holds a node's words of life: peers see it alive until this ends, which says that it has left, or until the
 /// calling thread ends, whatever ends it, which is seen and wakes sleeping peers at once.
 ///
-/// It begins and ends on one thread, which can hold one at a time.
+/// A hold begins and ends on one thread, which can hold one at a time.
 package struct LifeHold: ~Copyable {
     private let region: SharedMemoryRegion
 
@@ -55,9 +55,9 @@ extension SharedMemoryMirror {
         }
     }
 
-    /// True if the thread that holds the owner's words of life could go on, and is not let: it gets no processor, or the
-    /// kernel holds it up, as it does while other threads of its process change what memory they share. False where
-    /// that cannot be known: in another container, or where `/proc` is hidden.
+    /// True if the thread that holds the owner's words of life is kept from running: it gets no processor, or the
+    /// kernel holds it up, as it does while other threads of its process change their memory mappings. False where that
+    /// cannot be known: in another container, or where `/proc` is hidden.
     func isStarved(seenBy peer: Peer) -> Bool {
         let namespace = mirror.loadAcquiring(SharedMemoryLayout.namespaceOffset)
         guard namespace != 0, namespace == lockstep_process_namespace() else { return false }

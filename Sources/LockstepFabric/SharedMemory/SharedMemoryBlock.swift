@@ -3,9 +3,9 @@ import Glibc
 
 /// Memory that one process writes and hands to another, which reads it.
 ///
-/// Nothing is left of it when the last process that holds it is gone.
+/// The memory is freed when the last process that holds it is gone.
 package final class SharedMemoryBlock: Sendable {
-    /// To be handed over together with ``size``, by the one that made the block; open as long as it is here.
+    /// The descriptor that the block's creator passes on with ``size``; open as long as the block exists.
     package let descriptor: Int32?
     package let size: Int
     private let made: Region?

@@ -11,7 +11,7 @@ enum SharedMemoryLayout {
     static let versionOffset = 8
     /// The owner's PID namespace, in which the thread ID in the life words is valid.
     static let namespaceOffset = 16
-    /// How many pollers the owner has.
+    /// The offset of the owner's number of pollers.
     static let pollersOffset = 24
     /// A `lockstep_life`: words by which each peer sees whether the owner lives.
     static let lifeOffset = 1024
@@ -23,12 +23,12 @@ enum SharedMemoryLayout {
 
 /// A user of the fabric on a node. Each channel has its own words for parking and waking, and its own doorbells.
 package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
-    /// Its place among the channels of a node.
+    /// The channel's index within its node.
     package let number: Int
 
     /// The first poller, which moves messages.
     package static let polling = FabricChannel(number: 0)
-    /// The thread that watches who is there; it also wakes up when a peer's process dies.
+    /// The channel of the membership thread, which also wakes up when a peer's process dies.
     package static let membership = FabricChannel(number: 1)
 
     /// One of the pollers.
@@ -37,10 +37,10 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
         return FabricChannel(number: index == 0 ? 0 : index + 1)
     }
 
-    /// Those of a node with so many pollers, or between two nodes of which one has so many and the other no more.
+    /// Returns the channels of a node with `pollers` pollers. Between two nodes, pass the larger number.
     package static func all(pollers: Int) -> [FabricChannel] { (0...pollers).map { FabricChannel(number: $0) } }
 
-    /// The poller's place among those of its node; nil for the membership.
+    /// The poller's index within its node; nil for the membership.
     package var poller: Int? {
         switch number {
         case 0: 0
@@ -49,7 +49,7 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The channel of the thread that does the work of this one at a node with so many pollers.
+    /// Returns the channel of the thread that serves this channel at a node with `pollers` pollers.
     package func thread(pollers: Int) -> FabricChannel { poller.map { .poller($0 % pollers) } ?? self }
 
     package var description: String {
@@ -78,13 +78,13 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
     func doorbellOffset(_ count: UInt64) -> Int {
         offset + FabricChannel.doorbellsPlace + Int(count % UInt64(Doorbell.countMax)) * 8
     }
-    /// Doorbells for peers on other hosts, each of whom has its own.
+    /// The offset of the doorbells for remote peers; each peer has its own.
     var remoteDoorbellsOffset: Int { offset + FabricChannel.remoteDoorbellsPlace }
 }
 
 /// A doorbell that was rung, in a word: how many had been before it, over its number.
 extension Doorbell {
-    /// As many are remembered; who comes later looks at everything.
+    /// The number of doorbells kept; a reader that falls further behind checks every shard.
     static let countMax = 1024
 
     static func pack(_ count: UInt64, _ number: Int) -> UInt64 { count << 16 | UInt64(number) }

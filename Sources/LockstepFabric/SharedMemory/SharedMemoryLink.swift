@@ -29,7 +29,7 @@ struct SharedMemoryLink {
         return channel == .membership ? [wake, life] : [wake]
     }
 
-    /// True if it is one of these, has the partition, and sleeps.
+    /// True if the peer is in `peers`, has the partition, and sleeps.
     func mustBeWoken(among peers: PeerSet, for partition: Int) -> Bool {
         peers.contains(peer) && partitions.contains(partition) && parked.value != 0
     }

@@ -4,14 +4,14 @@ import Synchronization
 
 /// A sealed memfd, mapped for writing by its owner only, from which views take their memory.
 ///
-/// Nothing is left of it when the last process that holds it is gone, however it ends.
+/// The memory is freed when the last process that holds it is gone, however it ends.
 package final class SharedMemoryRegion: Sendable {
     package let region: Region
-    /// To be handed to peers, who can map it for reading only.
+    /// The descriptor passed to peers, which can map it for reading only.
     package let descriptor: Int32
     /// The offset that the first allocation of every region has.
     package static let firstAllocation = SharedMemoryLayout.arenaOffset
-    /// How many pollers this node has: a power of two up to ``PollerPartition/count``.
+    /// This node's number of pollers: a power of two up to ``PollerPartition/count``.
     package let pollers: Int
     private let arenaEnd = Mutex(SharedMemoryLayout.arenaOffset)
 
@@ -43,7 +43,7 @@ package final class SharedMemoryRegion: Sendable {
         close(descriptor)
     }
 
-    /// True if a node may have so many pollers.
+    /// Returns true if `count` is a valid number of pollers.
     package static func isPollerCount(_ count: Int) -> Bool {
         (1...PollerPartition.count).contains(count) && count.nonzeroBitCount == 1
     }

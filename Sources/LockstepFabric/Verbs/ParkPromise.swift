@@ -1,14 +1,13 @@
-/// How two threads that cannot look into each other's memory at once agree on who sleeps: one end of it, without the way
-/// between them.
+/// One end of the protocol by which two threads without shared memory agree that one may sleep. It does no I/O.
 ///
 /// Each end has a word in the other's memory: its own **number**, and the last of the other's numbers that it has seen.
 /// An odd number says that this end parks or is about to, and it is also a **promise**: before this end pushes anything
-/// again it makes the number even, and the first flush that is to wake wakes for certain. To echo the other's odd number is
-/// the same promise. So an end may sleep when it has told the other its odd number and, looking after everything that wakes
-/// it is armed, finds the promise: an echo of its number, or an odd number there. That two who sleep ask nothing of each
-/// other keeps them from waking each other for ever.
+/// again it makes the number even, and its first waking flush always wakes the peer. To echo the other's odd number is
+/// the same promise. So an end may sleep when it has told the other its odd number and, checking after all its wake-ups
+/// are armed, finds the promise: an echo of its number, or an odd number there. Two parked ends need no echo from each
+/// other, which keeps them from waking each other for ever.
 ///
-/// A wake-up uses the promise up, so who has been woken takes another odd number before it sleeps again.
+/// A wake-up uses the promise up, so a woken end takes another odd number before it sleeps again.
 /// `docs/models/park-wake/echo.pml` is checked exhaustively.
 struct ParkPromise: Equatable {
     private var number: UInt32 = 0
@@ -21,7 +20,7 @@ struct ParkPromise: Equatable {
     /// The word to publish to the peer.
     var word: UInt64 { UInt64(number) << 32 | UInt64(seen) }
 
-    /// Takes what the other says. True if it must be told that it was seen.
+    /// Records the peer's word. Returns true if an echo must be sent.
     mutating func take(_ word: UInt64) -> Bool {
         theirNumber = UInt32(word >> 32)
         theirEcho = UInt32(truncatingIfNeeded: word)
@@ -47,8 +46,8 @@ struct ParkPromise: Equatable {
         return true
     }
 
-    /// True if whatever the other pushes from here on wakes this end. To be asked when the wake-up is armed, with what the
-    /// other says then.
+    /// True if the peer has promised to wake this end. Check it after arming the wake-up and then taking the peer's
+    /// word.
     var maySleep: Bool { theirEcho == number || Self.isParked(theirNumber) }
 
     /// This end is about to push. True if the other must be told before.

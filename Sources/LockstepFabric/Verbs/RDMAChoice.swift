@@ -2,7 +2,7 @@
 package struct RDMAChoice: Sendable, Equatable {
     package let port: RDMAPort
     package let address: RDMAAddress
-    /// For people.
+    /// The reason for the choice, as readable text.
     package let reason: String
 
     /// Chooses among the ports of this host.

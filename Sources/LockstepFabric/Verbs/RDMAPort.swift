@@ -14,7 +14,7 @@ package struct RDMAPort: Sendable, Equatable {
     package let isOrdered: Bool
     package let isActive: Bool
     package let linkLayer: LinkLayer
-    /// As the kernel words it, such as "100 Gb/sec (4X EDR)".
+    /// The link rate as the kernel words it, such as "100 Gb/sec (4X EDR)".
     package let rate: String
     /// The NUMA node that the device is attached to, if it is attached to one.
     package let numaNode: Int?
@@ -78,7 +78,7 @@ package struct RDMAAddress: Sendable, Equatable {
     /// Reaches hosts of the same link only.
     package var isLinkLocal: Bool { bytes[0] == 0xFE && bytes[1] & 0xC0 == 0x80 }
 
-    /// As people write the IP address.
+    /// The IP address in its usual notation.
     package var text: String {
         var buffer = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
         let family = isIPv4 ? AF_INET : AF_INET6
@@ -87,7 +87,7 @@ package struct RDMAAddress: Sendable, Equatable {
         return String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
-    /// From eight groups of four hexadecimal digits.
+    /// Parses eight groups of four hexadecimal digits.
     private static func bytes(_ text: String) -> [UInt8]? {
         let groups = text.split(separator: ":").compactMap { UInt16($0, radix: 16) }
         return groups.count == 8 ? groups.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } : nil

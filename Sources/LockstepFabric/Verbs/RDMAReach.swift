@@ -1,11 +1,11 @@
 /// The description of an RDMA port that nodes exchange to learn whether they can reach each other.
 package struct RDMAReach: Sendable, Hashable, Codable {
-    /// In what network an address is. Nothing leads from one to another.
+    /// The kind of network that an address is in. There is no route between different kinds.
     package enum Network: UInt8, Sendable, Codable, CaseIterable {
         case infiniBand = 1
         case roceOverIPv4
         case roceOverIPv6
-        /// RoCE over addresses that mean something on one link only.
+        /// RoCE over link-local addresses.
         case roceOnOneLink
     }
 
@@ -31,7 +31,7 @@ package struct RDMAReach: Sendable, Hashable, Codable {
         interface = address.bytes.suffix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
-    /// Why nothing leads to another port; nil if something should.
+    /// Returns the reason that another port is unreachable; nil if it should be reachable.
     package func obstacle(to other: RDMAReach) -> String? {
         guard network == other.network else {
             return "one has \(network.text) and the other \(other.network.text)"

@@ -8,7 +8,7 @@ struct VerbsConnection: Sendable {
         let queuePair: VerbsHandle
         let completions: VerbsHandle
         let number: UInt32
-        /// Up to so many bytes a request holds itself.
+        /// The limit of bytes that a request carries inline.
         let inlineBytes: Int
     }
 
@@ -17,7 +17,7 @@ struct VerbsConnection: Sendable {
 
     let sender: End
     let receiver: End
-    /// Holds a copy of what the requests of the sender carry, in a slot for each.
+    /// Copies of the data of the sender's requests, one slot for each.
     let slots: MirrorMemory
     let slotsKey: UInt32
     private let slotsRegistration: VerbsHandle
@@ -137,7 +137,7 @@ struct VerbsConnection: Sendable {
         let isSet = Atomic<Bool>(false)
     }
 
-    /// Nothing leaves or comes any more.
+    /// Stops all sending and receiving.
     func fence() {
         down.isSet.store(true, ordering: .relaxed)
         _ = lockstep_verbs_fence(receiver.queuePair.pointer)

@@ -15,7 +15,7 @@ package struct VerbsCounts: Sendable, Equatable {
     package var staged = 0
 }
 
-/// Counts what all threads of a node ask of the device.
+/// Counts the device operations of all threads of a node.
 final class VerbsCounters: Sendable {
     private let requests = Atomic(0)
     private let doorbells = Atomic(0)

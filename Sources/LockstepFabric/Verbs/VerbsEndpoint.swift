@@ -1,7 +1,7 @@
 import CLockstep
 
-/// The data with which a node connects its queue pairs to those of a peer, sent over the connection on which both have
-/// proved that they know the cluster's key. All numbers are little-endian.
+/// The data with which a node connects its queue pairs to a peer's, sent over the connection on which both have proved
+/// that they know the cluster's key. All numbers are little-endian.
 package struct VerbsEndpoint: Sendable, Equatable {
     /// Raised whenever the meaning of any byte changes.
     private static let version: UInt64 = 1
@@ -28,7 +28,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
         return words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> ($0 * 8)) } } + gid
     }
 
-    /// Reads what a peer has sent.
+    /// Decodes the endpoint that a peer has sent.
     package init(_ bytes: [UInt8]) throws(FabricError) {
         let channels = (bytes.count - 16 - 8 * 8) / 16
         let count = 8 + 2 * channels

@@ -68,7 +68,7 @@ extension VerbsHandle {
         return (handle, keys)
     }
 
-    /// Where queues of completions announce that something is in them, and its descriptor.
+    /// Creates a completion channel, and returns it with its descriptor.
     static func channel(on device: VerbsHandle) throws(FabricError) -> (handle: VerbsHandle, descriptor: Int32) {
         var descriptor: Int32 = -1
         let handle = try made(
@@ -91,7 +91,8 @@ extension VerbsHandle {
         )
     }
 
-    /// A queue pair whose requests end in `completions`. `request` says what is asked for, and then what is given.
+    /// A queue pair whose requests end in `completions`. `request` holds the requested limits, and on return the
+    /// granted ones.
     static func queuePair(
         _ request: inout lockstep_verbs_queue_pair, in domain: VerbsHandle, completions: VerbsHandle
     ) throws(FabricError) -> VerbsHandle {

@@ -86,7 +86,7 @@ final class VerbsLink: RemoteLink {
         connection.fence()
     }
 
-    /// Says what the peer is to know, behind everything that was pushed.
+    /// Queues the word of the park promise, after all earlier pushes.
     private func addWord(isLast: Bool = false) {
         withUnsafeBytes(of: promise.word) { sender.add(copyOf: $0, to: ownWordOffset, isLast: isLast) }
     }

@@ -20,7 +20,7 @@ package final class VerbsMemory: AgreedMemory {
     /// The words of the channels, each in a cache line of its own.
     private static let wordsSize = FabricChannel.all(pollers: PollerPartition.count).count * 64
 
-    /// Where they lie behind a mirror.
+    /// Returns the offset of a channel's word, after a mirror of `size` bytes.
     static func wordOffset(of channel: FabricChannel, behind size: Int) -> Int { size + channel.number * 64 }
 
     /// Makes all that a peer is connected with.
@@ -49,7 +49,7 @@ package final class VerbsMemory: AgreedMemory {
 
     /// Connects to the peer that this memory is of. From here on it may write.
     ///
-    /// A link is to be opened when the peer has connected too: what is pushed before is sent again, but not for long.
+    /// Open a link only after the peer has connected too: earlier pushes are retried, but not for long.
     package func connect(to peer: VerbsEndpoint) throws(FabricError) {
         guard peer.isEthernet == endpoint.isEthernet else {
             throw FabricError(
@@ -87,7 +87,8 @@ package final class VerbsMemory: AgreedMemory {
 
     package var isOpen: Bool { !isClosed.load(ordering: .relaxed) && connections.allSatisfy(\.isUp) }
 
-    /// Each link fences what it used when it is closed itself: until then the peer's last words may come.
+    /// Marks the memory as closed. Each link fences its queue pairs when it closes: until then the peer's last writes
+    /// may arrive.
     package func close() { isClosed.store(true, ordering: .relaxed) }
 
     package func fence() {

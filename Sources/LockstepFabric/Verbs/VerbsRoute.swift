@@ -10,10 +10,11 @@ struct VerbsRoute: Equatable {
     /// The next port's address in an InfiniBand subnet.
     var lid: UInt16
 
-    /// Each of two questions may take so long, in milliseconds.
+    /// The timeout of each of the two resolution steps, in milliseconds.
     private static let timeout: Int32 = 200
 
-    /// Asks librdmacm. Where that is missing or knows no way from this very port, what both nodes have told each other has to do.
+    /// Resolves the route with librdmacm. If that is missing or has no route from this port, uses the endpoints that
+    /// the nodes have exchanged.
     init(from port: VerbsPort, to peer: VerbsEndpoint) {
         lid = peer.lid
         var found = lockstep_rdmacm_route()

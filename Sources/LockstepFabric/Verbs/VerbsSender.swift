@@ -7,7 +7,7 @@ import CLockstep
 /// When the queue is full, the sender waits for a completion, at most until the device gives the peer up.
 final class VerbsSender {
     static let slotBytes = 256
-    /// How long the last words may take, in nanoseconds.
+    /// The time allowed for the last writes, in nanoseconds.
     private static let lastWordsMax: Int64 = 5_000_000
 
     private let connection: VerbsConnection
@@ -18,9 +18,9 @@ final class VerbsSender {
     private let counters: VerbsCounters
     private var writes: [lockstep_verbs_write] = []
     private var completed = [lockstep_verbs_completion](repeating: lockstep_verbs_completion(), count: 16)
-    /// Requests that were added, and those of them that are done.
+    /// The numbers of requests added and completed.
     private var (added, done): (UInt64, UInt64) = (0, 0)
-    /// The device has given the peer up, or refuses what it is told: nothing leaves or comes any more.
+    /// True if the device has given up on the peer or refuses requests: no more data is sent or received.
     private(set) var isBroken = false
 
     init(_ connection: VerbsConnection, to target: VerbsTarget, depth: Int, counters: VerbsCounters) {
@@ -82,7 +82,7 @@ final class VerbsSender {
         return added
     }
 
-    /// Posts what was added.
+    /// Posts the added requests.
     ///
     /// - Parameter isWaking: True if the last write wakes the peer.
     func post(waking isWaking: Bool = false) {
@@ -105,7 +105,7 @@ final class VerbsSender {
         }
     }
 
-    /// Waits until what was added has arrived, but not for long: a healthy network takes microseconds.
+    /// Waits until the added writes have arrived, but not for long: a healthy network takes microseconds.
     func drain() {
         post()
         let deadline = lockstep_monotonic_ns() + Self.lastWordsMax

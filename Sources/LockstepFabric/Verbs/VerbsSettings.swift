@@ -1,14 +1,14 @@
 /// How queue pairs are set up.
 package struct VerbsSettings: Sendable, Equatable {
-    /// Up to so many bytes a request holds a copy of its own. Longer ones, and all where the device gives less, are copied
-    /// to a slot of registered memory.
+    /// The limit of bytes that a request carries inline. Writes above this limit, or the device's, are copied to a slot
+    /// of registered memory.
     package var inlineBytes = 128
-    /// How many writes to one peer may be on their way.
+    /// The limit of writes in flight to one peer.
     package var queueDepth = 512
     /// How long the device waits for a peer's answer before it sends again: 4.096 µs times 2 to the power of this.
     package var timeout: UInt8 = 12
-    /// How often it sends again. With the timeout of 17 ms, a dead peer is known after a few tenths of a second. 7 would be
-    /// for ever on some devices.
+    /// The number of retransmissions. With the timeout of 17 ms, a dead peer is known after a few tenths of a second. 7
+    /// would be for ever on some devices.
     package var retries: UInt8 = 5
 
     package init() {}

@@ -1,8 +1,8 @@
 import CLockstep
 import Glibc
 
-/// Wakes the threads of a node when a peer's waking write has come: they sleep on words, and a device announces what it
-/// has at a descriptor.
+/// Wakes the threads of a node when a peer's waking write has come: they sleep on words, and a device signals
+/// completions on a descriptor.
 package final class VerbsWaker: Sendable {
     let channel: VerbsHandle
     private let descriptor: Int32

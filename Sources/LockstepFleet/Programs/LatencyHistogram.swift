@@ -5,7 +5,7 @@ package struct LatencyHistogram {
 
     private var counts = [UInt64](repeating: 0, count: (65 - stepsLog2) * steps)
 
-    /// How many times were recorded.
+    /// The number of recorded times.
     package private(set) var count: UInt64 = 0
     /// The longest, exactly.
     package private(set) var max: UInt64 = 0

@@ -1,7 +1,7 @@
 /// The `name=value` words of a ``MemberMessage``.
 package struct MessageFields {
     private var values: [Substring: UInt64] = [:]
-    /// True if something was taken that is not there.
+    /// True if a missing field was requested.
     package private(set) var isIncomplete = false
 
     package init(_ words: some Sequence<Substring>) {

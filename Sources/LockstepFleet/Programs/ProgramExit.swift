@@ -8,7 +8,7 @@ package struct ProgramExit: Error {
 
     package static let failure = ProgramExit(code: 1)
 
-    /// As a shell has it for a process that a signal has ended.
+    /// Creates the exit code that a shell reports for a process ended by `signal`.
     package init(signal: Int32) { code = 128 + signal }
 }
 

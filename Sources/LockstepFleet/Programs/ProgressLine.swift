@@ -6,7 +6,7 @@ package struct ProgressLine {
 
     package init() {}
 
-    /// Replaces what the line said before.
+    /// Replaces the line's text.
     package func show(_ text: String) { write("\r\(text)\u{1B}[K") }
 
     /// Takes the line away.

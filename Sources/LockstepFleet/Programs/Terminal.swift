@@ -20,7 +20,7 @@ package enum Terminal {
         return isKnown ? (Int(size.ws_col), Int(size.ws_row)) : (80, 24)
     }
 
-    /// Writes at once: a process that is killed has said what it has written.
+    /// Writes without buffering, so that a killed process loses no output.
     package static func write(_ text: String) { write(text, to: STDOUT_FILENO) }
 
     /// Writes one line to the output for errors.

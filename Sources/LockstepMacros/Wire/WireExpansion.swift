@@ -30,10 +30,10 @@ extension WireType {
 extension [WireField] {
     fileprivate var writing: [String] { calls("writeFields") { "self.\($0.name ?? "")" } }
 
-    /// All properties are set at the end, where nothing can throw any more: otherwise the compiler copies what it has
-    /// so far.
+    /// All properties are set at the end, where nothing can throw any more: otherwise the compiler copies the partly
+    /// initialized value.
     fileprivate var reading: [String] {
-        // `Codable` asks nothing of what has no fields.
+        // `Codable` checks nothing for a type without fields.
         if isEmpty { return ["self = try reader.readThroughCodable()"] }
         let read = filter(\.isRead)
         return readingFields(read.inOrder) { "as: Lockstep.WireFields.type(of: \\Self.\($0.name ?? ""))" }

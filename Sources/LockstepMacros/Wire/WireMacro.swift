@@ -3,7 +3,7 @@ import SwiftSyntax
 import SwiftSyntaxBuilder
 import SwiftSyntaxMacros
 
-/// Adds to a struct or an enum what writes and reads it without `Codable` in between.
+/// Generates the code that encodes and decodes a struct or an enum without going through `Codable`.
 struct WireMacro {}
 
 // Code generated in the body sees types as they are spelled there, as the values of cases do. An initializer in a

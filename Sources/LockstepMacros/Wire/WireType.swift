@@ -2,7 +2,7 @@ import SwiftSyntax
 
 /// A struct or an enum as the macro has parsed it, from which the encoding is generated.
 struct WireType {
-    /// The access modifier of what the macro adds, with a space after it, or nothing.
+    /// The access modifier of generated declarations, with a trailing space; or empty.
     let access: String
     var shape: Shape
 
@@ -22,7 +22,7 @@ struct WireField {
     let name: String?
     /// The type as spelled, if it is.
     let type: String?
-    /// Its place in the declaration.
+    /// The field's position in the declaration.
     let index: Int
     let presence: Presence
     /// False of a constant that has its value already.
@@ -38,7 +38,7 @@ struct WireField {
 struct WireCase {
     /// The name as spelled, perhaps in backticks.
     let name: String
-    /// In the order of the declaration.
+    /// The fields, in declaration order.
     let fields: [WireField]
 }
 

@@ -1,9 +1,9 @@
 import SwiftSyntax
 
-/// Reads a struct or an enum and says what is wrong with it.
+/// Reads a struct or an enum and diagnoses its mistakes.
 struct WireTypeReader {
     private(set) var mistakes: [Mistake] = []
-    /// Nil of what has no encoding.
+    /// The type that was read; nil if the declaration has no encoding.
     private(set) var type: WireType?
 
     init(_ declaration: some DeclGroupSyntax, attribute: AttributeSyntax, isNested: Bool) {
@@ -83,7 +83,7 @@ extension WireTypeReader {
 }
 
 extension StructDeclSyntax {
-    /// The names that the user gave to the properties in the bytes, by property; nil if they are those of the properties.
+    /// The custom encoded name of each property; nil if the properties' own names are used.
     fileprivate var codingKeys: [String: String]? {
         let types = memberBlock.members.compactMap { $0.decl.as(EnumDeclSyntax.self) }
         guard let keys = types.first(where: { $0.name.text == "CodingKeys" }) else { return nil }
@@ -170,7 +170,7 @@ extension InitializerDeclSyntax {
 }
 
 extension IfConfigDeclSyntax {
-    /// True if what is encoded depends on the condition.
+    /// True if the encoding depends on the condition.
     fileprivate var storesValues: Bool {
         clauses.flatMap { $0.elements?.as(MemberBlockItemListSyntax.self).map(Array.init) ?? [] }.contains { item in
             if let variable = item.decl.as(VariableDeclSyntax.self) {

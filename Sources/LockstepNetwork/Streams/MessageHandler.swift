@@ -26,7 +26,7 @@ final class MessageHandler: ChannelInboundHandler {
         self.onFlaw = onFlaw
     }
 
-    /// From here on everything goes to the handler behind this.
+    /// Forwards all further data to the next handler.
     func passOn() { isPassingOn = true }
 
     func channelActive(context: ChannelHandlerContext) {
@@ -77,7 +77,7 @@ final class MessageHandler: ChannelInboundHandler {
         }
         guard size <= (onPurpose == nil ? ControlLimit.messageBytesMax : 1), size > 0 else {
             if let kind = TLSRecord(received) {
-                // So that the caller knows it too.
+                // Send an alert, so that the caller learns of the mismatch too.
                 if kind == .handshake { context.writeAndFlush(wrapOutboundOut(TLSRecord.refusal), promise: nil) }
                 onFlaw(TLSRecord.sentence)
             }

@@ -9,7 +9,7 @@ import Synchronization
     import NIOSSL
 #endif
 
-/// The port at which a node takes connections of other hosts. Each has to say soon what it is for.
+/// The port at which a node accepts connections from other hosts. Each must state its purpose promptly.
 final class TCPPort: StreamPort {
     let address: NodeAddress
     private let port: any Channel
@@ -97,7 +97,7 @@ private final class Flag {
     var isSet = false
 }
 
-/// Connections that have not said what they are for: how many, and what is wrong with them.
+/// Counts the connections that have not stated their purpose, and reports their errors.
 private final class Strangers: Sendable {
     private let count = Mutex(0)
     private let rejections: Mutex<RejectionLog>

@@ -34,7 +34,7 @@ final class TCPSocket: StreamSocket {
     }
 
     private let state = Mutex(State())
-    /// Has something as long as there is something to receive.
+    /// Readable as long as there is data to receive.
     private let wake: PollWake
     /// True if bytes leave as they are.
     private let isPlain: Bool

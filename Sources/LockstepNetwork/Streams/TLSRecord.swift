@@ -14,7 +14,7 @@ enum TLSRecord: UInt8 {
         self.init(rawValue: kind)
     }
 
-    /// The alert that this version of the protocol is not spoken here.
+    /// The TLS alert for an unsupported protocol version.
     static let refusal = ByteBuffer(bytes: [alert.rawValue, 3, 3, 0, 2, 2, 70])
 
     static let sentence = "speaks TLS, and this node does not: \(StreamSecurity.mend)"

@@ -5,10 +5,10 @@ import NIOCore
 /// The socket of a connection by a number of its own, for a thread that is not the connection's. It must go when the
 /// connection does, which it would keep.
 ///
-/// To leave bytes to the connection's thread is to wake that thread, which takes longer than to write some.
+/// Handing bytes to the connection's thread wakes that thread, which takes longer than a small write.
 final class DirectSocket: Sendable {
     private let number: Int32
-    /// It neither waits nor raises a signal.
+    /// The flags that keep a write from blocking or raising a signal.
     private static let flags = Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)
 
     /// Nil if the connection has no socket, or no descriptors are free.
@@ -22,7 +22,7 @@ final class DirectSocket: Sendable {
 
     deinit { Glibc.close(number) }
 
-    /// Writes as much as there is room for; what is wrong with the connection its own thread finds out.
+    /// Writes as many bytes as fit. Errors are left for the connection's own thread to detect.
     func write(_ bytes: inout ByteBuffer) {
         bytes.readWithUnsafeReadableBytes {
             max(0, Glibc.send(number, $0.baseAddress, $0.count, Self.flags))

@@ -2,12 +2,12 @@ import LockstepFabric
 import NIOCore
 import Synchronization
 
-/// One connection of the fabric, to one peer and for one channel: what a thread pushes goes out, and what comes in is put
-/// into the mirror by the thread of the connection.
+/// One connection of the fabric, to one peer and for one channel: it sends a thread's pushes, and its own thread stores
+/// incoming data in the mirror.
 final class TCPConnection: Sendable {
     /// The most bytes that wait for a peer that does not read; then the connection ends.
     private let waitingBytesMax: Int
-    /// How long what was flushed before the end may take to leave.
+    /// The time allowed for flushed data to leave when the connection closes.
     private static let lastWordsMax = TimeAmount.seconds(1)
     private let isCalled: Bool
     /// More than this is left to the connection's thread, while this one goes on.
@@ -26,7 +26,7 @@ final class TCPConnection: Sendable {
         var maySend: Bool
         /// True if bytes leave as they are.
         var isPlain = false
-        /// Where bytes may go that none wait before.
+        /// The socket for direct writes when no bytes are queued.
         var direct: DirectSocket?
         var isFenced = false
         var isClosed = false
@@ -46,8 +46,7 @@ final class TCPConnection: Sendable {
 
     // MARK: - Sending
 
-    /// Takes bytes, which leave as soon as those before have, together with all others that come until then; and gives
-    /// an empty buffer for them.
+    /// Queues the bytes, and replaces them with an empty buffer. Queued bytes leave together once earlier ones have.
     func send(_ bytes: inout ByteBuffer) {
         let (channel, isTooMuch): ((any Channel)?, Bool) = state.withLock { state in
             guard !state.isFenced, !state.isClosed else {
@@ -99,7 +98,7 @@ final class TCPConnection: Sendable {
             return state.isClosed
         }
         if isLate { return channel.close(promise: nil) }
-        // So that the other side knows that this one listens.
+        // Tell the other side that this one is listening.
         var greeting = ByteBuffer(integer: TCPFrame.wake, endianness: .little)
         if !isCalled { send(&greeting) }
     }
@@ -113,7 +112,7 @@ final class TCPConnection: Sendable {
         if let channel { sendWaiting(on: channel) }
     }
 
-    /// Puts something into the mirror, unless the connection is closed.
+    /// Runs `body` to write to the mirror, unless the connection is closed.
     func arrive(_ body: () -> Void) {
         mayArrive.withLock { mayArrive in
             if mayArrive { body() }
@@ -141,17 +140,17 @@ final class TCPConnection: Sendable {
         channel.eventLoop.scheduleTask(in: Self.lastWordsMax) { channel.close(promise: nil) }
     }
 
-    /// Says that nothing follows. The peer closes then; closing first would drop what it has not read yet.
+    /// Says that nothing follows. The peer closes then; closing first would drop data that it has not read yet.
     private static func finish(_ channel: any Channel) { channel.close(mode: .output, promise: nil) }
 }
 
 extension TCPConnection.State {
     /// The limits on buffers kept for reuse: their number, and the capacity of each.
     private static let (spareMax, spareBytesMax) = (4, 4 << 20)
-    /// So few bytes are copied behind those that wait.
+    /// The size up to which data is copied to the end of the queued bytes.
     private static let smallMax = 4 << 10
 
-    /// Where sending has to begin, nil if it need not or cannot.
+    /// Returns the channel on which to start sending; nil if sending need not or cannot start.
     fileprivate mutating func begin() -> (any Channel)? {
         guard maySend, !isSending, !waiting.isEmpty, let channel else { return nil }
         isSending = true
@@ -167,7 +166,7 @@ extension TCPConnection.State {
         return true
     }
 
-    /// Lets bytes wait, and leaves an empty buffer in their place.
+    /// Queues the bytes, and leaves an empty buffer in their place.
     fileprivate mutating func take(_ bytes: inout ByteBuffer) {
         waitingBytes += bytes.readableBytes
         if !waiting.isEmpty, bytes.readableBytes <= Self.smallMax {
@@ -179,7 +178,7 @@ extension TCPConnection.State {
         }
     }
 
-    /// Everything that waits.
+    /// Removes and returns all queued buffers.
     fileprivate mutating func giveAll() -> [ByteBuffer] {
         defer { (waiting, waitingBytes) = ([], 0) }
         return waiting

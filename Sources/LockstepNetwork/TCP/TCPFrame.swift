@@ -6,7 +6,7 @@ enum TCPFrame {
     static let headSize = 8
     /// Longer pushes are several frames.
     static let bytesMax = 1 << 23
-    /// So many bytes are read at once: they are still in the core's own cache when they are put into the mirror. (Three
+    /// The limit of bytes per read: they are still in the core's own cache when they are put into the mirror. (Three
     /// members on two cores, 10 KB messages: a fifth more than with four times as many.)
     static let readMax = 1 << 16
     /// Asks to be woken.

@@ -37,7 +37,7 @@ final class TCPLink: RemoteLink {
     /// The connection's own thread does everything.
     func poll() {}
 
-    /// That thread looks whether this one sleeps, behind all that has arrived.
+    /// Returns true: the connection's thread checks whether this one sleeps after it has stored the received data.
     func prepareToPark() -> Bool { true }
 
     /// The connection itself stays as long as the peer's other channel needs it.

@@ -39,7 +39,7 @@ package final class TCPMemory: StreamMemory {
     ///
     /// - Parameters:
     ///   - own: The region of this node, whose thread is woken.
-    ///   - isPlain: True if nothing stands between what is written and the network.
+    ///   - isPlain: True if bytes go to the network unchanged, without TLS.
     package func begin(
         _ channel: FabricChannel, on socket: any Channel, of own: SharedMemoryRegion, isPlain: Bool
     ) throws {
@@ -50,7 +50,7 @@ package final class TCPMemory: StreamMemory {
             .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: TCPFrame.readMax))
         let receiver = TCPReceiver(connection, memory.region, own.waker(of: channel)) { [weak self] in
             self?.close()
-            // It is to hear of that before the peer's silence tells it.
+            // Wake the membership thread, so that it learns of the loss before the failure timeout.
             own.waker(of: .membership).wake()
         }
         try socket.pipeline.syncOperations.addHandler(receiver)

@@ -9,7 +9,7 @@ final class TCPReceiver: ChannelInboundHandler {
     private let region: Region
     private let waker: FabricWaker
     private let onEnd: @Sendable () -> Void
-    /// Bytes that do not make a word yet; of its own, so that what was read can be read into again.
+    /// Bytes that do not make a word yet, kept separately so that the read buffer can be reused.
     private var rest = ByteBuffer()
     /// The range of the current frame that has not arrived yet.
     private var missing = 0..<0

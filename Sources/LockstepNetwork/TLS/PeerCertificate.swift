@@ -15,7 +15,7 @@
             identities = (fields?.uris ?? []).compactMap(NodeIdentity.init(uri:))
         }
 
-        /// In seconds since 1970.
+        /// The validity period, in seconds since 1970.
         var validFrom: Int { certificate.notValidBefore }
         var validUntil: Int { certificate.notValidAfter }
 

@@ -5,7 +5,7 @@
     import NIOSSL
 
     extension TLSCredentials {
-        /// Lets the node shake hands with itself, so that it hears from itself, and first, what others would find wrong.
+        /// Performs a TLS handshake of the node with itself, to detect errors before a peer does.
         ///
         /// - Throws: ``LockstepError/Code/invalidConfiguration`` if the authority has not signed the certificate, or not
         ///   for both sides of a connection.
@@ -35,7 +35,7 @@
             }
         }
 
-        /// Carries what the ends have said to the other. False if neither has said anything.
+        /// Passes each end's output to the other. Returns false if there was none.
         private static func carry(_ one: EmbeddedChannel, _ other: EmbeddedChannel) throws -> Bool {
             var isNews = false
             for (from, to) in [(one, other), (other, one)] {

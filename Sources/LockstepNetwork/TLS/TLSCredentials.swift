@@ -8,7 +8,7 @@
     /// The credentials with which a node identifies itself and verifies its peers: read and checked when it joins.
     struct TLSCredentials: StreamCredentials {
         private static let secondsADay = 86_400
-        /// From how many days before the end of the certificate on the log says so.
+        /// The number of days before the certificate expires from which the log warns.
         private static let warningDays = 30
 
         let node: NodeIdentity
@@ -16,7 +16,7 @@
         let own: PeerCertificate
         let context: NIOSSLContext
 
-        /// - Throws: ``LockstepError/Code/invalidConfiguration``, with what is wrong with which file.
+        /// - Throws: ``LockstepError/Code/invalidConfiguration``, naming the file and the problem.
         init(_ files: NodeCertificate.Files, of node: NodeIdentity, logger: Logger) throws(LockstepError) {
             try self.init(reading: files, of: node)
             try check()
@@ -36,7 +36,7 @@
                 certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.key(keyFile)))
             configuration.minimumTLSVersion = .tlsv13
             configuration.trustRoots = .certificates(authorities)
-            // Nodes are known by their names in the cluster, and not by those of hosts: the gate looks at them.
+            // Nodes are identified by node name, not host name; `TLSGate` checks the node name.
             configuration.certificateVerification = .noHostnameVerification
             // As long as the last words of a connection without TLS may take.
             configuration.shutdownTimeout = .seconds(1)

@@ -6,7 +6,7 @@ import LockstepFabric
 /// them: after a broken channel newer words may arrive before the number that goes with them, in any order.
 struct CheckedBlock {
     let start: Int
-    /// How many words fit.
+    /// The number of words that fit.
     let capacity: Int
 
     /// The view and number that a block's words belong to.
@@ -19,7 +19,7 @@ struct CheckedBlock {
 
     var range: Range<Int> { start..<start + Self.size(capacity: capacity) }
 
-    /// Writes the words, and returns what must be pushed of the block.
+    /// Writes the words, and returns the range to push.
     func write(_ words: [UInt64], key: Key, to region: Region) -> Range<Int> {
         precondition(words.count <= capacity, "whoever writes a block must have seen that the words fit")
         region.storeReleasing(UInt64(words.count), at: start)

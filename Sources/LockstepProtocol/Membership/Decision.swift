@@ -4,7 +4,7 @@ import LockstepFabric
 package struct Decision: Hashable, Sendable {
     /// The members that go on. They were all wedged, so they hold everything that was delivered.
     package var survivors: PeerSet
-    /// Those of the others who asked to leave.
+    /// The members that leave at their own request.
     package var leavers: PeerSet
     /// The survivors that have the state of the view.
     package var holders: PeerSet
@@ -45,7 +45,7 @@ package struct Decision: Hashable, Sendable {
         return words + trims.map(\.word)
     }
 
-    /// Nil if no correct peer writes such words.
+    /// Decodes the words; nil if they are malformed.
     init?(words: [UInt64]) {
         guard words.count >= 7, words[5] <= UInt64(Peer.countMax), words[6] <= UInt64(words.count) else { return nil }
         survivors = PeerSet(bits: words[0])

@@ -15,12 +15,12 @@ struct FailureDetector {
     /// The latest step, by the clock that ``advance(to:)`` gets.
     private(set) var lastStep: Int64
     private(set) var nextBeat: Int64
-    /// By place; few places are taken, and a step looks at those only.
+    /// The state of each peer, by index. Few indices are in use, and a step visits only these.
     private var peers: [PeerState?] = Array(repeating: nil, count: Peer.countMax)
     private var known = PeerSet()
     /// The dead whose places others have taken: their rows still count.
     private var replaced: [PeerState] = []
-    /// Those to whom there is a channel.
+    /// The peers to which there is a channel.
     private(set) var connected = PeerSet()
 
     private struct PeerState {
@@ -32,7 +32,7 @@ struct FailureDetector {
         var isNew = true
         var lastHeartbeat: UInt64 = 0
         var isDead = false
-        /// Until then it is heard all the same.
+        /// The time until which the peer counts as heard despite its silence.
         var excusedUntil = Int64.min
     }
 
@@ -47,7 +47,7 @@ struct FailureDetector {
 
     mutating func connect(_ peer: Peer, incarnation: UInt64, _ row: MembershipRow) {
         if peers[peer.index]?.incarnation == incarnation {
-            // A channel that is there again says nothing about who is at its end.
+            // A reconnected channel is no evidence that the peer is alive.
             peers[peer.index]?.row = row
         } else {
             if let former = peers[peer.index], former.isDead { replaced.append(former) }
@@ -83,13 +83,13 @@ struct FailureDetector {
         for peer in connected where peers[peer.index]?.isDead == false { peers[peer.index]?.heardAt = awake }
     }
 
-    /// It gets no processor. That holds for so long as a step may be late, and has to be said again.
+    /// Excuses a peer that gets no processor. The excuse lasts as long as a step may be late, and must be renewed.
     mutating func excuse(_ peer: Peer, incarnation: UInt64) {
         let end = awake + wakefulMax
         if peers[peer.index]?.incarnation == incarnation { peers[peer.index]?.excusedUntil = end }
     }
 
-    /// Its memory is not read any more.
+    /// Stops reading a peer's memory.
     mutating func forget(_ peer: Peer, incarnation: UInt64) {
         replaced.removeAll { $0.incarnation == incarnation }
         guard peers[peer.index]?.incarnation == incarnation else { return }
@@ -100,7 +100,7 @@ struct FailureDetector {
 
     // MARK: - Time
 
-    /// As much time as a node that is awake may miss between two steps.
+    /// The longest gap between two steps for which a node counts as awake.
     private var wakefulMax: Int64 { 2 * settings.heartbeatInterval }
 
     /// Returns the time awake. A gap above `wakefulMax` means that this node was stopped, perhaps with its peers. The
@@ -110,7 +110,7 @@ struct FailureDetector {
         return awake + (gap > wakefulMax ? settings.heartbeatInterval : gap)
     }
 
-    /// Lets time pass.
+    /// Advances the detector's clock.
     mutating func advance(to now: Int64) {
         awake = awake(at: now)
         lastStep = now
@@ -135,7 +135,7 @@ struct FailureDetector {
         return true
     }
 
-    /// When it wants to be asked again, by the clock that ``advance(to:)`` gets.
+    /// The time of the next step, by the clock that ``advance(to:)`` gets.
     var deadline: Int64 { lastStep + nextBeat - awake }
 
     // MARK: - Answers
@@ -152,7 +152,7 @@ struct FailureDetector {
 
     private func patience(with state: PeerState) -> Int64 { settings.timeout + (state.isNew ? settings.grace : 0) }
 
-    /// Those who are silent in a step at this time, and may have an excuse.
+    /// Returns the peers that a step at `now` finds silent, unless they are excused.
     func overdue(at now: Int64) -> PeerSet {
         let awake = awake(at: now)
         var overdue = PeerSet()
@@ -167,7 +167,7 @@ struct FailureDetector {
     /// True if the kernel says so.
     func isDead(_ member: MemberRecord) -> Bool { state(of: member)?.isDead == true }
 
-    /// The row of a member, also if it is not heard: what it says is true. Nil if there is no mirror of it.
+    /// Returns a member's row, which is valid even if the member is not heard; nil if there is no mirror of it.
     func row(of member: MemberRecord) -> MembershipRow? { state(of: member)?.row }
 
     /// Returns the first non-nil answer from the rows of all known peers, members or not, connected now or earlier.
@@ -194,17 +194,17 @@ package struct MembershipSettings: Hashable, Sendable {
     /// The length of silence after which a peer is suspected.
     package var timeout: Int64
     package var heartbeatInterval: Int64
-    /// Longer than a ballot takes: who is outbid waits for so long, or for a multiple, before it tries again.
+    /// A time longer than a ballot takes. An outbid leader waits a multiple of it before trying again.
     package var backoff: Int64
     /// How much longer a peer may be silent that has just been connected: it may not have begun yet.
     package var grace: Int64
 
-    /// For how long a peer may be silent that only gets no processor.
+    /// The time that a peer may be silent if it only lacks a processor.
     var starvationMax: Int64 { 20 * timeout }
     /// How long a lease lasts by its holder's clock: so that it is over, and the grant as well, when the holder has been
     /// silent for the timeout.
     var leaseTerm: Int64 { timeout - timeout / 4 }
-    /// How long a grant lasts by its giver's: clocks may go a tenth faster or slower than each other.
+    /// The length of a grant by the grantor's clock, which allows clock rates to differ by a tenth.
     var grantTerm: Int64 { leaseTerm + leaseTerm / 10 }
 
     package init(

@@ -11,9 +11,9 @@ struct Leases {
     private var now: Int64
     /// When this node sent its last heartbeats, the latest last.
     private var beats: [(beat: UInt64, at: Int64)] = []
-    /// By place: what this node knows of the grants from and to a peer.
+    /// The known grants from and to each peer, by index.
     private var peers: [Grants?] = Array(repeating: nil, count: Peer.countMax)
-    /// To whom a grant was given in this step: it may take until the next for them to be published.
+    /// The peers given a grant in this step. The grants may not be published until the next step.
     private var justGiven = PeerSet()
 
     private struct Grants {
@@ -30,7 +30,7 @@ struct Leases {
         self.now = now
     }
 
-    /// A step begins: what the last one wrote has been published by now.
+    /// Begins a step. The previous step's writes have been published by now.
     mutating func begin(_ now: Int64) {
         self.now = now
         for peer in justGiven { peers[peer.index]?.given = now }
@@ -50,7 +50,7 @@ struct Leases {
         change(member) { $0.taken = sent.at }
     }
 
-    /// When the lease ends that all these have granted, but for its holder.
+    /// Returns the end of the lease granted by all `members` other than `holder`.
     func end(grantedBy members: [MemberRecord], besides holder: MemberRecord) -> Int64 {
         var end = Int64.max
         for member in members where member != holder {
@@ -68,7 +68,7 @@ struct Leases {
         justGiven.insert(member.peer)
     }
 
-    /// When nothing that this node has granted to a member is left; nil if that is now.
+    /// Returns the time at which this node's grants to a member expire; nil if they have expired.
     func waitsFor(_ member: MemberRecord) -> Int64? {
         guard let given = justGiven.contains(member.peer) ? now : grants(of: member)?.given else { return nil }
         let end = given + settings.grantTerm

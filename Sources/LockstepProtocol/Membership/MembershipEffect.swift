@@ -4,14 +4,14 @@ import LockstepFabric
 package enum MembershipEffect: Hashable, Sendable {
     /// Push these ranges, one after the other.
     case push([Range<Int>], to: PeerSet)
-    /// Stop sending and receiving in every shard of the view, and then report what was received:
+    /// Stop sending and receiving in every shard of the view, and then report the received positions:
     /// ``MembershipMachine/noteWedged(_:)``. If the view is still being installed, give up its state transfer.
     case wedge(view: UInt64)
     /// Deliver exactly to the trims, drop the rest, and install the next view:
     /// ``MembershipMachine/noteInstalled(_:)``.
     case install(Installation)
-    /// Every member has installed the view. Rings and lines of the view before may be written again, so shards begin to
-    /// send.
+    /// Every member has installed the view. Rings and counter rows of the view before may be written again, so shards
+    /// begin to send.
     case formed(view: UInt64)
     /// Stop: the others go on without this incarnation.
     case excluded(Exclusion)
@@ -40,7 +40,7 @@ package struct Installation: Hashable, Sendable {
 
     private var gone: [MemberRecord] { previous.members.filter { !decision.survivors.contains($0.peer) } }
 
-    /// How far a shard of the view before got: nowhere, if no survivor knew of it.
+    /// Returns the trim of a shard of the previous view; position 0 if no survivor knew the shard.
     package func trim(of shard: Int) -> Decision.Trim {
         decision.trims.first { $0.shard == shard } ?? Decision.Trim(shard: shard, position: 0)
     }
@@ -48,7 +48,7 @@ package struct Installation: Hashable, Sendable {
 
 /// Why a node is out.
 package enum Exclusion: Hashable, Sendable {
-    /// It asked to leave, and has.
+    /// The member left at its own request.
     case left
     /// The members of a view decided on the next without it.
     case replaced(view: UInt64)

@@ -4,7 +4,7 @@ import LockstepFabric
 package struct MembershipLayout: Hashable, Sendable {
     /// The offset of the row; a multiple of 64.
     package let start: Int
-    /// How many words the finals of a view, a proposal and a decision may have each.
+    /// The limit of words in each of a wedge report, a proposal and a decision.
     package let capacity: Int
     /// Every other view uses the same slot; 1 only to see that a simulation notices.
     var slotCount: UInt64 = 2
@@ -19,7 +19,7 @@ package struct MembershipLayout: Hashable, Sendable {
 
     package var size: Int { slotStart + 2 * slotSize - start }
 
-    // MARK: - What does not depend on the view
+    // MARK: - Fields independent of the view
 
     var incarnation: Int { start }
     /// The time at which this node was last awake, by its own clock.
@@ -30,9 +30,9 @@ package struct MembershipLayout: Hashable, Sendable {
     var leaving: Int { start + 24 }
     /// 1 when this node is a learner that is up to date and wants to be a member, with its record.
     var ready: Int { start + 32 }
-    /// Those of the members whose death the kernel has told this node.
+    /// The offset of the set of members whose death the kernel has reported to this node.
     var dead: Int { start + 40 }
-    /// How long an update takes, or took, that keeps this node: its host's word.
+    /// The offset of the host's report on the duration of an update that stalls, or stalled, this node.
     var stall: Int { start + 48 }
     /// The last heartbeat that this node has seen of a peer: an ``Echo``.
     func echo(of peer: Peer) -> Int { start + 64 + peer.index * 8 }
@@ -44,7 +44,7 @@ package struct MembershipLayout: Hashable, Sendable {
         CheckedBlock(start: pulse.upperBound, capacity: 3 + (MemberRecord.infoMax + 7) / 8)
     }
 
-    // MARK: - What belongs to a view
+    // MARK: - Fields of a view
 
     private var slotStart: Int { (record.range.upperBound + 63) & ~63 }
     private var slotSize: Int { (64 + 4 * CheckedBlock.size(capacity: capacity) + 63) & ~63 }
@@ -54,7 +54,7 @@ package struct MembershipLayout: Hashable, Sendable {
     }
 }
 
-/// Where a row keeps what belongs to one view: every other view uses the same place, with another tag.
+/// The layout of one view's fields in a row. Every other view uses the same slot, with another tag.
 struct MembershipSlotLayout {
     let start: Int
     let capacity: Int
@@ -75,7 +75,7 @@ struct MembershipSlotLayout {
 
     var report: CheckedBlock { block(0) }
     var decision: CheckedBlock { block(1) }
-    /// They are written in turn, so that one can always be read.
+    /// The two proposal blocks, written in turn so that one can always be read.
     var proposals: [CheckedBlock] { [block(2), block(3)] }
 
     private func block(_ index: Int) -> CheckedBlock {

@@ -1,6 +1,6 @@
 import LockstepFabric
 
-// Rules 4 to 6: who leads, what is promised, proposed, accepted and decided.
+// Rules 4 to 6: choosing a leader, promising, proposing, accepting and deciding.
 extension MembershipMachine {
     /// The lowest rank that votes, that this member hears and that hears a majority.
     var leader: Int? {
@@ -73,7 +73,7 @@ extension MembershipMachine {
         own.write(ballot, at: \.accepted, of: view.number)
     }
 
-    /// Takes over what the owner of a ballot proposes, unless a higher one was promised.
+    /// Accepts the proposal of a ballot's owner, unless a higher ballot was promised.
     mutating func accept() -> Bool {
         let (promised, accepted) = (ownSlot.promised, ownSlot.accepted)
         for (rank, member) in view.members.enumerated() where rank != self.rank {
@@ -91,8 +91,8 @@ extension MembershipMachine {
         return false
     }
 
-    /// A decision that a majority of the rows accepted in the same ballot holds. The dead may be left out of the count, but for those who
-    /// have promised a higher ballot: with their promise something else may have been decided.
+    /// Decides on a proposal that a majority of the rows accepted in the same ballot. A dead member may be left out of
+    /// the count unless it promised a higher ballot: that promise may have led to another decision.
     mutating func decide() -> Bool {
         for slot in view.members.compactMap({ slot(of: $0) }) where slot.accepted > 0 {
             let silent = rules.contains(.deadPromise) ? dead(withoutPromiseAbove: slot.accepted) : dead

@@ -5,13 +5,13 @@ extension MembershipMachine {
     /// Until when, by the clock of ``step(now:)``, no later view can have begun without this member: `.max` if it is
     /// alone. A member that has wedged its view must not rely on the lease.
     ///
-    /// To be looked at after what is read has been waited for.
+    /// Check this after the read has finished waiting, not before.
     package var leaseEnd: Int64 {
         guard role == .member, phase == .running else { return .min }
         return leases.end(grantedBy: view.members, besides: me)
     }
 
-    /// Takes note of what the others have granted.
+    /// Records the lease grants of the other members.
     mutating func takeGrants() {
         guard role == .member else { return }
         for member in view.members where member != me {
@@ -20,7 +20,8 @@ extension MembershipMachine {
         }
     }
 
-    /// True if this member promises a peer not to go on without it: only who is in no change of views does.
+    /// Returns the peer's record if this member grants it a lease: a promise not to go on without it. A member grants
+    /// none while it suspects a peer or has begun to wedge.
     func grants(_ peer: Peer) -> MemberRecord? {
         guard role == .member, phase == .installing || phase == .running, suspects.isEmpty else { return nil }
         return view.members.first { $0.peer == peer && detector.row(of: $0) != nil }

@@ -1,6 +1,6 @@
 import LockstepFabric
 
-// Rule 5: what a leader proposes when nothing was accepted before.
+// Rule 5: a leader's proposal when nothing was accepted before.
 extension MembershipMachine {
     /// True if the leader has reason to change a view in which no member is missing.
     var wantsChange: Bool {
@@ -25,7 +25,7 @@ extension MembershipMachine {
         let receivedAtWedge = reports.mapValues(\.receivedAtWedge)
         var leavers = leavers(among: compatible)
         leavers = leavers.subtracting(lastReplicas(in: receivedAtWedge, of: compatible, leavers))
-        // It stays once more if too few have the state that it takes with it.
+        // Leavers stay for another view unless most of the remaining voters have the state.
         if surplus(of: compatible.filter({ !leavers.contains($0.peer) })) <= 0 { leavers = PeerSet() }
         let survivors = compatible.filter { !leavers.contains($0.peer) }
         guard hasHolder(survivors), !mayBeRead(without: survivors) else { return nil }
@@ -51,8 +51,8 @@ extension MembershipMachine {
         return hasHeirs ? leavers : leavers.subtracting(PeerSet([me.peer]))
     }
 
-    /// Those who leave with the last of a shard that is known, though not all of its members leave: who is missing may
-    /// go on to deliver without a lease, since no view begins without a member of the shard.
+    /// Returns the leavers that must stay because their shard has a missing member and no survivor. The missing member
+    /// may go on delivering without a lease, since no view begins without a member of the shard.
     private func lastReplicas(
         in receivedAtWedge: [Peer: [ReceivedAtWedge]], of compatible: [MemberRecord], _ leavers: PeerSet
     ) -> PeerSet {
@@ -80,8 +80,8 @@ extension MembershipMachine {
         return ballots.accusedSince.map { detector.awake - $0 < settings.timeout } ?? false
     }
 
-    /// Followers that do not accuse each other: the leader itself, those who vote in rank order, and then the others. If
-    /// those are too few, what is left when the most accused are taken away.
+    /// Returns followers that do not accuse each other, preferring the leader, then voters in rank order, then the
+    /// rest. If they are no majority, drops the most accused followers instead until no accusation remains.
     private func compatible(_ followers: [MemberRecord]) -> [MemberRecord] {
         var taken = [me]
         for next in followers.filter(\.votes) + followers.filter({ !$0.votes }) where next != me {
@@ -162,7 +162,7 @@ extension MembershipMachine {
         firstHolders.contains(member.peer) || slot(of: member)?.isHolding == true
     }
 
-    /// How many more of the members that vote have the state of the view than have not got it yet.
+    /// Returns the number of voters that have the state of the view, minus the number that do not.
     private func surplus(of members: [MemberRecord]) -> Int {
         let voters = members.filter(\.votes)
         return 2 * holders(voters).count - voters.count
@@ -188,10 +188,10 @@ extension MembershipMachine {
         return reports
     }
 
-    /// For every shard that a survivor knows, the least final over its members among the survivors. A delivery needs
-    /// `received` of all members, so no member has delivered more than any final.
+    /// Returns the trim of each shard that a survivor knows: the least position that its surviving members had received
+    /// at the wedge. Delivery needs `received` of all members, so no member has delivered beyond it.
     ///
-    /// With a canary it is the greatest final: no member has run more than the canary had survived.
+    /// With a canary the trim is the greatest reported position: no member has run more than the canary had survived.
     private func trims(of survivors: PeerSet, _ receivedAtWedge: [Peer: [ReceivedAtWedge]]) -> [Decision.Trim] {
         var known: [Int: [Peer: ReceivedAtWedge]] = [:]
         for (peer, receivedAtWedge) in receivedAtWedge {

@@ -1,6 +1,6 @@
 import LockstepFabric
 
-// Rule 7: from a decision to the next view; and what the rows say of both.
+// Rule 7: from a decision to the next view, and reading both from the rows.
 extension MembershipMachine {
     /// Publishes a decision, and goes with it.
     mutating func settle(_ decision: Decision) -> Bool {
@@ -47,7 +47,7 @@ extension MembershipMachine {
         return true
     }
 
-    // MARK: - What the rows say
+    // MARK: - Reading the rows
 
     /// True until the host has installed the view.
     package var isInstalling: Bool { phase == .installing }
@@ -61,8 +61,8 @@ extension MembershipMachine {
 
     var rank: Int { view.rank(of: me) ?? view.members.count }
 
-    /// Returns true if more than half of all members match, or of those besides the dead. A caller that leaves out the
-    /// dead must read their rows, which no longer change.
+    /// Returns true if more than half of all members match, or of the members not in `dead`. A caller that leaves out
+    /// the dead must read their rows, which no longer change.
     func isMajority(besides dead: PeerSet, _ isLikeThis: (MemberRecord) -> Bool) -> Bool {
         isMajority(isLikeThis) || !dead.isEmpty && view.isMajority(besides: dead, isLikeThis)
     }

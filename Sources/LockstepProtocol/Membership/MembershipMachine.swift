@@ -2,9 +2,9 @@ import LockstepFabric
 
 /// One node's part in the agreement on views: quorum epochs.
 ///
-/// Members that suspect a peer, or want a change, **wedge** the view: they freeze what they have received. Then they
-/// take one decision, on the next members and on the trims together, by ballots and a majority of the view: Paxos,
-/// once an epoch, over rows that one node writes and the others read. `docs/membership.md` has the rules.
+/// Members that suspect a peer, or want a change, **wedge** the view: they freeze their received positions. Then they
+/// take one decision, on the next members and on the trims together, by ballots and a majority of the view: Paxos, once
+/// an epoch, over rows that one node writes and the others read. `docs/membership.md` has the rules.
 ///
 /// The machine is a plain, noncopyable value: it does no I/O, owns no thread and reads no clock. The host calls
 /// ``step(now:)`` when a peer has pushed, when an event was noted, and at the ``deadline``, and performs the effects.
@@ -16,9 +16,9 @@ package struct MembershipMachine: ~Copyable {
         case running
         /// The host was told to freeze its shards.
         case wedging
-        /// The finals are published.
+        /// The positions received at the wedge are published.
         case wedged
-        /// It was decided that this node has left; it stays until the survivors know it.
+        /// A decision has let this node leave; it stays until the survivors know the decision.
         case leaving(next: MembershipView)
     }
 
@@ -35,8 +35,7 @@ package struct MembershipMachine: ~Copyable {
     package internal(set) var view: MembershipView
     /// The members of the view that this node does not hear.
     package private(set) var suspects = PeerSet()
-    /// Those of whom the kernel says that they are dead. They are of this host, so that their rows can still be read, and never
-    /// change again.
+    /// The members that the kernel reports dead. They are on this host, so their rows stay readable and never change.
     private(set) var dead = PeerSet()
     let rules: Rules
     private(set) var layout: MembershipLayout
@@ -61,17 +60,17 @@ package struct MembershipMachine: ~Copyable {
     var firstHolders = PeerSet()
     /// True if the next view has something to change that is neither a member nor a newcomer.
     var isChangeWanted = false
-    /// The host's own clock, which goes into what this node proposes and means nothing here.
+    /// The host's time, which this node copies into its proposals without interpreting it.
     package var hostTime: UInt64 = 0
     /// A channel was not there, or broke, since the view began: some of its data may be lost.
     var hasLostData = false
     /// The change that ends this view, as far as it is.
     var change = ViewChangeTrace()
-    /// The one that led to this view, until every member has installed it.
+    /// The change that led to this view, until every member has installed it.
     var lastChange: ViewChangeTrace?
     var report: ViewChangeTrace?
 
-    /// How this node tries to lead.
+    /// The state of this node's attempts to lead.
     struct Ballots {
         var tries: Int64 = 0
         var retryAt: Int64 = .min
@@ -102,7 +101,7 @@ package struct MembershipMachine: ~Copyable {
         }
     }
 
-    // MARK: - What happened
+    // MARK: - Events
 
     /// There is a channel to a peer, for the first time or again, and its region can be read.
     package mutating func noteConnected(_ peer: Peer, incarnation: UInt64, _ mirror: Mirror) {
@@ -111,7 +110,7 @@ package struct MembershipMachine: ~Copyable {
         effects.append(.push(own.everything(near: view.number), to: PeerSet([peer])))
     }
 
-    /// The channel to a peer broke: what was pushed may be lost.
+    /// Notes that the channel to a peer broke: pushed data may be lost.
     package mutating func noteBroken(_ peer: Peer, incarnation: UInt64) {
         detector.disconnect(peer, incarnation: incarnation)
         let isMember = view.members.contains { $0.peer == peer && $0.incarnation == incarnation }
@@ -123,7 +122,7 @@ package struct MembershipMachine: ~Copyable {
         detector.bury(peer, incarnation: incarnation)
     }
 
-    /// Nothing comes of a peer any more, as far as is known here: it has no more time to begin than others have to go on.
+    /// Notes that a peer is unreachable, which ends its start-up grace period.
     package mutating func noteLost(_ peer: Peer, incarnation: UInt64) {
         detector.endGrace(peer, incarnation: incarnation)
     }
@@ -162,8 +161,8 @@ package struct MembershipMachine: ~Copyable {
         phase = .wedged
     }
 
-    /// Notes that this member has got the state of a group after it froze its shards. The leader may be waiting for a holder, so the
-    /// report is written again, with the same finals.
+    /// Notes that this member has got the state of a group after it froze its shards. The leader may be waiting for a
+    /// holder, so the report is written again, with the same received positions.
     package mutating func noteRestored(group: Int, in number: UInt64) {
         guard role == .member, view.number == number else { return }
         if restoredLate.view != number { restoredLate = (number, []) }
@@ -180,7 +179,7 @@ package struct MembershipMachine: ~Copyable {
         own.write(report.words, to: \.report, number: 0, of: view.number)
     }
 
-    /// The host has installed the view, with all the state that it needs. Once it has reported its finals that is too late.
+    /// Notes that the host has installed the view with all its state. Ignored once the wedge report is published.
     package mutating func noteInstalled(_ number: UInt64) {
         guard role == .member, view.number == number, phase != .wedged else { return }
         own.write(1, at: \.installed, of: number)
@@ -193,7 +192,7 @@ package struct MembershipMachine: ~Copyable {
     /// When to step again if nothing happens, by the clock of ``step(now:)``.
     package var deadline: Int64 { isOut ? .max : min(detector.deadline, grantsEnd ?? .max) }
 
-    /// Those whom a step at this time suspects, unless they are starved.
+    /// Returns the peers that a step at `now` suspects, unless they are starved.
     package func overdue(at now: Int64) -> PeerSet { detector.overdue(at: now) }
 
     /// Looks at the rows and goes as far as possible.
@@ -210,7 +209,7 @@ package struct MembershipMachine: ~Copyable {
         return takeEffects()
     }
 
-    /// How the latest change of views went, once: when every member has installed the view, or when that ends before.
+    /// Returns the trace of the latest view change, once: after every member has installed the view, or it has ended.
     package mutating func takeReport() -> ViewChangeTrace? { report.take() }
 
     private mutating func advance() -> Bool {
@@ -222,7 +221,7 @@ package struct MembershipMachine: ~Copyable {
         if let decision = publishedDecision() { return settle(decision) }
         if let later { return end(.forgotten(view: later)) }
         if isLastToLeave { return end(.left) }
-        // Rule 9: a node outside reads what was decided, view after view, until one has it.
+        // Rule 9: a learner follows the decisions, view after view, until one includes it.
         guard role == .member else { return false }
         switch phase {
         case .wedging, .leaving: return false
@@ -237,7 +236,7 @@ package struct MembershipMachine: ~Copyable {
         let publications = own.takePublications()
         defer { effects = [] }
         guard !publications.isEmpty else { return effects }
-        // First, so that who leaves has told what it knows.
+        // Push first, so that a member publishes its row before it leaves.
         return [.push(publications, to: detector.connected)] + effects
     }
 

@@ -56,7 +56,7 @@ struct MembershipSlot {
     }
 }
 
-/// The row of this node: it writes it, and knows what must be pushed.
+/// The writer of this node's row, which tracks the ranges to push.
 struct OwnMembershipRow {
     private let layout: MembershipLayout
     private let region: Region
@@ -64,10 +64,10 @@ struct OwnMembershipRow {
     private var heads: [Range<Int>] = []
     /// The ranges of the acceptances written since the last push.
     private var acceptances: [Range<Int>] = []
-    /// That of it to which a promise has come since.
+    /// The ranges of unpushed acceptances that a promise has followed.
     private var vouched: [Range<Int>] = []
 
-    /// Whether that goes ahead.
+    /// True if `vouched` is pushed ahead of the promise.
     private let publishesAhead: Bool
 
     init(layout: MembershipLayout, region: Region, publishesAhead: Bool = true) {
@@ -91,7 +91,7 @@ struct OwnMembershipRow {
         write(1, at: layout.ready)
     }
 
-    /// Gives a view its slot; what an earlier view left there counts no more.
+    /// Assigns a view its slot, which invalidates the data of an earlier view there.
     mutating func begin(_ view: UInt64) {
         region.storeReleasing(view, at: layout.slot(view).view)
         push(head: layout.slot(view).head)
@@ -134,7 +134,8 @@ struct OwnMembershipRow {
     }
 
     /// Returns the ranges changed since the last call: blocks first, because words in the heads vouch for them. A
-    /// promise vouches for earlier acceptances, and one push has no internal order, so those go ahead of the promise.
+    /// promise vouches for earlier acceptances, and one push has no internal order, so acceptances go ahead of the
+    /// promise.
     mutating func takePublications() -> [Range<Int>] {
         defer { heads = [] }
         // A heartbeat alone, nearly always.

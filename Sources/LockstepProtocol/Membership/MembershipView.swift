@@ -2,7 +2,7 @@ import LockstepFabric
 
 /// A node that takes part: one incarnation of it.
 package struct MemberRecord: Hashable, Sendable {
-    /// Its place in the fabric's tables; no two members of a view have the same.
+    /// The member's index in the fabric's tables; no two members of a view have the same.
     package let peer: Peer
     /// Never 0, and another each time the node starts.
     package let incarnation: UInt64
@@ -39,7 +39,7 @@ package struct MembershipView: Hashable, Sendable {
 
     package var peers: PeerSet { PeerSet(members.map(\.peer)) }
 
-    /// True if more than half of those who vote are like this. Some may be left out of the count.
+    /// Returns true if more than half of the voters match, not counting the members in `others`.
     package func isMajority(besides others: PeerSet = PeerSet(), _ isLikeThis: (MemberRecord) -> Bool) -> Bool {
         let voters = members.lazy.filter { $0.votes && !others.contains($0.peer) }
         return 2 * voters.count(where: isLikeThis) > voters.count

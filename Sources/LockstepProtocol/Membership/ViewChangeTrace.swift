@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// How one view became the next, as one node saw it: for people, who want to know why and what took how long.
+/// One node's record of a view change, for diagnostics: its causes and the duration of each phase.
 package struct ViewChangeTrace: Hashable, Sendable {
     /// A phase of a view change. Its time is that of the step in which this node first saw it.
     package enum Phase: String, CaseIterable, Sendable {
@@ -51,7 +51,7 @@ package struct ViewChangeTrace: Hashable, Sendable {
         marks.append(Mark(phase: phase, time: time))
     }
 
-    /// A ballot begins: what the members have promised before counts no more.
+    /// Begins a ballot; promises of earlier ballots no longer count.
     mutating func begin(_ ballot: UInt64) {
         guard ballot != self.ballot else { return }
         self.ballot = ballot

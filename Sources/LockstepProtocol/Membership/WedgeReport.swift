@@ -5,7 +5,7 @@ package struct ReceivedAtWedge: Hashable, Sendable {
     package let shard: Int
     /// All members of the shard in that view.
     package let members: PeerSet
-    /// Where the member's `received` ended; in a shard with a canary, how far that one had survived.
+    /// The member's last `received`; in a shard with a canary, how far the canary had survived.
     package let position: UInt64
     package let canary: Canary
 
@@ -14,7 +14,7 @@ package struct ReceivedAtWedge: Hashable, Sendable {
         /// The shard has none.
         case none
         case well
-        /// In the middle of the next message.
+        /// The canary was running the next message.
         case running
         /// The member is the canary, and runs no more messages in this view.
         case itself
@@ -31,7 +31,7 @@ package struct StateHolders: Hashable, Sendable {
     package let group: Int
     /// The members that have the state.
     package var known: PeerSet
-    /// The members that were being given it, and may have all of it.
+    /// The members that were being given the state, and may have all of it.
     package let possible: PeerSet
 
     package init(group: Int, known: PeerSet, possible: PeerSet) {
@@ -42,7 +42,7 @@ package struct StateHolders: Hashable, Sendable {
 /// The report of a member that has wedged a view.
 package struct WedgeReport: Hashable, Sendable {
     package var receivedAtWedge: [ReceivedAtWedge]
-    /// For each group whose state not every voting member has.
+    /// The holders of each group whose state not every voting member has.
     package var holders: [StateHolders]
 
     package init(receivedAtWedge: [ReceivedAtWedge], holders: [StateHolders] = []) {
@@ -51,7 +51,7 @@ package struct WedgeReport: Hashable, Sendable {
 
     // MARK: - Words
 
-    /// How many groups' numbers fit into a word.
+    /// The number of group numbers in a word.
     private static let groupsPerWord = 4
 
     /// The shards of the same members stand together, and so do the groups of the same holders: a word for each shard, and one for four
@@ -76,7 +76,7 @@ package struct WedgeReport: Hashable, Sendable {
         return words
     }
 
-    /// Nil if no correct peer writes such words.
+    /// Decodes the words; nil if they are malformed.
     init?(words: [UInt64]) {
         (receivedAtWedge, holders) = ([], [])
         var rest = words[...]

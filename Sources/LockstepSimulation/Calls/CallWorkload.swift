@@ -1,7 +1,7 @@
 import Lockstep
 import LockstepProtocol
 
-/// Programs that call a ``Chronicle``, and compare what each of them is told.
+/// Programs that call a ``Chronicle``, and compare their results.
 final class CallWorkload: Workload {
     /// The groups, with how many replicas each has at most.
     private let sizes: [Int]

@@ -20,7 +20,7 @@ final class ClusterEngine: @unchecked Sendable {
     private var memory: Region { process.memory.region }
     /// After how many accesses to the memory of peers the process is stopped next, and for how long.
     private var interruption: (accesses: UInt32, duration: Int64)?
-    /// For how long the process is stopped in the middle of the next update.
+    /// The time for which the process is stopped in the middle of the next update.
     private var updateInterruption: Int64?
 
     /// How long a call may take, by the clock of the simulation.
@@ -91,7 +91,7 @@ final class ClusterEngine: @unchecked Sendable {
         member.noteNoMajority()
     }
 
-    /// Leaves the cluster as soon as others have what this node has.
+    /// Leaves the cluster as soon as other members have this node's state.
     func leave() {
         guard fabric != nil, !hasEnded else { return process.tell(.leave(true)) }
         begin { [self] in
@@ -130,7 +130,7 @@ final class ClusterEngine: @unchecked Sendable {
         program.end()
     }
 
-    /// Ends the program, whose tasks hold all of the simulation, and cuts what holds itself in circles.
+    /// Ends the program, whose tasks hold all of the simulation, and breaks reference cycles.
     func dissolve() {
         enter()
         program.dissolve()
@@ -276,8 +276,8 @@ final class ClusterEngine: @unchecked Sendable {
 /// The groups of a cluster as one node sees them.
 struct GroupStates {
     var hasCatalogue = false
-    /// Those that have begun, and may have a state.
+    /// The groups that have begun, and may have a state.
     var known: Set<GroupID> = []
-    /// Those whose state the node has.
+    /// The groups whose state the node has.
     var held: Set<GroupID> = []
 }

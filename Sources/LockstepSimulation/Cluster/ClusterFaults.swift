@@ -4,7 +4,7 @@ package struct ClusterFaults: OptionSet, Hashable, Sendable {
 
     package init(rawValue: Int) { self.rawValue = rawValue }
 
-    /// Nodes crash, some of them in the middle of what they publish.
+    /// Nodes crash, some of them in the middle of publishing.
     package static let crash = ClusterFaults(rawValue: 1 << 0)
     /// Crashed nodes come back as new incarnations.
     package static let restart = ClusterFaults(rawValue: 1 << 1)
@@ -27,10 +27,10 @@ package struct ClusterFaults: OptionSet, Hashable, Sendable {
     /// Channels break, and are there again at once.
     package static let reset = ClusterFaults(rawValue: 1 << 10)
 
-    /// Nodes get no processor for a while, and those who reach them know it.
+    /// Nodes get no processor for a while, and the peers that reach them know it.
     package static let starve = ClusterFaults(rawValue: 1 << 11)
 
-    /// Each by the name that the command line uses.
+    /// The faults by their command-line names.
     package static let named: [(name: String, fault: ClusterFaults)] = [
         ("crash", .crash), ("restart", .restart), ("pause", .pause), ("partition", .partition),
         ("one-way", .oneWay), ("delay", .delay), ("slow", .slow), ("tear", .tear), ("join", .join),

@@ -61,7 +61,7 @@ package struct ClusterHistory {
             exclusions[number, default: []].insert(member)
             if let view = views[number] { try check(member, isNotIn: view) }
         case .forgotten(let number):
-            // It may have become a member of that view without knowing: then a later one is without it.
+            // The node may have become a member of that view without knowing: then a later one is without it.
             guard views[number] != nil, firstView(after: last, without: member) == nil else { return }
             throw Violation(
                 .exclusion, "Node \(member.peer.index) stops in view \(last), and is a member of all later ones.")

@@ -6,7 +6,7 @@ import LockstepProtocol
 final class ClusterChannel {
     let ends: [ClusterProcess]
     private(set) var isOpen = true
-    /// When a direction was cut, and what waits there.
+    /// The time at which a direction was cut, and the items held back since.
     private(set) var cutSince: Int64?
     private var held: [[Item]] = [[], []]
     private var lastArrivals: [Int64] = [0, 0]
@@ -31,7 +31,7 @@ final class ClusterChannel {
         post(.doorbell(doorbell, wakes: wakes), from: sender)
     }
 
-    /// Messages come in their order, and apart from what is pushed.
+    /// Posts a message. Messages arrive in order, independently of pushes.
     func post(_ message: SimulatedMember.Message, from sender: ClusterProcess) { post(.message(message), from: sender) }
 
     private func post(_ item: Item, from sender: ClusterProcess) {
@@ -93,7 +93,7 @@ final class ClusterChannel {
 
     // MARK: - Cuts
 
-    /// Lets go what was held where nothing is cut any more; breaks after a while where something is.
+    /// Releases held items once a cut has healed; breaks the channel if a cut lasts too long.
     func check() {
         guard isOpen else { return }
         for direction in 0...1 where !held[direction].isEmpty && !isCut(direction) {
@@ -106,7 +106,7 @@ final class ClusterChannel {
         if world.clock.now - since >= world.scenario.breakAfter { close() }
     }
 
-    /// Breaks: what is on its way is lost.
+    /// Breaks the channel; data in flight is lost.
     func close() {
         guard isOpen else { return }
         isOpen = false

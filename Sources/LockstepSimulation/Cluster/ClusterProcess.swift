@@ -12,7 +12,7 @@ final class ClusterProcess {
     private(set) lazy var engine = ClusterEngine(self, member)
     private(set) var isAlive = true
     var machine: MembershipMachine?
-    /// For how long its clock has stood still.
+    /// The time for which the process's clock has been stopped.
     private var stoodStill: Int64 = 0
     private var stoppedAt: Int64 = 0
     private var mirrors: [UInt64: SimulatedMemory] = [:]
@@ -25,7 +25,7 @@ final class ClusterProcess {
     private var pausedUntil: Int64 = 0
     private var starvedUntil: Int64 = 0
     private var nextTurn = Int64.max
-    /// How many more pushes this process will live.
+    /// The number of pushes until this process dies.
     private var pushesLeft: Int?
     /// The failure that starts when the process wedges a view: after `pushes` it is cut off for a time, or dies.
     private var failureInChange: (pushes: Int, cutOff: Int64?)?
@@ -34,7 +34,7 @@ final class ClusterProcess {
     private(set) var diesKnown = false
     var isFormed = false
     var serves = true
-    /// When it last heard a majority again.
+    /// The time at which the process last regained a majority.
     var servesSince: Int64 = 0
 
     /// An event that the process notices at its next turn.
@@ -42,7 +42,7 @@ final class ClusterProcess {
         case connected(ClusterProcess)
         case broken(ClusterProcess)
         case dead(ClusterProcess)
-        /// It leaves, or stays after all.
+        /// The node asks to leave, or withdraws the request.
         case leave(Bool)
         case wedged(WedgeReport)
         case installed(view: UInt64)
@@ -62,7 +62,7 @@ final class ClusterProcess {
 
     var name: String { "node \(index)#\(record.incarnation)" }
 
-    /// True if it is a member that has not been told to stop.
+    /// True if the process is a member that has not been told to stop.
     var isMember: Bool { isAlive && machine?.role == .member }
 
     var view: MembershipView? { machine?.view }
@@ -88,7 +88,7 @@ final class ClusterProcess {
         wake()
     }
 
-    /// Cuts what holds itself in circles.
+    /// Breaks reference cycles.
     func dissolve() { (inbox, dataChannels) = ([], [:]) }
 
     func noteBroken(_ other: ClusterProcess) { if isAlive { tell(.broken(other)) } }
@@ -103,7 +103,7 @@ final class ClusterProcess {
 
     func starve(until time: Int64) { starvedUntil = max(starvedUntil, time) }
 
-    /// By its own clock.
+    /// The time on the process's own clock.
     var now: Int64 { isPaused && world.scenario.clocksStop ? stoppedAt : world.clock.now - stoodStill }
 
     var isPaused: Bool { world.clock.now < pausedUntil }
@@ -123,7 +123,7 @@ final class ClusterProcess {
     func beginFailure() {
         guard let failure = failureInChange else { return }
         (pushesLeft, cutOff, failureInChange) = (failure.pushes + 1, failure.cutOff, nil)
-        // Half of those who die in a change are known to be dead: what they have left of it is read then.
+        // Half of the deaths during a view change are reported, so that peers read the dead member's row.
         if failure.cutOff == nil, failure.pushes % 2 == 0 { diesKnown = true }
     }
 
@@ -141,7 +141,7 @@ final class ClusterProcess {
         isAlive = false
     }
 
-    /// From here on nothing goes wrong.
+    /// Ends all faults.
     func heal() { (pushesLeft, pausedUntil, starvedUntil, failureInChange) = (nil, 0, 0, nil) }
 
     private func die() {
@@ -181,7 +181,7 @@ final class ClusterProcess {
         return mirror
     }
 
-    /// Reads from now on what a dead neighbour has left, whatever was still on its way.
+    /// Switches to reading a dead neighbour's memory as it was left, regardless of pushes in flight.
     private func bury(_ other: ClusterProcess) {
         guard !world.sharesMemory, buried.insert(other.record.incarnation).inserted else { return }
         mirror(of: other).copy(other.published)
@@ -275,13 +275,13 @@ final class ClusterProcess {
         }
     }
 
-    /// Tells another node something, if a channel leads there.
+    /// Sends a message to another node, if there is a channel to it.
     func send(_ message: SimulatedMember.Message, to node: UInt64) {
         guard let other = world.processes[node] else { return }
         world.channel(self, with: other.record)?.post(message, from: self)
     }
 
-    /// As far as the kernel of one host would say.
+    /// Reports starved peers, as the kernel of one host would.
     private func noteStarved() {
         for peer in machine?.overdue(at: now) ?? PeerSet() {
             guard let other = world.alive.first(where: { $0.record.peer == peer }) else { continue }

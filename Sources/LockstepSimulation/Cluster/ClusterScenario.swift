@@ -5,7 +5,7 @@ import LockstepProtocol
 package struct ClusterScenario: Sendable {
     /// Something that happens at a time.
     package enum Event: Hashable, Sendable {
-        /// A node dies, after so many more pushes; the others know it at once, or only from its silence.
+        /// A node dies, after `pushes` more pushes; the others know it at once, or only from its silence.
         case crash(node: Int, pushes: Int, isKnown: Bool)
         /// A node dies after `pushes` pushes, counted from when it next wedges a view. With `cutOff` it is instead cut
         /// off from all other nodes for that time.
@@ -22,7 +22,7 @@ package struct ClusterScenario: Sendable {
         case reset(node: Int, other: Int)
         /// Nothing gets from the first nodes to the second.
         case cut(from: [Int], to: [Int], duration: Int64)
-        /// A node wants to send so many updates to a shard.
+        /// A node wants to send `count` updates to a shard.
         case updates(node: Int, shard: Int, count: Int)
         /// A node wants an update of a shard that ends each process that runs it.
         case badUpdate(node: Int, shard: Int)
@@ -40,7 +40,7 @@ package struct ClusterScenario: Sendable {
     package let nodeCount: Int
     /// The nodes of the first view are the first.
     package let founderCount: Int
-    /// How many members each shard has at most: those of the lowest ranks.
+    /// The limit of members in each shard, taken from the lowest ranks.
     package var shardSizes: [Int]
     package var events: [Timed]
     package let delays: SimulatedNetwork.Delays
@@ -48,7 +48,7 @@ package struct ClusterScenario: Sendable {
     package let isCoherent: Bool
     /// The longest time that a node takes to notice something.
     package let paces: [Int]
-    /// A channel breaks when it was cut for so long; until then what is pushed arrives late.
+    /// The length of a cut that breaks a channel; during a shorter cut, pushes are only delayed.
     package let breakAfter: Int64
     package let settings: MembershipSettings
     /// When all faults end.

@@ -170,7 +170,7 @@ extension ClusterScenario {
 
     @discardableResult
     private mutating func add(_ event: Event, _ random: inout SeededRandom) -> Int64 {
-        // Often close to another event, because what meets is what matters.
+        // Often close to another event, because overlapping faults find the bugs.
         let isNear = !events.isEmpty && random.oneIn(2)
         let base =
             isNear ? random.pick(events).time + Int64(random.pick(0...6_000)) : Int64(random.pick(0...Int(healTime)))

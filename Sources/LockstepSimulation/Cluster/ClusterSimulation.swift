@@ -62,7 +62,7 @@ package struct ClusterSimulation: Sendable {
         package let viewCount: Int
         /// True if enough nodes were left to go on.
         package let hadMajority: Bool
-        /// How much the programs have done of what, by its name.
+        /// The number of operations performed, by name.
         package let counts: [String: Int]
         package let trace: [String]
     }
@@ -92,7 +92,7 @@ package struct ClusterSimulation: Sendable {
             counts: world.workload.counts, trace: trace.lines)
     }
 
-    /// How many timeouts everything may take after the faults have ended.
+    /// The number of timeouts allowed for recovery after the faults have ended.
     private static let patience: Int64 = 60
 
     private func run(_ world: ClusterWorld) -> Bool {
@@ -132,7 +132,7 @@ package struct ClusterSimulation: Sendable {
         }
     }
 
-    /// True if it came to what was waited for.
+    /// Runs until `end` or until `isDone` holds. Returns true in the latter case.
     @discardableResult
     private func runTo(_ end: Int64, _ world: ClusterWorld, until isDone: () -> Bool) -> Bool {
         var nextLook = world.clock.now

@@ -3,7 +3,7 @@ import Lockstep
 import LockstepFabric
 import LockstepProtocol
 
-/// All nodes of a simulated cluster, the channels between them, and what goes wrong.
+/// All nodes of a simulated cluster, the channels between them, and the faults.
 final class ClusterWorld {
     let scenario: ClusterScenario
     let rules: Rules
@@ -21,7 +21,7 @@ final class ClusterWorld {
     private(set) var isHealed = false
     /// The time at which an update last ended a process.
     private(set) var lastBadUpdate: Int64 = 0
-    /// Those that stand still in the middle of a turn, the last one innermost.
+    /// The processes stopped in the middle of a turn, the last one innermost.
     var stoppedInTurn: [ClusterProcess] = []
     private var nodes: [ClusterProcess?]
     private(set) var processes: [UInt64: ClusterProcess] = [:]
@@ -46,7 +46,7 @@ final class ClusterWorld {
         if self.violation == nil { self.violation = violation }
     }
 
-    /// Looks at something that may be wrong, and reports it.
+    /// Runs a check, and reports any violation.
     func check(_ body: () throws -> Void) {
         do {
             try body()
@@ -57,7 +57,7 @@ final class ClusterWorld {
         }
     }
 
-    /// Cuts what holds itself in circles.
+    /// Breaks reference cycles.
     func dissolve() {
         clock.stop()
         lockstep_simulate_time(0)

@@ -1,7 +1,7 @@
 import LockstepProtocol
 
 extension ViewChangeTrace {
-    /// For transcripts: `view 2: 0#1 hears 2#3 no more (dead); began 4029, …`.
+    /// The trace in a transcript: `view 2: 0#1 hears 2#3 no more (dead); began 4029, …`.
     var text: String {
         let reasons = accusations.map { accusation in
             "\(accusation.accuser.name) hears \(accusation.accused.name) no more\(accusation.isDeath ? " (dead)" : "")"

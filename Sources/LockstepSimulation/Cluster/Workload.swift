@@ -25,10 +25,10 @@ protocol Workload: AnyObject {
     /// - Parameter isAtRest: False if too few nodes are left to go on.
     func finish(isAtRest: Bool) throws
 
-    /// How much was done of what, by its name.
+    /// The number of operations performed, by name.
     var counts: [String: Int] { get }
 
-    /// Cuts what holds itself in circles.
+    /// Breaks reference cycles.
     func dissolve()
 }
 
@@ -46,7 +46,7 @@ protocol Program: AnyObject {
     /// Throws if a call has not ended long after its deadline.
     func checkDeadlines() throws(Violation)
 
-    /// Makes so many calls of a group.
+    /// Makes `count` calls of a group.
     func call(_ group: Int, count: Int)
 
     /// Makes a call of a group that ends each process that runs it.
@@ -58,7 +58,7 @@ protocol Program: AnyObject {
     /// True if everything is done.
     var isAtRest: Bool { get }
 
-    /// Cuts what holds itself in circles.
+    /// Breaks reference cycles.
     func dissolve()
 }
 

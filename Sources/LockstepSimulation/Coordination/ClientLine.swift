@@ -41,7 +41,7 @@ final class ClientLine {
     /// The process at one end has died.
     func close(at end: End) { carry(nil, from: end) }
 
-    /// Forgets what is on its way, which holds the ends.
+    /// Drops the messages in flight, which retain both ends.
     func dissolve() { underway = [[], []] }
 
     private func carry(_ message: [UInt8]?, from end: End) {
@@ -60,7 +60,7 @@ final class ClientLine {
         deliver(from: end) { [self] in (end == .client ? nodeSocket : clientSocket)?.arrive(message) }
     }
 
-    /// Does something at the other end as soon as what was sent before has come there.
+    /// Runs `body` at the other end once all earlier messages have arrived there.
     private func deliver(from end: End, _ body: @escaping () -> Void) {
         underway[end.rawValue].append(body)
         world.clock.schedule(after: world.random.pick(10...150)) { [weak self] in self?.arrive(from: end) }

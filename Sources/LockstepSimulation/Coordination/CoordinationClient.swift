@@ -16,7 +16,7 @@ final class CoordinationClient: @unchecked Sendable {
     private var isDead = false
     private var isDone = false
     private var pausedUntil: Int64 = 0
-    /// Nothing gets to the client or from it before that.
+    /// The time until which the client is cut off.
     private(set) var cutUntil: Int64 = 0
     private var nextTurn = Int64.max
     private(set) var connectionCount = 0
@@ -106,7 +106,7 @@ final class CoordinationClient: @unchecked Sendable {
         schedule(at: max(deadline / ClusterWorld.stamp(1) + 1, world.clock.now + 1))
     }
 
-    // MARK: - What happens to it
+    // MARK: - Events
 
     func happen(_ event: CoordinationScenario.Event, until end: Int64) {
         let now = world.clock.now

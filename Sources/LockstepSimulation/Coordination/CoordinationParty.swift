@@ -18,7 +18,7 @@ final class CoordinationParty: @unchecked Sendable {
         workload.add(self)
     }
 
-    /// Lets so many users do their errands; false if the process has no part in the cluster any more.
+    /// Lets `count` users do their errands; false if the process has no part in the cluster any more.
     func run(users count: Int) async -> Bool {
         let readers = [Task { await readMessages() }, Task { await readLeaders() }]
         defer { readers.forEach { $0.cancel() } }
@@ -30,10 +30,10 @@ final class CoordinationParty: @unchecked Sendable {
         return isDone
     }
 
-    /// True if what its users hold may be another's.
+    /// True if the holds of this party's users may have passed to others.
     var isLost: Bool { hasEnded || coordination.hasLostAll }
 
-    /// True if its users may rely on what they hold.
+    /// True if this party's users may rely on their holds.
     var keeps: Bool { runs() && !isLost }
 
     /// The process has ended, or its sessions have.
@@ -42,7 +42,7 @@ final class CoordinationParty: @unchecked Sendable {
         workload.holds.noteLoss(of: self, at: workload.now)
     }
 
-    // MARK: - What is published
+    // MARK: - Published changes
 
     private func readMessages() async {
         let topic = coordination.topic("1", of: UInt64.self)

@@ -6,7 +6,7 @@ struct CoordinationScenario: Sendable {
     /// Something that happens to a client at a time.
     enum Event: Sendable {
         case dies
-        /// Nothing gets to it or from it.
+        /// The client is cut off in both directions.
         case isCut(Int64)
         case pauses(Int64)
     }
@@ -33,7 +33,7 @@ struct CoordinationScenario: Sendable {
         case topic
     }
 
-    /// For how long what a silent member holds is kept for it, by the simulated clock.
+    /// The time that a silent member keeps its holds, by the simulated clock.
     let grace: Int64
     let sessionTimeout: Int64
     let clientCount: Int
@@ -41,13 +41,13 @@ struct CoordinationScenario: Sendable {
     let usersPerClient: Int
     /// The errands from which the users of this run choose, one at a time.
     let errands: [Errand]
-    /// How many things of each kind there are.
+    /// The number of primitives of each kind.
     let keyCount: Int
-    /// How many publications a replica keeps.
+    /// The number of published changes that a replica keeps.
     let changesKept: Int
     /// Between two errands; things are held for twice as long.
     let longestPause: Int
-    /// How many meet at a barrier, and whether all are turned away when one of them goes.
+    /// The number of parties at a barrier, and whether all fail when one of them goes.
     let parties: Int
     let breaks: Bool
     var events: [Timed] = []

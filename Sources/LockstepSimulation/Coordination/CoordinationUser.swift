@@ -112,9 +112,9 @@ struct CoordinationUser: Sendable {
         }
     }
 
-    // MARK: - What is held
+    // MARK: - Holds
 
-    /// Holds something inside `call`, which runs its body when it has it.
+    /// Acquires a hold through `call`, which runs its body once the hold is granted.
     private func hold(
         _ key: String, capacity: Int = 1, weight: Int = 1,
         _ call: (@escaping @Sendable (FencingToken?) async throws -> Void) async throws -> Void
@@ -129,7 +129,7 @@ struct CoordinationUser: Sendable {
         }
     }
 
-    /// Has something for a while.
+    /// Keeps a hold for a while.
     private func keep(_ hold: CoordinationHold, _ token: FencingToken?) async throws {
         let token = token.map { workload.flaw == .sameToken ? $0.value >> 3 : $0.value }
         note("has \(hold.key)\(token.map { ", token \($0)" } ?? "")")

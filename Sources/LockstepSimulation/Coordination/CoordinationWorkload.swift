@@ -1,7 +1,7 @@
 import Lockstep
 import LockstepCoordination
 
-/// Members and clients that use everything of coordination, and what is known of that.
+/// Members and clients that use every coordination primitive, and the records of their calls.
 ///
 /// `@unchecked Sendable`: one thread steps all of a simulation.
 final class CoordinationWorkload: Workload, @unchecked Sendable {
@@ -13,7 +13,7 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
     let values = ValueBook()
     let news = NewsBook()
     unowned let world: ClusterWorld
-    /// The processes that have users, also those that have ended.
+    /// The processes that have users, including ended ones.
     private(set) var parties: [CoordinationParty] = []
     private var clients: [CoordinationClient] = []
     private(set) var isClosing = false
@@ -55,12 +55,12 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
         world.clock.schedule(after: ClusterWorld.tickInterval) { [weak self] in self?.tick() }
     }
 
-    /// Suspends a task for so long, by the clock of the simulation.
+    /// Suspends a task for `duration`, by the clock of the simulation.
     func sleep(_ duration: Int) async throws {
         try await Lockstep.sleep(for: .nanoseconds(ClusterWorld.stamp(Int64(duration))))
     }
 
-    /// Looks at something that may be wrong.
+    /// Runs a check, and reports any violation.
     func check(_ body: () throws -> Void) { world.check(body) }
 
     // MARK: - The end

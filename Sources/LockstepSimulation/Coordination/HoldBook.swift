@@ -3,19 +3,19 @@ import LockstepTesting
 /// Something that a user has, or asks for.
 final class CoordinationHold: @unchecked Sendable {
     let key: String
-    /// How much room there is, and how much of it this takes.
+    /// The resource's capacity, and this hold's share of it.
     let capacity: Int
     let weight: Int
     let party: CoordinationParty
     let asked: Int64
-    /// Nil as long as the user has not got it.
+    /// The time at which the user acquired the hold; nil before that.
     fileprivate(set) var acquired: Int64?
-    /// Nil where there are no tokens.
+    /// The fencing token; nil if the primitive has none.
     fileprivate(set) var token: UInt64?
-    /// When its user began to give it back, or had to give it up.
+    /// The time at which the user began to release the hold, or lost it.
     var endedAt: Int64?
     fileprivate var isLost = false
-    /// When it was certainly free.
+    /// The time by which the hold was certainly released.
     fileprivate var releasedAt: Int64?
 
     init(_ key: String, capacity: Int, weight: Int, of party: CoordinationParty, asked: Int64) {
@@ -32,9 +32,9 @@ final class HoldBook {
     private(set) var count = 0
     private(set) var lossCount = 0
 
-    /// A user has something from now on.
+    /// Notes that a user has acquired a hold.
     func begin(_ hold: CoordinationHold, token: UInt64?, at now: Int64) throws(Violation) {
-        // It may be lost before its user hears of it.
+        // A hold may be lost before its user learns of the grant.
         guard hold.party.keeps else { return }
         (hold.acquired, hold.token) = (now, token)
         let before = holds[hold.key, default: []]
@@ -52,7 +52,7 @@ final class HoldBook {
         guard let token = hold.token else { return }
         for other in before {
             guard let earlier = other.token, earlier >= token else { continue }
-            // Of what several have at a time, tokens may come out of their order.
+            // Concurrent holders of a shared resource may see their tokens out of order.
             guard hold.capacity == 1 || (other.releasedAt ?? .max) < hold.asked else { continue }
             let isOffice = earlier == token && hold.key.hasPrefix("election/")
             throw Violation(
@@ -61,19 +61,19 @@ final class HoldBook {
         }
     }
 
-    /// Everything that a process holds may be another's.
+    /// Notes that all holds of a process may have passed to others.
     func noteLoss(of party: CoordinationParty, at now: Int64) {
         for hold in holds.values.joined() where hold.party === party && hold.endedAt == nil { noteLost(hold, at: now) }
     }
 
-    /// Its user had to give it up, or does not know whether it was given back.
+    /// Notes that the user had to give up a hold, or does not know whether it was released.
     func noteLost(_ hold: CoordinationHold, at now: Int64) {
         guard hold.acquired != nil, !hold.isLost else { return }
         (hold.endedAt, hold.isLost) = (hold.endedAt ?? now, true)
         lossCount += 1
     }
 
-    /// It was given back, and that was done.
+    /// Notes that the release of a hold has completed.
     func noteReleased(_ hold: CoordinationHold, at now: Int64) { hold.releasedAt = hold.isLost ? nil : now }
 
     func dissolve() { holds = [:] }

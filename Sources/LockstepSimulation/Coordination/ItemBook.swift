@@ -36,7 +36,7 @@ final class ItemBook {
         throw Violation(.items, "A task is given item \(number) of \(item.key), which was done at \(finishedAt) ns.")
     }
 
-    /// Its task has done it, and is about to say so.
+    /// Notes that a task has processed an item and is about to acknowledge it.
     func noteFinishing(_ item: UInt64) { items[item]?.isFinishing = true }
 
     func noteFinished(_ item: UInt64, at now: Int64) { items[item]?.finishedAt = now }

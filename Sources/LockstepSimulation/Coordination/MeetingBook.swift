@@ -6,9 +6,9 @@ final class MeetingBook {
         fileprivate let began: Int64
         fileprivate var generation: UInt64?
         fileprivate var hasFailed = false
-        /// When it began to work behind a double barrier.
+        /// When the party began to work behind a double barrier.
         fileprivate var startedAt: Int64?
-        /// When it was let go, or gave up; at a double barrier, when its work was done.
+        /// When the party was let go, or gave up; at a double barrier, when its work was done.
         fileprivate(set) var endedAt: Int64?
 
         fileprivate init(_ party: CoordinationParty, began: Int64) { (self.party, self.began) = (party, began) }
@@ -26,7 +26,7 @@ final class MeetingBook {
 
     init(parties: Int) { self.parties = parties }
 
-    /// How many generations were let go.
+    /// The number of generations released.
     var count: Int { visits.values.reduce(0) { $0 + Set($1.compactMap(\.generation)).count } }
 
     // MARK: - Barriers
@@ -78,7 +78,8 @@ final class MeetingBook {
 
     func noteWorked(_ visit: Visit, at now: Int64) { visit.endedAt = now }
 
-    /// A task has left together with the others: those that were there when it began, and worked before it was done.
+    /// A task has left together with the others: the tasks that were there when it began, and worked before it was
+    /// done.
     func noteLeft(_ visit: Visit, _ key: String) throws(Violation) {
         guard let start = visit.startedAt, let end = visit.endedAt else { return }
         let working = (doubleVisits[key] ?? []).filter { other in

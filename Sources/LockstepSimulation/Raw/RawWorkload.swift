@@ -2,7 +2,7 @@ import CLockstep
 import Lockstep
 import LockstepProtocol
 
-/// Programs that send bytes through raw groups, and compare in which order each of them receives what.
+/// Programs that send bytes through raw groups, and compare the order of their deliveries.
 ///
 /// `@unchecked Sendable`: one thread steps all of a simulation.
 final class RawWorkload: Workload, @unchecked Sendable {
@@ -27,7 +27,7 @@ final class RawWorkload: Workload, @unchecked Sendable {
 
     func heal() { for process in world.alive { process.engine.program.call(0, count: 2) } }
 
-    /// The nodes have received the same message last, but for those that came after it.
+    /// True if all nodes have received the same last message, except nodes that joined after it.
     var isAtRest: Bool {
         books.allSatisfy { book in Set(world.alive.compactMap { book.last(at: $0.record.incarnation) }).count <= 1 }
     }
@@ -54,7 +54,7 @@ final class RawProgram: Program, @unchecked Sendable {
         let placement: ReplicaPlacement
         let book: MessageBook
         var ticks: RawGroup<RawLog>?
-        /// How many messages are to be sent as soon as the node takes part.
+        /// The number of messages to send as soon as the node takes part.
         var wanted = 0
     }
 

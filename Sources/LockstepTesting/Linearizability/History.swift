@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Records what tasks do to something, and when.
+/// Records the operations of concurrent tasks, with their times.
 ///
 /// ```swift
 /// let history = History<RegisterModel>()

@@ -1,5 +1,5 @@
-/// Items that are added once, are given to one consumer at a time, and come back unless they are done: what histories of work
-/// queues are compared with, each item for itself.
+/// The model of a work queue, checked item by item. An item is added once, is given to one consumer at a time, and
+/// comes back unless it is done.
 ///
 /// ```swift
 /// try checkLinearizability(of: operations, against: ItemModel(), partitionedBy: \.item)
@@ -7,7 +7,7 @@
 public struct ItemModel: SequentialModel {
     /// An operation on one item.
     public struct Input: Hashable, Sendable {
-        /// Which item it is.
+        /// The item's identifier.
         public let item: UInt64
         /// The action on the item.
         public let action: Action

@@ -1,4 +1,4 @@
-/// A latch that opens when it has been counted down: what histories of countdown latches are compared with.
+/// The model of a countdown latch, which opens when its count reaches zero.
 public struct LatchModel: SequentialModel {
     /// An operation on the latch.
     public enum Input: Hashable, Sendable {
@@ -8,13 +8,13 @@ public struct LatchModel: SequentialModel {
         case wait
     }
 
-    /// How often it has to be counted first.
+    /// The latch's initial count.
     public let initial: Int
 
     /// Makes the model of a latch that has to be counted down so often.
     public init(count: Int) { initial = count }
 
-    /// Refuses every count but that of the former one less one, and those who wait for a latch that is not open.
+    /// Refuses a count other than the previous one minus one, and a wait that returns before the latch is open.
     public func step(_ left: Int, _ input: Input, _ output: Int?) -> Int? {
         switch input {
         case .countDown:

@@ -1,10 +1,10 @@
 /// Finds out whether a history is linearizable: whether each operation can have taken effect at one moment between its
-/// beginning and its end, so that together they do what the model does.
+/// beginning and its end, so that together they behave as the model does.
 ///
-/// It looks for an order as Lowe does (*Testing for linearizability*, 2017), after Wing and Gong, and as Porcupine: it
-/// tries the operations that may come next, and never again what it knows to lead nowhere. Of those with unknown outcomes it
-/// leaves out which change nothing, and takes equal ones in the order in which they began. Parts of a history that do not
-/// touch each other, such as the keys of a map, are looked at one by one, since the time grows quickly with the number of
+/// The search follows Lowe (*Testing for linearizability*, 2017), after Wing and Gong, as Porcupine does: it tries the
+/// operations that may come next, and remembers dead ends. Among operations with unknown outcomes it skips any that
+/// change nothing, and takes equal ones in the order in which they began. Parts of a history that do not touch each
+/// other, such as the keys of a map, are looked at one by one, since the time grows quickly with the number of
 /// operations that overlap.
 ///
 /// - Parameter part: Says which part of the thing an operation touches.
@@ -44,8 +44,8 @@ public struct LinearizabilityError: Error, CustomStringConvertible {
     }
 }
 
-/// Looks for an order of operations. The beginnings and ends of those that have no place yet are a linked list, in the order
-/// of time.
+/// Looks for an order of operations. The beginnings and ends of unplaced operations are a linked list, in the order of
+/// time.
 private struct LinearizationSearch<Model: SequentialModel> {
     private let model: Model
     private let operations: [HistoryOperation<Model.Input, Model.Output>]
@@ -58,12 +58,12 @@ private struct LinearizationSearch<Model: SequentialModel> {
     private var isPlaced: [UInt64]
     private var state: Model.State
     private var known: Set<Reached> = []
-    /// Of each operation with an unknown outcome, the last one that is equal and begins before, if there is one: as both may take
-    /// effect at any time from then on, orders in which the later one does alone are as good with the other in its place.
+    /// For each operation with an unknown outcome, the last equal one that begins earlier, if any. Either may take
+    /// effect at any later time, so an order with only the later one is equally valid with the earlier one instead.
     private var twins: [Int?]
     private(set) var mostPlaced = 0
 
-    /// Which operations have a place, and what they have led to. Their order does not matter any more.
+    /// A set of placed operations and the resulting state. Their order no longer matters.
     private struct Reached: Hashable {
         let isPlaced: [UInt64]
         let state: Model.State
@@ -77,7 +77,7 @@ private struct LinearizationSearch<Model: SequentialModel> {
         let events = (Array(operations.indices) + ends).map { event in
             (event, event < count ? operations[event].time.lowerBound : operations[event - count].time.upperBound)
         }
-        // At one moment, what begins comes before what ends: they overlap.
+        // At equal times, beginnings sort before ends, so the operations overlap.
         let order = events.sorted { ($0.1, $0.0) < ($1.1, $1.0) }.map(\.0)
         next = Array(repeating: head, count: 2 * count + 1)
         previous = next
@@ -131,7 +131,7 @@ private struct LinearizationSearch<Model: SequentialModel> {
 
     private func hasPlace(_ operation: Int) -> Bool { isPlaced[operation / 64] >> UInt64(operation % 64) & 1 == 1 }
 
-    /// Takes its place from the last operation, because what comes behind it cannot be.
+    /// Backtracks: removes the last placed operation, because no valid order follows it.
     private mutating func takeBack() -> Int? {
         guard let (operation, before) = placed.popLast() else { return nil }
         state = before
@@ -146,7 +146,7 @@ private struct LinearizationSearch<Model: SequentialModel> {
         previous[next[event]] = previous[event]
     }
 
-    /// Puts back what was unlinked last.
+    /// Relinks the event that was unlinked last.
     private mutating func link(_ event: Int) {
         next[previous[event]] = event
         previous[next[event]] = event

@@ -1,4 +1,4 @@
-/// A lock that one client has at a time, and whose tokens grow: what histories of locks and of elections are compared with.
+/// The model of a lock or an election: one client holds it at a time, and its tokens grow.
 ///
 /// ```swift
 /// try checkLinearizability(of: history.operations, against: LockModel())

@@ -1,9 +1,9 @@
-/// Permits that clients take and give back, and whose tokens do not shrink: what histories of semaphores are compared with,
-/// and those of read-write locks, where a writer takes all permits.
+/// The model of a semaphore: clients acquire and release permits, and tokens never decrease. It also models a
+/// read-write lock, where a writer takes all permits.
 public struct SemaphoreModel: SequentialModel {
     /// An operation of a client, identified by number. Acquiring returns the token; releasing may return any value.
     public enum Input: Hashable, Sendable {
-        /// Returns when the client has so many permits.
+        /// Returns when the client has the given number of permits.
         case acquire(Int, permits: Int)
         /// Gives back all that the client has.
         case release(Int)
@@ -19,7 +19,7 @@ public struct SemaphoreModel: SequentialModel {
     public let initial = State()
     private let permits: Int
 
-    /// Makes the model of so many permits.
+    /// Makes the model of the given number of permits.
     public init(permits: Int) { self.permits = permits }
 
     /// Refuses permits that are not there, and a token that is smaller than one before. One with all permits has a token

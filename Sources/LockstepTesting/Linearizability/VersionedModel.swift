@@ -1,4 +1,4 @@
-/// Values with versions that grow, each by its key: what histories of registers and of shared maps are compared with.
+/// The model of registers and shared maps: each key has a value whose version grows.
 ///
 /// ```swift
 /// try checkLinearizability(of: operations, against: VersionedModel(), partitionedBy: \.key)
@@ -24,7 +24,7 @@ public struct VersionedModel: SequentialModel {
     public struct Output: Sendable {
         /// The number of the value, 0 for none.
         public let value: UInt64
-        /// Its version; of what was to be put, nil if it was not.
+        /// The value's version; nil for a put that did not take effect.
         public let version: UInt64?
 
         /// Makes an output.
@@ -44,8 +44,8 @@ public struct VersionedModel: SequentialModel {
     /// Makes the model.
     public init() {}
 
-    /// Refuses a value that is not the last one, a version that does not grow, and what replaces another version than the
-    /// one it names.
+    /// Refuses a value that is not the last one, a version that does not grow, and a put that replaces another version
+    /// than the one it names.
     public func step(_ state: State, _ input: Input, _ output: Output?) -> State? {
         switch input {
         case .get:

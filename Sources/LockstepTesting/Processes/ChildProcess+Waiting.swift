@@ -3,15 +3,15 @@ import Glibc
 extension ChildProcess {
     /// Waits, with the thread, until one of the processes writes something or ends its output.
     ///
-    /// It also returns when the time is over, or when a signal comes in. Processes at the end of their output
-    /// are not waited for; where all are, it sleeps.
+    /// The call also returns when the time is over, or when a signal comes in. Processes at the end of their output are
+    /// not waited for; where all are, it sleeps.
     public static func wait(for processes: [ChildProcess], upTo limit: Duration) {
         var watched = processes.filter { !$0.isAtEnd }
             .map { pollfd(fd: $0.output, events: Int16(POLLIN), revents: 0) }
         _ = poll(&watched, nfds_t(watched.count), Int32(max(0, limit / .milliseconds(1))))
     }
 
-    /// Waits for a line that fits, and drops those before it.
+    /// Waits for a matching line, and drops earlier lines.
     public func line(
         within limit: Duration,
         where fits: (String) -> Bool = { _ in true }
@@ -51,7 +51,7 @@ extension ChildProcess {
         return (status, lines)
     }
 
-    /// Asks the processes to end, and kills those that have not after a while. All are reaped on return.
+    /// Asks the processes to end, and kills any still running after `grace`. All are reaped on return.
     public static func end(_ processes: [ChildProcess], grace: Duration) {
         for process in processes { process.terminate() }
         let deadline = ContinuousClock.now + grace
@@ -67,7 +67,7 @@ extension ChildProcess {
     ) async throws -> Found? {
         let deadline = ContinuousClock.now + limit
         while true {
-            // Read first: what came before the deadline counts, however late the look is.
+            // Read the clock first: output that came before the deadline counts, however late it is checked.
             let isLate = ContinuousClock.now >= deadline
             if let found = try something() { return found }
             if isLate { return nil }

@@ -10,7 +10,7 @@ import Synchronization
 /// child.kill()
 /// ```
 ///
-/// Its output, errors included, is read line by line, by one reader. When the last reference goes, also
+/// The process's output, errors included, is read line by line, by one reader. When the last reference goes, also
 /// because a test has thrown, the process is killed and reaped. Processes that it has started are not.
 public final class ChildProcess: Sendable {
     private struct State: Sendable {
@@ -55,7 +55,7 @@ public final class ChildProcess: Sendable {
         }
     }
 
-    /// True if the output has ended: nothing will come after what has been read.
+    /// True if the output has ended and all of it has been read.
     public var isAtEnd: Bool { state.withLock { $0.isAtEnd && $0.unread.isEmpty } }
 
     private func read(into state: inout State) {

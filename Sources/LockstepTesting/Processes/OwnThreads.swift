@@ -1,9 +1,9 @@
 import Dispatch
 
-/// Runs each piece of a task on another thread than those of the concurrency pool: for tests that block.
+/// Runs each piece of a task on a thread outside the concurrency pool: for tests that block.
 ///
-/// An exit test blocks a thread until its child has ended. On a small machine a few of those would be the whole pool, and what their
-/// children wait for would never come.
+/// An exit test blocks a thread until its child has ended. On a small machine a few such tests would block the whole
+/// pool, and their children would wait for ever.
 package final class OwnThreads: TaskExecutor {
     package init() {}
 

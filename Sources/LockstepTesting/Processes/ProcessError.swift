@@ -7,7 +7,7 @@ public struct ProcessError: Error, CustomStringConvertible, Sendable {
 
     init(_ description: String) { self.description = description }
 
-    /// Names what failed with the number of an error, which may be negative.
+    /// Describes a failed operation by its error number, which may be negative.
     init(doing what: String, _ number: Int32) {
         description = "Could not \(what): \(String(cString: strerror(abs(number))))."
     }

@@ -2,7 +2,7 @@ import Glibc
 
 /// How a process ended.
 public enum ProcessStatus: Sendable, Hashable {
-    /// It ended by itself, with this code.
+    /// The process exited with this code.
     case code(Int32)
     /// This signal ended it.
     case signal(Int32)

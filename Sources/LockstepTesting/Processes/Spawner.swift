@@ -57,7 +57,7 @@ final class Spawner: Sendable {
         }
     }
 
-    /// Children inherit the mask, and the threads of the concurrency pool block what would end a program.
+    /// Children inherit the mask, and the threads of the concurrency pool block the signals that would end a program.
     private static func unblockSignals() {
         var none = sigset_t()
         sigemptyset(&none)

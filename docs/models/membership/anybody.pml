@@ -1,4 +1,4 @@
-/* Rules 1 and 2 left open: whatever members believe of each other, what they decide is one. */
+/* Rules 1 and 2 left open: there is at most one decision, whichever members suspect each other. */
 #define isCrashed(j) false
 #define mayRead(j) true
 #define mayWedge true

@@ -1,6 +1,6 @@
 /* Rules 4 to 6: one decision for the view, by ballots and a majority. */
 
-/* ---- Rule 4: ballot b belongs to rank (b - 1) mod n. What is promised only grows, and nobody promises unwedged. */
+/* ---- Rule 4: ballot b belongs to rank (b - 1) mod n. Promises only grow, and only a wedged member promises. */
 
 #ifdef SHARED_BALLOTS
 #define isOwner(j, ballot) true
@@ -18,7 +18,7 @@
 #define supportsMe(j) (mayPromise(j) && seen(j).promised == mine.promised)
 #define supporters setOf(supportsMe)
 
-/* Who leads, and whom it takes. */
+/* The choice of the leader and of the next members. */
 #ifdef LIVE
 #include "hearing.pml"
 #else
@@ -91,7 +91,7 @@ inline findAccepted() {
     od
 }
 
-/* The least final of the next members. */
+/* The least position that the next members had received at the wedge. */
 inline findTrim() {
     best = 3;
     k = 0;

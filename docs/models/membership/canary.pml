@@ -1,17 +1,17 @@
 /*
  * Contained execution on one host: one member, the canary, runs each update before the others.
  *
- * Updates 1 to UPDATES are stable from the start. Any of them may be bad: it ends each process that runs it. Members also
- * die of other causes, and may be left out though they live. How a view is decided is in ballots.pml and deaths.pml: here it
- * is one step of any members that have wedged and are more than half of those that live.
+ * Updates 1 to UPDATES are stable from the start. Any of them may be bad: it ends each process that runs it. Members
+ * also die of other causes, and may be left out though they live. How a view is decided is in ballots.pml and
+ * deaths.pml: here it is one step of any members that have wedged and are more than half of the live ones.
  *
  * Taken out by
- *   NO_CANARY      every member runs what is stable
+ *   NO_CANARY      every member runs stable updates
  *   TELL_EARLY     the canary answers callers without a look whether a member has wedged
  *   LOOK_LATE      a member that has wedged still follows the canary
  *   FINAL_FIRST    a member reads how far the canary got before it says that it has wedged
- *   OWN_FINAL      a member reports only what it has run itself
- *   RUN_THE_REST   what the canary has not run is run by all as they install the next view
+ *   OWN_FINAL      a member reports only the updates that it has run itself
+ *   RUN_THE_REST   updates that the canary has not run are run by all as they install the next view
  *   BEGIN_LATE     the canary begins an update though a member has wedged
  *   NEVER_SKIP     the update at which the canary died is run again
  */
@@ -41,7 +41,7 @@ byte final[VIEWS * N];          /* how far the canary had got, as each member fo
 bool isBroken[VIEWS * N];       /* true if the canary was in the middle of the next update then */
 byte view[N], done[N];
 byte mayRun[N];                 /* how far each member may run, and answer callers */
-byte looked[N];                 /* FINAL_FIRST: what was read before */
+byte looked[N];                 /* FINAL_FIRST: the canary's progress, read early */
 byte dead, crashes;
 byte bad, skipped, told;        /* sets of updates */
 byte killed[4];                 /* how many members each update has ended */
@@ -152,7 +152,7 @@ inline decide(v, set) { d_step {
     isSkipping = false;
 #endif
     printf("view %d has the members %d, and begins behind update %d\n", v + 1, q, base);
-    /* What a caller was told is not lost. */
+    /* No acknowledged update is lost. */
     assert((told >> (base + 1)) == 0);
     /* No member that goes on has run more. */
     assert(!has(q, 0) || done[0] <= base); assert(!has(q, 1) || done[1] <= base); assert(!has(q, 2) || done[2] <= base);

@@ -1,14 +1,15 @@
 /*
  * Rules 4 to 6 where members of one host die: their rows can still be read, and the dead need not count.
  *
- * One decision of three members. Each has a row with the highest ballot that it has promised, and the last that it has accepted.
- * A ballot decides a value as soon as anybody may take it for decided: whoever counts has read each row at some time, and leaves
- * out any of the dead whose rows it can read.
+ * One decision of three members. Each has a row with the highest ballot that it has promised, and the last that it has
+ * accepted. A ballot decides a value as soon as any member may take it for decided: the counting member has read each
+ * row at some time, and leaves out any of the dead whose rows it can read.
  *
- * Member 2 is on another host with -DFAR: then nobody there knows that the others are dead, nor the other way round.
+ * Member 2 is on another host with -DFAR: then it does not know that the others are dead, nor the other way round.
  *
- * Rules to take out: FORGET_PROMISES (what the dead have promised binds), UNREAD (what they have accepted is proposed again), and
- * READ_EARLY (their rows are read after it is known that they are dead); with FAR, HEARSAY (only neighbours are left out).
+ * Rules to take out: FORGET_PROMISES (promises of the dead bind), UNREAD (their accepted value is proposed again), and
+ * READ_EARLY (their rows are read after it is known that they are dead); with FAR, HEARSAY (only neighbours are left
+ * out).
  */
 
 #define MEMBERS 3
@@ -40,10 +41,10 @@
 byte promised[MEMBERS], accepted[MEMBERS];
 byte dead;
 
-/* Of each ballot: its value, by the ballot that brought it up, and who has ever accepted it. */
+/* For each ballot: its value, named by the ballot that first proposed it, and all members that ever accepted it. */
 byte value[BALLOTS + 1], acceptors[BALLOTS + 1];
 
-/* What the owner of a ballot has read: promises, the rows of the dead, and the highest ballot that was accepted. */
+/* Read by the owner of a ballot: promises, the rows of the dead, and the highest ballot that was accepted. */
 byte promisers[BALLOTS + 1], buried[BALLOTS + 1], highest[BALLOTS + 1];
 #ifdef READ_EARLY
 byte readBefore[BALLOTS + 1];
@@ -99,7 +100,7 @@ inline readEarly(j, b) {
 #define isReadBefore(j, b) false
 #endif
 
-/* The owner leaves out somebody who is dead, and reads what that one has accepted. */
+/* The owner leaves out a dead member, and reads that member's accepted ballot. */
 inline bury(j, b) {
     d_step {
         leads(b) && !lives(j) && !contains(buried[b], j) && contains(readable(ownerOf(b)), j) ->
@@ -150,7 +151,7 @@ inline accept(j, b) {
     (value[ballot] != 0 && (set & ~dead) == 0 && (countsWithout(0) || countsWithout(1) || countsWithout(2)) && \
         allows(0) && allows(1) && allows(2) && isMajority(acceptors[ballot], set))
 
-/* There is never more than one decision, whoever counts. */
+/* There is never more than one decision, whichever member counts. */
 inline count() {
     ballot = 1;
     do

@@ -1,10 +1,9 @@
 /*
  * The end of one view of three members, and the decision on the next: rules 3 to 7 of the membership.
  *
- * Anybody may wedge, take a ballot and lead at any time, leave out whomever it likes, and stop at any time: every
- * crash, pause, cut link and wrong suspicion is among the runs. With LIVE, hearing.pml says who does what when, and
- * every run has to end well.
- * README.md says what the other definitions take out, and what is found then.
+ * Any member may wedge, take a ballot and lead at any time, leave out any others, and stop at any time: every crash,
+ * pause, cut link and wrong suspicion is among the runs. With LIVE, hearing.pml restricts these steps, and every run
+ * has to end well. Other definitions each remove a rule: see README.md.
  */
 #include "rows.pml"
 
@@ -24,7 +23,7 @@
 
 byte delivered[MEMBERS];
 
-/* The first decision that anybody installed. */
+/* The first decision that any member installed. */
 bool isInstalled;
 byte installedNext, installedTrim;
 
@@ -77,7 +76,7 @@ inline deliver() {
     fi
 }
 
-/* ---- Rule 3: finals, then `wedged`. Rule 4: the first ballot of the lowest rank that it hears is promised with it. */
+/* ---- Rule 3: received positions, then `wedged`. Rule 4: with it, promise the lowest heard rank's first ballot. */
 
 inline wedge(rank) {
     d_step {
@@ -113,7 +112,7 @@ inline install(j) {
     :: else
     fi;
     checkInstalled();
-    /* It will not look at the others again: fewer states. */
+    /* The member will not read the other rows again: fewer states. */
     k = 0;
     do
     :: k < MEMBERS && k != me -> forget(seen(k)); k++
@@ -132,7 +131,7 @@ inline finish() {
 #endif
 }
 
-/* What it has not delivered it sends again, so nobody may have delivered that or be going to. */
+/* A member resends its undelivered messages, so no member may deliver them in this view. */
 inline resend() { assert(delivered[me] >= mine.trim) }
 
 inline checkInstalled() {
@@ -141,11 +140,11 @@ inline checkInstalled() {
     installedNext = mine.next;
     installedTrim = mine.trim;
     assert(count(mine.next) * 2 > MEMBERS);
-    /* Of everybody, in or out: what was delivered, and so acknowledged, is in the trim. */
+    /* At every member, excluded or not, all delivered (and so acknowledged) messages are within the trim. */
     assert(delivered[0] <= mine.trim && delivered[1] <= mine.trim && delivered[2] <= mine.trim)
 }
 
-/* Each turn is one step that it may take or not, and then what follows from it. */
+/* Each turn is one optional step of the member, followed by its consequences. */
 proctype Member(byte me) {
     byte next;
 end:

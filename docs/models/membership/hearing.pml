@@ -1,6 +1,6 @@
 /*
- * Rules 1 and 2: who hears whom, who wedges, leads and follows. Every run comes to rest, and then everybody who hears
- * a majority knows the decision, and every call has its answer.
+ * Rules 1 and 2: when members hear each other, wedge, lead and follow. Every run comes to rest, and then every member
+ * that hears a majority knows the decision, and every call has its answer.
  */
 #ifndef CRASHES
 #define CRASHES 0
@@ -84,7 +84,7 @@ inline hearAgain(j) {
 #define lowest (isHeard(0) -> 0 : (isHeard(1) -> 1 : 2))
 #define isLeader (lowest == me && canDecide(me))
 
-/* ---- Rule 2: who hears no majority says so to its callers. */
+/* ---- Rule 2: a member that hears no majority tells its callers. */
 
 inline giveUp() {
 #ifdef KEEP_WAITING
@@ -94,7 +94,7 @@ inline giveUp() {
 #endif
 }
 
-/* ---- Rules 3 to 5: when, and whom. */
+/* ---- Rules 3 to 5: when to wedge and lead, and which members to keep. */
 
 #ifdef WEDGE_ALONE
 #define seesWedged false

@@ -1,12 +1,12 @@
 /*
  * Leased reads: a reader answers without a round while every other member has promised not to leave it out. It may be
  * cut off at any time, and clocks differ a little. When the others have gone on without it, it must not answer.
- * README.md says what the definitions take out, and what is found then.
+ * Optional definitions vary the rules: see README.md.
  */
 #define GRANTORS 2
-#define TERM 2          /* of a lease, by the reader's clock */
+#define TERM 2          /* the lease's length, by the reader's clock */
 #define BEATS 2
-#define END 8           /* of time */
+#define END 8           /* the end of modelled time */
 #ifdef NO_DRIFT
 #define GRANT TERM
 #else
@@ -22,11 +22,11 @@
 byte now, readerClock, clock[GRANTORS];
 bool hasLost, hasWon[GRANTORS];
 
-/* Of the reader: heartbeats, by number, when they were sent, and which echo came back from whom, and when. */
+/* The reader's state: the send time of each heartbeat, and each grantor's echo with its arrival time. */
 byte beats, sentAt[BEATS + 1];
 byte echo[GRANTORS], echoedAt[GRANTORS];
 
-/* Of the grantors: the last heartbeat that it granted, and when; and whether they wait no longer for the reader. */
+/* Each grantor's state: the last heartbeat granted, its time, and whether the grantor suspects the reader. */
 byte granted[GRANTORS], grantedAt[GRANTORS];
 bool suspects[GRANTORS];
 byte restartsLeft = 1;
@@ -105,9 +105,9 @@ end:
 #ifdef GONE_IS_DEAD
     :: d_step { !suspects[me] -> suspects[me] = true }
 #endif
-    /* Who restarts does not know what it has granted, and waits as if it had just done so. */
+    /* A restarted grantor has forgotten its grants, and waits as if it had just given one. */
     :: d_step { restartsLeft > 0 && !suspects[me] -> restartsLeft--; grantedAt[me] = RESTARTED }
-    /* Who wedges because another has needs no wait of its own. */
+    /* A member that wedges because another has needs no wait of its own. */
     :: d_step { suspects[1 - me] && !suspects[me] -> suspects[me] = true }
     :: d_step { suspects[me] && !goesOn -> goesOn = true }
     od

@@ -1,6 +1,6 @@
 /*
- * A member that is stopped, and left out meanwhile, reads on where the others write the view after the next.
- * README.md says what the definitions take out, and what is found then.
+ * A member that is stopped, and left out meanwhile, reads on where the others write the view after the next. Optional
+ * definitions vary the rules: see README.md.
  *
  * A processor may exchange two stores, or two loads, as long as no fence lies between them.
  */
@@ -8,7 +8,7 @@
 #define OLD 1
 #define NEXT 3
 
-/* The tag in the writer's line, and what lies in its ring. */
+/* The tag in the writer's counter row, and the contents of its ring. */
 byte tag = OLD, ring = OLD;
 
 inline writeBoth() {
@@ -38,7 +38,7 @@ active proctype Writer() { writeBoth() }
 active proctype Stopped() {
     byte copy = NONE, seen = NONE, ran = NONE;
 #ifdef LOOK_LATE
-    /* It runs the message, and only its outcome waits for the look. */
+    /* The reader runs the message, and only the outcome waits for the tag check. */
     copy = ring; ran = copy; seen = tag;
 #else
     readBoth();

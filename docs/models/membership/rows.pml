@@ -1,14 +1,15 @@
 /*
- * What members know of each other: one row each, which its owner alone writes and the others read, late and one by one.
+ * The members' knowledge of each other: one row each, which its owner alone writes and the others read, late and one by
+ * one.
  *
- * seen(j) is the row of member j as `me` last read it, and `mine` is its own. A member acts on what it has read and on
- * nothing else. What is `hidden` matters only within one step.
+ * seen(j) is the row of member j as `me` last read it, and `mine` is its own. A member acts only on the rows as read. A
+ * `hidden` variable matters only within one step.
  */
 #define MEMBERS 3
 #define NEWCOMER MEMBERS
 
 typedef Row {
-    unsigned received : 2;  /* messages that I hold; final once I am wedged */
+    unsigned received : 2;  /* messages held; frozen at the wedge */
     bool wedged;
     unsigned promised : 4;  /* I accept nothing from a lower ballot */
     unsigned accepted : 4;  /* the ballot of the value below, 0 for none */
@@ -33,7 +34,7 @@ hidden byte k, best;
 #define setOf(holds) (holds(0) * only(0) + holds(1) * only(1) + holds(2) * only(2))
 #define isMajority(set) (count(set) * 2 > MEMBERS)
 
-/* For the next view. */
+/* The members that suffice for the next view. */
 #ifdef SMALL_NEXT
 #define suffices(set) (count(set) > 0)
 #else
@@ -48,8 +49,8 @@ hidden byte k, best;
     a.next != b.next || a.trim != b.trim || a.decided != b.decided || a.suspects != b.suspects)
 
 /*
- * What a flag or number vouches for was pushed before it: so a row is read whole. With TORN, what one push carries comes
- * in any order, and some of it is read later.
+ * Data is pushed before the flag or number that covers it, so a row is read whole. With TORN, the words of one push
+ * arrive in any order, and some are read later.
  */
 #ifdef TORN
 #define copyWord(to, from) if :: to = from :: skip fi

@@ -1,7 +1,7 @@
 /*
  * Rule 8: several changes in a row, with room in each node's row for two views. How one change is decided is in
- * epoch.pml: here somebody decides in one step, as soon as a majority of the view could have.
- * README.md says what the definitions take out, and what is found then.
+ * epoch.pml: here a member decides in one step, as soon as a majority of the view could have. Optional definitions vary
+ * the rules: see README.md.
  */
 #ifndef CHANGES
 #define CHANGES 2
@@ -22,7 +22,7 @@
 #define slotOf(view) ((view) % 2)
 #endif
 
-/* Of each slot: the view that uses it, and whether the decision on the next one is there. */
+/* For each slot: the view that uses it, and whether the decision on the next one is there. */
 typedef Row {
     byte tag[2];
     bool decided[2]
@@ -72,7 +72,7 @@ inline wedge() {
 
 /* ---- The decision on the view after mine. */
 
-/* A ballot can be finished with those who are up and whose slot of this view is not used again. */
+/* A ballot can be finished with the members that are up and whose slot of this view is not used again. */
 #define votes(j) (contains(members[view], j) && isUp(j) && rowOf(j, j).tag[slotOf(view)] == view)
 #define canDecide \
     (contains(wedged, me) && view <= CHANGES && (votes(0) + votes(1) + votes(2) + votes(3)) * 2 > count(members[view]))
@@ -139,7 +139,7 @@ inline leave() {
     printf("%d is excluded\n", me)
 }
 
-/* Who waits and sees its slot used again is out. It must not be one of those who use it. */
+/* A waiting member that sees its slot reused is excluded. It must not belong to the view that reuses the slot. */
 #define isPassed(j) (seen(j).tag[slotOf(view)] > view)
 
 inline settle() {
@@ -157,7 +157,7 @@ inline settle() {
     od
 }
 
-/* It will not look at the others again: fewer states. */
+/* The member will not read the other rows again: fewer states. */
 inline forget(j) {
     if
     :: me != j ->
@@ -232,7 +232,7 @@ init {
         :: else
         fi
     };
-    /* At rest nobody waits in a view that others have left. */
+    /* At rest no member waits in a view that others have left. */
     timeout ->
     assert(!isBehind(0, 1) && !isBehind(0, 2) && !isBehind(0, 3) && !isBehind(1, 0) && !isBehind(1, 2) && !isBehind(1, 3));
     assert(!isBehind(2, 0) && !isBehind(2, 1) && !isBehind(2, 3) && !isBehind(3, 0) && !isBehind(3, 1) && !isBehind(3, 2))

@@ -1,7 +1,7 @@
 /*
  * Doorbells: each peer appends the number of the shard that changed to a small ring in its own memory, and the node
- * that parks looks at the rings, not at all shards. An entry is one word: its sequence number with the shard.
- * README.md says what the definitions leave out, and what is found then.
+ * that parks looks at the rings, not at all shards. An entry is one word: its sequence number with the shard. Optional
+ * definitions vary the rules: see README.md.
  */
 #ifndef PEERS
 #define PEERS 2
@@ -84,7 +84,7 @@ inline lookAt(peer, shard) {
     seen[(peer) * SHARDS + (shard)] = memory[counter(peer, shard)]
 }
 
-/* The next entry of each ring; who has been lapped looks at everything. */
+/* Reads the next entry of each ring; a lapped reader checks every shard. */
 inline look() {
     do
     :: atomic {

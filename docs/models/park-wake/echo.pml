@@ -1,7 +1,7 @@
 /*
- * Park and wake between hosts: two nodes that push to each other over a device, and park. Nobody sees the other's memory,
- * only what has arrived of it: in order, and as late as it likes. README.md says what the definitions leave out, and
- * what is found then.
+ * Park and wake between hosts: two nodes that push to each other over a device, and park. Neither sees the other's
+ * memory, only the pushes that have arrived: in order, with any delay. Optional definitions vary the rules: see
+ * README.md.
  *
  * Each node has a word at the other: its own number, which is odd while it parks or is about to, and the last number of
  * the other that it has seen, the echo.
@@ -14,16 +14,16 @@
 #endif
 #define DEPTH 24
 
-/* What each node has to say. */
+/* The number of messages that each node sends. */
 #define messagesOf(node) ((node) == 0 -> MESSAGES : OTHER_MESSAGES)
 
 #define isOdd(number) ((number) % 2 == 1)
 
-/* What is on its way to a node: words, data, and data that gives a completion there. */
+/* The writes in flight to a node: words, data, and data that gives a completion there. */
 mtype = { WORD, DATA, WAKING };
 chan wire[2] = [DEPTH] of { mtype, byte, byte };
 
-/* What has arrived at a node. */
+/* The writes that have arrived at a node. */
 byte theirNumber[2], theirEcho[2];
 byte arrived[2], completions[2];
 /* The next completion is announced, which ends the node's sleep. */
@@ -73,7 +73,7 @@ inline readWord() {
     fi
 }
 
-/* What has to be so that the other wakes this node, whatever it pushes from here on. */
+/* The condition under which the peer's next push is certain to wake this node. */
 #if defined(NO_ECHO)
 #define maySleep true
 #elif defined(ASK_SLEEPERS)
@@ -86,7 +86,7 @@ proctype Node(byte me) {
     byte number, seenNumber, sent, seen;
     bool owesWake, isSpent, wasWoken;
 turn:
-    /* Until the wake-up is armed nothing depends on what arrives between two looks. */
+    /* Until the wake-up is armed nothing depends on writes that arrive between two checks. */
     atomic {
         readWord();
         seen = arrived[me];
@@ -154,14 +154,14 @@ turn:
 
 end_rests:
     announced[me] -> goto turn;
-    /* Who has messages left wakes up by its deadline. */
+    /* A node with messages left wakes up by its deadline. */
 sleeps:
     if
     :: announced[me]
     :: sent < messagesOf(me)
     fi;
     goto turn;
-    /* It may not sleep yet, and goes on turning: what it waits for must come. */
+    /* The node may not sleep yet, and keeps polling: the awaited write must arrive. */
 turns:
     if
     :: theirNumber[me] != seenNumber || maySleep || arrived[me] > seen || completions[me] > 0 || sent < messagesOf(me)

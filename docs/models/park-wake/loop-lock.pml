@@ -1,7 +1,7 @@
 /*
- * A node that parks, a peer that pushes to it, and tasks that turn the node's loop while its thread sleeps. Whoever turns
- * has the loop lock, a lock of which the thread lets go only to sleep, and for which tasks never wait.
- * README.md says what the definitions leave out, and what is found then.
+ * A node that parks, a peer that pushes to it, and tasks that turn the node's loop while its thread sleeps. Running the
+ * loop requires the loop lock, which the thread releases only to sleep, and for which tasks never wait. Optional
+ * definitions vary the rules: see README.md.
  */
 #ifndef MESSAGES
 #define MESSAGES 2
@@ -31,7 +31,7 @@
 
 #include "machine.pml"
 
-/* The loop's own: what it has seen, and whether the next turn finds something that this one has left. */
+/* The loop's state: the work seen, and whether this turn has left work for the next. */
 byte seen;
 bool hasRest;
 bool isHeld = true;

@@ -3,27 +3,27 @@
  *
  * Memory is x86-TSO. Each process has a FIFO store buffer that drains whenever it likes; a fence, an atomic
  * read-modify-write and a futex call wait until it is empty. Loads go to memory, in program order. A process never
- * loads what it alone writes but keeps a copy, which is as good as forwarding from its buffer.
+ * loads a word that it alone writes but keeps a copy, which is as good as forwarding from its buffer.
  *
  * Not covered: machines that reorder loads, or stores with stores. There the order comes from acquire and release,
  * which TSO gives for free, so a missing one is not found here.
  *
- * A model defines PROCESSES, DEPTH (a buffer that nothing ever fills, which is asserted), WORDS, and for those who
+ * A model defines PROCESSES, DEPTH (a buffer that nothing ever fills, which is asserted), WORDS, and for processes that
  * park: WATCHED, watched(k), their number of words and which, and satisfied, true if all that will ever come has been
- * seen. Each process has a byte `me`; those who park have `k`, `isParked`, and without BITS `expected[WATCHED]`.
- * With BITS, isWakeWord(word) says which words those are.
+ * seen. Each process has a byte `me`; processes that park have `k`, `isParked`, and without BITS `expected[WATCHED]`.
+ * With BITS, isWakeWord(word) says which words are wake words.
  */
 
 byte memory[WORDS];
 chan buffer[PROCESSES] = [DEPTH] of { byte, byte };
 
-/* The futex: who waits on a word (each has one waiter at most), and who has been woken. */
+/* The futex: the words that have a waiter (one at most), and the processes that have been woken. */
 bool queued[WORDS];
 bool woken[PROCESSES];
 
 /*
  * A wake word is a number that never comes back, so all it tells its sleeper is whether it was raised since the
- * expected value was read. With BITS that is what a word holds, and nothing while nobody expects anything: far fewer
+ * expected value was read. With BITS a word holds only that fact, and only while a process watches it: far fewer
  * states.
  */
 #ifdef BITS
@@ -41,7 +41,7 @@ bool woken[PROCESSES];
 #define forget(k) expected[k] = 0
 #endif
 
-/* With STRONG, stores are visible at once: fewer states, for what fences have no part in. */
+/* With STRONG, stores are visible at once: fewer states, for properties that do not depend on fences. */
 inline store(word, value) {
 #ifdef STRONG
     d_step { write(word, value) }
@@ -85,8 +85,8 @@ inline readExpected() {
 }
 
 /*
- * futex_waitv. The kernel compares and enqueues word by word, each under a lock but not all of them under one.
- * Only who has seen everything may rest here for ever: elsewhere that is an invalid end state, a lost wake-up.
+ * futex_waitv. The kernel compares and enqueues word by word, each under a lock but not all of them under one. Only a
+ * process that has seen everything may rest here for ever: elsewhere that is an invalid end state, a lost wake-up.
  */
 inline waitForAny(parkedWord) {
     do
@@ -109,7 +109,7 @@ end_rests:
 sleeps:
     if
     :: atomic { woken[me] -> dequeue() }
-    /* Others may see it in place of who sleeps. */
+    /* Other processes may see the work in place of the sleeper. */
     :: satisfied -> goto end_rests
     fi;
 returns:

@@ -1,6 +1,6 @@
 /*
- * Park and wake: one node that parks, peers that push to it, and a thread of its own process that leaves work.
- * README.md says what the definitions leave out, and what is found then.
+ * Park and wake: one node that parks, peers that push to it, and a thread of its own process that leaves work. Optional
+ * definitions vary the rules: see README.md.
  */
 #ifndef PEERS
 #define PEERS 2

@@ -1,15 +1,15 @@
 /*
  * The last one wakes: three members that follow each other's counters, and sleep when there is nothing to do.
  *
- * A raise of `sent`, by a message or by a null, wakes everybody who is parked. A raise of `received` alone wakes only
- * if its writer sees, after the fence, that all have received as much. Every member has to deliver every message. Who
- * has delivered all of them ends: it has told the others everything.
- * README.md says what the definitions leave out, and what is found then.
+ * A raise of `sent`, by a message or by a null, wakes every parked member. A raise of `received` alone wakes only if
+ * its writer sees, after the fence, that all have received as much. Every member has to deliver every message. A member
+ * that has delivered all of them ends: it has told the others everything. Optional definitions vary the rules: see
+ * README.md.
  */
 #ifndef MESSAGES
 #define MESSAGES 2
 #endif
-/* So many messages may be under way: with fewer than MESSAGES, the sender sleeps between them. */
+/* The limit of messages in flight: with fewer than MESSAGES, the sender sleeps between them. */
 #ifndef WINDOW
 #define WINDOW 1
 #endif
@@ -105,7 +105,7 @@ turn:
         least = (me < SENDERS -> mySent : MESSAGES)
     };
 
-    /* What is received of all senders; what is known to be at its end is not loaded again. */
+    /* The position received from all senders; a counter known to be at its end is not loaded again. */
     if
     :: atomic { me > 0 && least > myReceived && myReceived < MESSAGES -> hear(0) }
     :: else
@@ -122,7 +122,7 @@ turn:
         least = 0
     };
 
-    /* One look at the others tells who is last and what is stable. */
+    /* One read of the other counters tells whether this member is last, and the stable position. */
 #ifdef LAST_EARLY
     findLeastReceived();
 #endif

@@ -6,7 +6,7 @@ import LockstepFleet
 /// One member's part of a measurement.
 struct CoordinationBench {
     private static let heldLocks = 10_000
-    /// Fewer at a time begin, since each proves who it is within seconds.
+    /// The limit of clients that connect at once, since each must authenticate within seconds.
     private static let beginningMax = 16
     /// Barriers are counted, so that all members agree on the last.
     private static let barriersPerSecond = 1000.0
@@ -104,7 +104,7 @@ struct CoordinationBench {
         return client
     }
 
-    // MARK: - What all want
+    // MARK: - Contention
 
     private mutating func measureHandover() async throws {
         let lock = coordination.lock("wanted")
@@ -151,7 +151,7 @@ struct CoordinationBench {
         } else {
             try await meet("elected")
             let hold = try await election.campaign(as: name)
-            // Of those who are left, the first: then it is the other one's turn.
+            // The first survivor is elected, and then hands over to the other.
             figures.elected = UInt64(lockstep_monotonic_ns())
             await hold.release()
         }

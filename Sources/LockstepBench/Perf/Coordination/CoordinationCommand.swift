@@ -1,7 +1,7 @@
 import ArgumentParser
 import LockstepFleet
 
-/// Measures what members share by name: locks, barriers and elections.
+/// Measures the coordination primitives: locks, barriers and elections.
 struct CoordinationCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "coordination",

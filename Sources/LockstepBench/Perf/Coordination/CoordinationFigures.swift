@@ -9,7 +9,7 @@ struct CoordinationFigures: Equatable {
     var wholeTurn = Percentiles()
     /// As `turn`, while others hold many locks.
     var crowded = Percentiles()
-    /// How many turns there were, one after the other, and in how much time.
+    /// The number of consecutive turns, and their total time.
     var turns: UInt64 = 0
     var nanoseconds: UInt64 = 0
     /// When the leader killed itself, or the next one was elected, by the monotonic clock of the host; 0 if neither.

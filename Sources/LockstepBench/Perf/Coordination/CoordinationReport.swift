@@ -14,7 +14,7 @@ struct CoordinationReport {
         (self.primitive, self.caller, self.clients, self.trials) = (primitive, caller, clients, trials)
     }
 
-    /// Of the first member in the first trial, which measures alone.
+    /// The figures of the first member in the first trial, which measures alone.
     private var first: CoordinationFigures { trials.first?.first { $0.rank == 0 } ?? CoordinationFigures() }
 
     /// Turns of all members together.
@@ -24,7 +24,7 @@ struct CoordinationReport {
         return seconds > 0 ? Double(figures.reduce(0) { $0 + $1.turns }) / seconds : 0
     }
 
-    /// From the death of a leader to the next one's turn, in each trial.
+    /// The time from the death of a leader to the next one's turn, in each trial.
     var failovers: [UInt64] {
         trials.compactMap { figures in
             let killed = figures.map(\.killed).max() ?? 0

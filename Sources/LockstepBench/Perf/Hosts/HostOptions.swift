@@ -50,7 +50,7 @@ struct HostOptions: ParsableArguments {
     /// The fabric that is measured, if none is asked for.
     func choose(_ fabric: PerfFabric?) -> PerfFabric { fabric ?? (cluster == nil ? .sharedMemory : .tls) }
 
-    /// Throws a sentence about what does not fit.
+    /// Throws if the options are inconsistent.
     func check(_ fabric: PerfFabric?, members: Int) throws {
         guard cluster != nil else {
             let isEmpty =
@@ -79,7 +79,7 @@ struct HostOptions: ParsableArguments {
         try ValidationError.check(failureTimeout, in: 20...60_000, named: "--failure-timeout")
     }
 
-    /// This member of a measurement with so many; nil if it is to start all members itself.
+    /// Returns this member of a measurement with `count` members; nil if this process starts them all itself.
     func member(of count: Int, over fabric: PerfFabric?, pollers: Int) throws -> HostMember? {
         guard let cluster, let name else { return nil }
         let fabric = choose(fabric)

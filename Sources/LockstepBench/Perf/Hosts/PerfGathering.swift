@@ -8,10 +8,10 @@ distributed actor PerfGathering {
     private var plans: [String: String] = [:]
     private var reports: [String: [String]] = [:]
 
-    /// Says what a member is to measure.
+    /// Records a member's measurement plan.
     distributed func plan(_ plan: String, of member: String) { plans[member] = plan }
 
-    /// Says what a member has found, as the lines that it would write to a parent.
+    /// Records a member's results, as the lines that it would write to a parent.
     distributed func report(_ lines: [String], of member: String) { reports[member] = lines }
 
     /// Returns the plan of each member that has announced one.
@@ -24,14 +24,14 @@ distributed actor PerfGathering {
 }
 
 extension PerfGathering {
-    /// The members of a measurement who have agreed on what it is.
+    /// The members that have agreed on a measurement plan.
     struct Members: Sendable {
         fileprivate let handle: PerfGathering.Handle
         /// Their names, by rank.
         let members: [String]
         fileprivate let own: String
 
-        /// Tells the others what this member has found, and waits for what they have.
+        /// Sends this member's results to the other members, and waits for theirs.
         func exchange(_ messages: [PerfMessage]) async throws -> PerfFindings {
             try await handle.report(messages.map(\.line), of: own)
             let count = members.count
@@ -44,7 +44,7 @@ extension PerfGathering {
         }
     }
 
-    /// Waits until all members have said what they measure.
+    /// Waits until all members have submitted their plan.
     ///
     /// - Throws: A ``PerfDisagreement`` if that is not the same.
     static func agree(on plan: String, of node: Node, members count: Int) async throws -> Members {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import LockstepFleet
 
-/// Measures what moves the bytes, below all that Lockstep makes of it.
+/// Measures the fabric alone, without the protocols above it.
 struct FabricCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "fabric",

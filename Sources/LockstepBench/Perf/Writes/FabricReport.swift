@@ -5,7 +5,7 @@ struct FabricReport {
     let setup: WriteSetup
     private let writer: WritesFigures
 
-    /// Takes the messages of both members, and throws if one has not seen what the other has written.
+    /// Builds the report from both members' messages. Throws if one has missed the other's writes.
     init(_ setup: WriteSetup, _ members: [[PerfMessage]]) throws {
         self.setup = setup
         let figures = members.compactMap { messages in
@@ -36,7 +36,7 @@ struct FabricReport {
         Double(writer.writes.messages) * Double(setup.bulkSize) * 1e9 / Double(max(1, writer.nanoseconds))
     }
 
-    /// In the best round.
+    /// The bandwidth of the best round.
     var peakBytesPerSecond: Double { Double(writer.peak) }
 
     /// The sender's RDMA requests per large write, including the counters that follow it; nil on other fabrics.

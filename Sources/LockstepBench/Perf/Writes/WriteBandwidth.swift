@@ -1,10 +1,10 @@
 import CLockstep
 import LockstepFabric
 
-/// How many bytes a second one member can write to another: large writes, as many on their way as there are places.
+/// Measures the bandwidth from one member to another, with one large write in flight for each slot.
 ///
-/// Where something moves them, the bytes stay the same but for a number at the end of each write, as perftest does it.
-/// Where memory is shared, to fill and to read them is all that there is to measure.
+/// Over a network, the bytes stay the same but for a number at the end of each write, as perftest does it. Where memory
+/// is shared, only filling and reading them can be measured.
 struct WriteBandwidth {
     private let words: BenchmarkWords
     private let setup: WriteSetup
@@ -22,7 +22,7 @@ struct WriteBandwidth {
         other = PeerSet([peer])
     }
 
-    /// Writes or reads for a time: what was written or seen, and how long that took the one that writes.
+    /// Writes or reads for a time. Returns the tally of writes made or seen, and the writer's elapsed time.
     func run(part: UInt64, nanoseconds: Int64) -> (tally: Tally, nanoseconds: UInt64) {
         let start = lockstep_monotonic_ns()
         let tally = words.memory.rank == 0 ? write(until: start + nanoseconds, part) : read(part)
@@ -52,7 +52,7 @@ struct WriteBandwidth {
         return tally
     }
 
-    /// Makes a write differ from all before, and gives what its reader must find.
+    /// Makes a write differ from all earlier ones, and returns the value that its reader must find.
     private func fill(_ number: UInt64) -> UInt64 {
         let slot = slot(number)
         guard setup.fabric == .sharedMemory else {
@@ -71,7 +71,7 @@ struct WriteBandwidth {
         var consumed = words.get(.consumed, of: 1)
         var tally = Tally()
         while true {
-            // In this order: what was written before the end is seen with the end.
+            // Load the end mark first: if it is set, the count loaded next is complete.
             let isOver = mirror.loadAcquiring(endedWord) >= part
             let written = mirror.loadAcquiring(writtenWord)
             if consumed == written {

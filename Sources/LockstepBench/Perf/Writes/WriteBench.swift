@@ -6,7 +6,7 @@ struct WriteBench {
     private let node: Node
     private let memory: BenchmarkMemory
     private let setup: WriteSetup
-    /// Where the write lies that goes back and forth, and where those begin that follow each other.
+    /// The range of the round-trip write, and the offset of the ring for bulk writes.
     private let (place, ring): (Range<Int>, Int)
     private var meeting: Meeting
     private var looking = LatencyHistogram()
@@ -24,7 +24,7 @@ struct WriteBench {
         figures.rank = UInt64(memory.rank)
     }
 
-    /// Goes through all parts, and gives what this member has found.
+    /// Runs all parts, and returns this member's results.
     mutating func run() async throws -> WritesFigures {
         for round in 0...setup.rounds {
             let before = (looking, sleeping, figures)

@@ -26,7 +26,7 @@ struct WriteLatency {
         mirror = words.fabric.mirror(of: peer)
     }
 
-    /// Lets it go back and forth for a time.
+    /// Measures round trips for a time.
     func run(part: UInt64, nanoseconds: Int64, into histogram: LatencyHistogram) -> LatencyHistogram {
         // Each part writes values that no other part uses.
         let first = part << 32

@@ -1,6 +1,6 @@
 /// The options for measuring one-sided writes between two members, as the parent passes them on.
 struct WriteSetup: Equatable {
-    /// The bytes of a write that goes back and forth, and of one of those that follow each other.
+    /// The sizes of a round-trip write and of a bulk write, in bytes.
     var size: Int
     var bulkSize: Int
     var seconds: Double
@@ -14,7 +14,7 @@ struct WriteSetup: Equatable {
     /// Longer parts would say nothing new, and the poller may not be at one thing for too long.
     private static let partMax = 1.0
 
-    /// For a member's command line.
+    /// The setup as a member's command-line arguments.
     var arguments: [String] {
         [
             "--size", "\(size)", "--bulk-size", "\(bulkSize)", "--seconds", "\(seconds)", "--pollers", "\(pollers)",

@@ -6,9 +6,9 @@ struct WritesFigures: Equatable {
     /// Half of the times that a write took there and back; nothing at the second member.
     var looking = Percentiles()
     var sleeping = Percentiles()
-    /// Large writes: what the first member has written, or the second has seen.
+    /// The large writes that the first member has made, or the second has seen.
     var writes = Tally()
-    /// Of the first member, until the last was seen.
+    /// The first member's time until the last write was seen.
     var nanoseconds: UInt64 = 0
     /// Bytes a second in the best round.
     var peak: UInt64 = 0
