@@ -41,7 +41,7 @@ extension OrderedMulticast {
     }
 
     private mutating func announce(_ position: UInt64) {
-        line.canaryStep = CanaryStep(announcing: position).count
+        row.canaryStep = CanaryStep(announcing: position).count
         if !rules.contains(.announce) { cleared = position + 1 }
     }
 
@@ -70,11 +70,11 @@ extension OrderedMulticast {
         guard isAhead, stage == .running else { return }
         // Stable rounds without a message may lie behind the last one.
         (isAhead, restedAt) = (false, cursor)
-        line.canaryStep = CanaryStep(survived: cursor).count
+        row.canaryStep = CanaryStep(survived: cursor).count
         if hasAnnouncements {
             if let next = try nextStableMessage() { announce(next) }
         } else {
-            region.storeReleasing(Counter.pack(cursor, tag), at: layout.members[layout.me].line + CounterRow.survived)
+            region.storeReleasing(Counter.pack(cursor, tag), at: layout.members[layout.me].row + CounterRow.survived)
             runningMark?.clear()
             atomicMemoryFence(ordering: .sequentiallyConsistent)
             if isViewEnding { cleared = cursor }
@@ -91,7 +91,7 @@ extension OrderedMulticast {
     /// The word in which this member notes the position that it runs; nil unless it is a canary that does not announce.
     package var runningMark: RunningMark? {
         guard isCanary, !hasAnnouncements else { return nil }
-        return RunningMark(region: region, offset: layout.members[layout.me].line + CounterRow.running, tag: tag)
+        return RunningMark(region: region, offset: layout.members[layout.me].row + CounterRow.running, tag: tag)
     }
 
     // MARK: - At every member
@@ -99,14 +99,14 @@ extension OrderedMulticast {
     /// Repeats the step of an announcing canary in this member's counters.
     @inline(__always)
     mutating func echoCanary() {
-        if hasAnnouncements, let other = otherCanary { line.canaryStep = max(line.canaryStep, count(other.canaryStep)) }
+        if hasAnnouncements, let other = otherCanary { row.canaryStep = max(row.canaryStep, count(other.canaryStep)) }
     }
 
     /// Lets this member run the messages that the last ``observe()`` has cleared. To be called after a push, for which others wait.
     package mutating func followCanary() {
         guard canary != nil, stage == .running else { return }
         if hasAnnouncements {
-            let step = isCanary || rules.contains(.echo) ? echoedStep : CanaryStep(count: line.canaryStep)
+            let step = isCanary || rules.contains(.echo) ? echoedStep : CanaryStep(count: row.canaryStep)
             cleared = max(cleared, isCanary ? step.announced : step.survived)
         } else if let other = otherCanary {
             let survived = CanaryStep(count: count(other.canaryStep)).survived
@@ -117,7 +117,7 @@ extension OrderedMulticast {
 
     /// The last step of the canary that the counters of all members show.
     private var echoedStep: CanaryStep {
-        CanaryStep(count: others.reduce(line.canaryStep) { min($0, count($1.canaryStep)) })
+        CanaryStep(count: others.reduce(row.canaryStep) { min($0, count($1.canaryStep)) })
     }
 
     /// The canary, if that is another member.
@@ -132,11 +132,11 @@ extension OrderedMulticast {
     /// Marks this member as wedged. Returns how far the canary had got behind that mark, and whether it may be in the middle of the
     /// next message.
     mutating func findCanary() -> (position: UInt64, canary: ReceivedAtWedge.Canary) {
-        region.storeReleasing(Counter.pack(1, tag), at: layout.members[layout.me].line + CounterRow.wedged)
+        region.storeReleasing(Counter.pack(1, tag), at: layout.members[layout.me].row + CounterRow.wedged)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         cleared = cursor
         guard let other = otherCanary else { return (cursor, .itself) }
-        let step = CanaryStep(count: line.canaryStep)
+        let step = CanaryStep(count: row.canaryStep)
         let begun = hasAnnouncements ? step.announced : count(other.load(CounterRow.running))
         let survived = max(cursor, hasAnnouncements ? step.survived : count(other.load(CounterRow.survived)))
         return begun > survived ? (begun - 1, .running) : (survived, .well)

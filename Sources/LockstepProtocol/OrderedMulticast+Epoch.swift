@@ -19,7 +19,7 @@ extension OrderedMulticast {
     package mutating func wedge() -> (position: UInt64, canary: ReceivedAtWedge.Canary) {
         if let atWedge { return atWedge }
         if stage == .running { stage = .wedged }
-        let found = canary == nil ? (line.received, .none) : findCanary()
+        let found = canary == nil ? (row.received, .none) : findCanary()
         atWedge = found
         return found
     }
@@ -31,16 +31,16 @@ extension OrderedMulticast {
     ///   not received.
     package mutating func end(at trim: UInt64) throws(ProtocolError) {
         precondition(stage == .wedged, "a shard must be wedged before it ends")
-        guard cursor <= trim || delivery == .senders, trim <= line.received else { throw .wrongTrim(trim) }
+        guard cursor <= trim || delivery == .senders, trim <= row.received else { throw .wrongTrim(trim) }
         (stage, cleared) = (.trimmed, .max)
-        stable = rules.contains(.drop) ? trim : line.received
+        stable = rules.contains(.drop) ? trim : row.received
     }
 
     /// Takes the message behind the trim, which every member has received, and none runs.
     package mutating func skipNext(_ body: (Message) -> Void) throws(ProtocolError) {
         precondition(stage == .trimmed, "what is left out is known when the epoch has ended")
         let trim = stable
-        stable = line.received
+        stable = row.received
         if let message = try next(), message.position == trim { body(message) }
         stable = trim
     }
@@ -68,7 +68,7 @@ extension OrderedMulticast {
     package mutating func takeDropped(_ body: (Message) -> Void) throws(ProtocolError) {
         precondition(stage == .trimmed, "what is dropped is known when the epoch has ended")
         guard let sendingPlace else { return }
-        while let round = try sources[sendingPlace].reader.nextRound(below: line.sent) {
+        while let round = try sources[sendingPlace].reader.nextRound(below: row.sent) {
             let (sender, position) = (layout.me, position(round, sendingPlace))
             _ = sources[sendingPlace].reader.take(upTo: 1) {
                 body(Message(sender: sender, position: position, payload: $0))
@@ -77,7 +77,7 @@ extension OrderedMulticast {
     }
 
     /// The position below which all messages are here, stable or not. They include all that any member has delivered.
-    package var received: UInt64 { line.received }
+    package var received: UInt64 { row.received }
 
     /// The position below which this member has delivered every message.
     package var delivered: UInt64 { cursor }

@@ -34,7 +34,7 @@ extension OrderedMulticast {
             }
         }
         screened = min(filledPrefix, screening.refused)
-        line.received = screened
+        row.received = screened
         stable = others.reduce(screened) { min($0, count($1.received)) }
     }
 

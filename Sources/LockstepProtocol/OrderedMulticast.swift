@@ -34,7 +34,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// True if rounds were filled that this member has not examined yet.
     private(set) var hasMoreFilled = false
     /// The values of this node's counter row: current, and as last pushed.
-    var line = Counters()
+    var row = Counters()
     private var published = Counters()
     /// The member that runs each message before the others; nil if there is none.
     let canary: Canary?
@@ -83,7 +83,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         /// The member's index in the shard.
         let member: Int
         let mirror: Mirror
-        let line: Int
+        let row: Int
         /// The member's index among the senders, nil if it does not send.
         let place: Int?
         var sent: UInt64 = 0
@@ -111,7 +111,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             canaryStep = load(CounterRow.canaryStep)
         }
 
-        func load(_ counter: Int) -> UInt64 { mirror.loadAcquiring(line &+ counter) }
+        func load(_ counter: Int) -> UInt64 { mirror.loadAcquiring(row &+ counter) }
     }
 
     struct Counters: Equatable {
@@ -181,7 +181,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     ) {
         let tag = rules.contains(.viewTag) ? layout.tag : layout.tag.unchecked
         // The tag comes first: a member that still reads an earlier view in this memory detects it by the tag.
-        Counters.begin(in: region, at: layout.members[layout.me].line, layout.tag)
+        Counters.begin(in: region, at: layout.members[layout.me].row, layout.tag)
         atomicMemoryFence(ordering: .releasing)
         self.layout = layout
         self.region = region
@@ -197,7 +197,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         sendingPlace = layout.senders.firstIndex(of: layout.me)
         others = layout.members.indices.filter { $0 != layout.me }.map { member in
             Other(
-                member: member, mirror: mirrors[member], line: layout.members[member].line,
+                member: member, mirror: mirrors[member], row: layout.members[member].row,
                 place: layout.senders.firstIndex(of: member)
             )
         }
@@ -228,9 +228,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     package mutating func send(_ commit: Commit) -> Bool {
         precondition(isSender && stage == .running, "only a sender may send, and not in a wedged view")
         if commit.isAbandoned {
-            writer.abandon(commit.claim, round: line.sent)
+            writer.abandon(commit.claim, round: row.sent)
         } else {
-            guard writer.write(commit.claim, round: line.sent) else { return false }
+            guard writer.write(commit.claim, round: row.sent) else { return false }
             speak(commit.claim.count)
         }
         return true
@@ -238,13 +238,13 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// Sends the messages of a claim that others have overtaken. Its headers take space of their own.
     package mutating func sendLate(_ commit: Commit, from claims: inout RingClaims) {
-        writer.writeLate(commit.claim, round: line.sent, claims: &claims)
+        writer.writeLate(commit.claim, round: row.sent, claims: &claims)
         speak(commit.claim.count)
     }
 
     private mutating func speak(_ count: Int) {
-        line.sent += UInt64(count)
-        line.messagesBelow = line.sent
+        row.sent += UInt64(count)
+        row.messagesBelow = row.sent
         hasSentThisTurn = true
     }
 
@@ -252,7 +252,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     package mutating func takeProgress() -> RingProgress {
         guard let sendingPlace else { return RingProgress() }
         let released =
-            rules.contains(.ringReuse) ? least(CounterRow.released, own: line.released) : UInt64.max
+            rules.contains(.ringReuse) ? least(CounterRow.released, own: row.released) : UInt64.max
         writer.free(released: released, of: sendingPlace, among: layout.senders.count)
         return writer.takeProgress()
     }
@@ -287,34 +287,34 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         }
     }
 
-    private var owesCanaryStep: Bool { line.canaryStep != published.canaryStep }
+    private var owesCanaryStep: Bool { row.canaryStep != published.canaryStep }
 
     /// True if this node has filled rounds that it has not received yet.
-    private var hasFilledMore: Bool { sendingPlace.map { line.sent > sources[$0].filled } ?? false }
+    private var hasFilledMore: Bool { sendingPlace.map { row.sent > sources[$0].filled } ?? false }
 
     /// Reads the other members' counter rows, fills rounds in use with nulls, and raises `received` and `stable`.
     package mutating func observe() {
         guard stage != .trimmed else { return }
-        let (messagesBelow, received) = readLines()
+        let (messagesBelow, received) = readRows()
         if stage == .running || !rules.contains(.wedge) {
             fillNulls(upTo: messagesBelow)
-            line.received = min(filledPrefix, screened)
+            row.received = min(filledPrefix, screened)
             echoCanary()
         }
         if isInFlight { writer.prepare() }
-        stable = rules.contains(.stability) ? min(received, line.received) : line.received
+        stable = rules.contains(.stability) ? min(received, row.received) : row.received
     }
 
     /// Receives this node's own messages, without reading the other members' counter rows.
     package mutating func observeOwn() {
         guard stage == .running, let sendingPlace else { return }
-        noteFilled(line.sent, at: sendingPlace)
-        line.received = min(filledPrefix, screened)
+        noteFilled(row.sent, at: sendingPlace)
+        row.received = min(filledPrefix, screened)
     }
 
     /// True if this node has sent a message that was not stable when last checked: it is likely to send more.
     private var isInFlight: Bool {
-        sendingPlace.map { line.messagesBelow > 0 && position(line.messagesBelow - 1, $0) >= stable } ?? false
+        sendingPlace.map { row.messagesBelow > 0 && position(row.messagesBelow - 1, $0) >= stable } ?? false
     }
 
     /// Takes the next messages, as many as there are and fit; 0 when there is none. They count as executed with the next
@@ -553,15 +553,15 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         markRing()
         noteReleased()
         let isNews =
-            line.sent != published.sent || line.messagesBelow != published.messagesBelow || owesRelease
+            row.sent != published.sent || row.messagesBelow != published.messagesBelow || owesRelease
             || owesCanaryStep
-        guard isNews || line.received != published.received else { return .nothing }
+        guard isNews || row.received != published.received else { return .nothing }
         hasSentThisTurn = false
         if isSender { writer.publish(push) }
-        let start = layout.members[layout.me].line
-        line.write(to: region, at: start, layout.tag)
-        published = line
-        if line.released >= max(cursor, paddedBelow) { releasedBytes = 0 }
+        let start = layout.members[layout.me].row
+        row.write(to: region, at: start, layout.tag)
+        published = row
+        if row.released >= max(cursor, paddedBelow) { releasedBytes = 0 }
         push(start..<start + CounterRow.alignment)
         return isNews ? .news : .progress
     }
@@ -580,7 +580,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// Where a push is visible at once, the last member to receive a message sees in all counter rows that it is
     /// stable. So the other members need not wake any peer.
     package mutating func completesStability() -> Bool {
-        let now = least(CounterRow.received, own: line.received)
+        let now = least(CounterRow.received, own: row.received)
         guard now > announced else { return false }
         announced = now
         return true
@@ -590,7 +590,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// Reads the other members' counter rows. Returns the end of the rounds in use, and the least received position.
     @inline(__always)
-    private mutating func readLines() -> (messagesBelow: UInt64, received: UInt64) {
+    private mutating func readRows() -> (messagesBelow: UInt64, received: UInt64) {
         var (messagesBelow, received) = (UInt64(0), UInt64.max)
         for index in others.indices {
             others[index].look(tag)
@@ -599,7 +599,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             noteFilled(count(others[index].sent), at: place)
             messagesBelow = max(messagesBelow, count(others[index].messagesBelow))
         }
-        if let sendingPlace { noteFilled(line.sent, at: sendingPlace) }
+        if let sendingPlace { noteFilled(row.sent, at: sendingPlace) }
         return (messagesBelow, received)
     }
 
@@ -615,9 +615,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     private mutating func fillNulls(upTo inUse: UInt64) {
         guard let sendingPlace, rules.contains(.null) else { return }
         let ahead = hasSentThisTurn ? 0 : nullWindow
-        guard inUse > 0, line.sent < inUse + ahead / 2 else { return }
-        line.sent = inUse + ahead
-        noteFilled(line.sent, at: sendingPlace)
+        guard inUse > 0, row.sent < inUse + ahead / 2 else { return }
+        row.sent = inUse + ahead
+        noteFilled(row.sent, at: sendingPlace)
     }
 
     /// Says with which rounds the ring becomes free. Much padding behind the last message takes a null, so that it is
@@ -625,12 +625,12 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     @inline(__always)
     private mutating func markRing() {
         guard isSender else { return }
-        if hasSentThisTurn { writer.mark(line.messagesBelow - 1) }
+        if hasSentThisTurn { writer.mark(row.messagesBelow - 1) }
         if writer.trailingPadding >= layout.members[layout.me].ring.count / 16 {
             // The others have to fill that round too.
             let end = writer.vouchForPadding()
-            line.sent = max(line.sent, end)
-            line.messagesBelow = max(line.messagesBelow, end)
+            row.sent = max(row.sent, end)
+            row.messagesBelow = max(row.messagesBelow, end)
         }
     }
 
@@ -674,7 +674,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         guard stable <= positionMax else { throw .countersExhausted }
         switch delivery {
         case .senders:
-            line.released = line.received
+            row.released = row.received
         case .total where stable > cursor:
             // Rounds without a message need not wait for the canary.
             cursor = cleared == .max ? stable : max(cursor, sources.reduce(stable) { min($0, $1.next) })
@@ -687,12 +687,12 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     @inline(__always)
     private mutating func noteReleased() {
-        if delivery == .total { line.released = cursor }
+        if delivery == .total { row.released = cursor }
         for place in sources.indices { releasedBytes += sources[place].reader.takePassedBytes() }
     }
 
     /// True if so much has been released that senders may wait for it: then another turn is due.
-    package var owesRelease: Bool { releasedBytes > releasedBytesMax && line.released != published.released }
+    package var owesRelease: Bool { releasedBytes > releasedBytesMax && row.released != published.released }
 
     /// Returns the count in a word of another member's counter row; 0 while the word belongs to another view.
     @inline(__always)
@@ -704,7 +704,7 @@ extension OrderedMulticast {
     package var receivedByMember: [UInt64] {
         var all: [UInt64] = []
         for other in others { all.append(count(other.load(CounterRow.received))) }
-        all.insert(line.received, at: layout.me)
+        all.insert(row.received, at: layout.me)
         return all
     }
 }

@@ -5,17 +5,17 @@ package struct ShardLayout: Sendable {
     package struct Member: Sendable {
         package let peer: Peer
         /// The offset of its ``CounterRow``.
-        package let line: Int
+        package let row: Int
         /// The range of its ring; empty if it does not send.
         package let ring: Range<Int>
 
-        package init(peer: Peer, line: Int, ring: Range<Int>) {
+        package init(peer: Peer, row: Int, ring: Range<Int>) {
             precondition(
                 ring.isEmpty || (ring.count.nonzeroBitCount == 1 && ring.count >= Record.ringSizeMin),
                 "a ring's size must be a power of two of at least Record.ringSizeMin"
             )
             self.peer = peer
-            self.line = line
+            self.row = row
             self.ring = ring
         }
     }

@@ -18,7 +18,7 @@ package struct LeftoverWriter {
         let tag = WireWord.tag(of: group.view + 65_534)
         for offset in stride(from: 0, to: CounterRow.size, by: 8) {
             let count = UInt64(random.pick(0...1_000))
-            memory.region.store(WireWord.counter(count, tag), at: member.line + offset)
+            memory.region.store(WireWord.counter(count, tag), at: member.row + offset)
         }
         var offset = 0
         var round = UInt64(random.pick(0...100))
@@ -35,7 +35,7 @@ package struct LeftoverWriter {
         let tag = WireWord.tag(of: group.view)
         for offset in stride(from: 0, to: CounterRow.size, by: 8) {
             let word = random.next()
-            memory.region.store(WireWord.tag(in: word) == tag ? 0 : word, at: member.line + offset)
+            memory.region.store(WireWord.tag(in: word) == tag ? 0 : word, at: member.row + offset)
         }
         for offset in stride(from: member.ring.lowerBound, to: member.ring.upperBound, by: 8) {
             let count = UInt64(random.pick(0...50))

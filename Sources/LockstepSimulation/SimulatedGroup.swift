@@ -65,7 +65,7 @@ package final class SimulatedGroup {
     /// True if a member has the bytes of a message, and has counted them.
     private func holds(_ member: Int, _ delivery: SimulatedDelivery, _ fabrics: [SimulatedFabric]) -> Bool {
         let fabric = fabrics[scenario.nodes[member]]
-        let word = fabric.region.load(scenario.members[member].line + WireWord.receivedOffset)
+        let word = fabric.region.load(scenario.members[member].row + WireWord.receivedOffset)
         guard WireWord.count(in: word, view: scenario.view) ?? 0 > delivery.position else { return false }
         guard member != delivery.sender, let sequence = delivery.sequence else { return true }
         let needed = ledger.pushesNeeded(sequence, of: delivery.sender, at: fabric.me.index)

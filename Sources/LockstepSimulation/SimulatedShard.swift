@@ -135,12 +135,12 @@ package final class SimulatedShard {
         multicast.observe()
         var ranges: [Range<Int>] = []
         let publication = multicast.publish { ranges.append($0) }
-        guard let line = ranges.last else { return nil }
+        guard let row = ranges.last else { return nil }
         let pushesRingFirst = rules.contains(.pushOrder)
-        if !pushesRingFirst { fabric.push(line, to: others) }
+        if !pushesRingFirst { fabric.push(row, to: others) }
         for range in ranges.dropLast() { fabric.push(range, to: others) }
         group.notePushed(below: sentCount, of: member, postedCounts: fabric.postedCounts)
-        if pushesRingFirst { fabric.push(line, to: others) }
+        if pushesRingFirst { fabric.push(row, to: others) }
         fabric.notify(others, of: group.number) {
             publication == .news || rules.contains(.wake) && multicast.completesStability()
         }

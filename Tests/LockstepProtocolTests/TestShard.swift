@@ -144,7 +144,7 @@ struct TestShard {
         nullWindow: UInt64 = 32, positionMax: UInt64 = OrderedMulticast.positionMax, batches: [Int?] = [nil]
     ) {
         let places = rings.enumerated().map { place, size in
-            ShardLayout.Member(peer: Peer(place), line: 0, ring: CounterRow.size..<CounterRow.size + size)
+            ShardLayout.Member(peer: Peer(place), row: 0, ring: CounterRow.size..<CounterRow.size + size)
         }
         members = rings.indices.map { place in
             let core = OrderedMulticast(

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("The catalogue of groups")
 struct CatalogueStateTests {
-    private let place = ShardPlace(lines: 1 << 16, rings: 1 << 17, ringSize: 4096)
+    private let place = ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
 
     private func view(_ number: UInt64, _ names: String, as name: Character) -> View {
         let members = names.enumerated().map { rank, name in

@@ -163,7 +163,7 @@ struct CatalogueState: Codable, Sendable {
             view: view.number,
             members: zip(members, hosts).map { member, host in
                 .init(
-                    peer: member.peer, line: host.place.line(in: view.number),
+                    peer: member.peer, row: host.place.row(in: view.number),
                     ring: ring.map { host.place.ring(at: $0) } ?? host.place.ring(in: view.number)
                 )
             },

@@ -7,14 +7,14 @@ import LockstepProtocol
 /// counter row has a place for each parity of the view: when that is used again, every member has installed the view in
 /// between. The ring is in the place that ``RingPlaces`` gives.
 struct ShardPlace: Codable, Sendable, Hashable {
-    private let lines: Int
+    private let rows: Int
     private let rings: Int
     /// The size of one place for the ring; 0 for a member that does not send.
     let ringSize: Int
     private let ringCount: Int
 
-    init(lines: Int, rings: Int, ringSize: Int, ringCount: Int = RingPlaces.copiedCount) {
-        self.lines = lines
+    init(rows: Int, rings: Int, ringSize: Int, ringCount: Int = RingPlaces.copiedCount) {
+        self.rows = rows
         self.rings = rings
         self.ringSize = ringSize
         self.ringCount = ringCount
@@ -24,7 +24,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
     var isReadInPlace: Bool { ringCount == RingPlaces.count }
 
     /// The offset of the counter row in a view.
-    func line(in view: UInt64) -> Int { lines + Int(view % 2) * CounterRow.size }
+    func row(in view: UInt64) -> Int { rows + Int(view % 2) * CounterRow.size }
 
     /// The offsets of the ring in a view of a group whose messages are copied.
     func ring(in view: UInt64) -> Range<Int> { ring(at: Int(view % 2)) }
@@ -37,7 +37,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
 
     /// The first allocations of every region.
     static let catalogue = ShardPlace(
-        lines: SharedMemoryRegion.firstAllocation,
+        rows: SharedMemoryRegion.firstAllocation,
         rings: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size,
         ringSize: CatalogueShard.ringSize
     )
@@ -47,8 +47,8 @@ struct ShardPlace: Codable, Sendable, Hashable {
         (ringSize == 0
             || ringSize.nonzeroBitCount == 1 && (Record.ringSizeMin...Record.ringSizeMax).contains(ringSize))
             && (RingPlaces.copiedCount...RingPlaces.count).contains(ringCount) && ringSize <= regionSize / ringCount
-            && lines % CounterRow.alignment == 0 && rings % CounterRow.alignment == 0
-            && (0...regionSize - 2 * CounterRow.size).contains(lines)
+            && rows % CounterRow.alignment == 0 && rings % CounterRow.alignment == 0
+            && (0...regionSize - 2 * CounterRow.size).contains(rows)
             && (0...regionSize - ringCount * ringSize).contains(rings)
     }
 
@@ -58,11 +58,11 @@ struct ShardPlace: Codable, Sendable, Hashable {
     static func allocate(
         in region: SharedMemoryRegion, ringSize: Int, isReadInPlace: Bool = false, near home: PollerHome = PollerHome()
     ) throws(FabricError) -> ShardPlace {
-        let lines = try region.allocate(2 * CounterRow.size, onNUMANode: home.numaNode)
+        let rows = try region.allocate(2 * CounterRow.size, onNUMANode: home.numaNode)
         let ringCount = isReadInPlace ? RingPlaces.count : RingPlaces.copiedCount
         let rings =
             ringSize > 0
-            ? try region.allocate(ringCount * ringSize, backing: 2 * ringSize, onNUMANode: home.numaNode) : lines
-        return ShardPlace(lines: lines, rings: rings, ringSize: ringSize, ringCount: ringCount)
+            ? try region.allocate(ringCount * ringSize, backing: 2 * ringSize, onNUMANode: home.numaNode) : rows
+        return ShardPlace(rows: rows, rings: rings, ringSize: ringSize, ringCount: ringCount)
     }
 }

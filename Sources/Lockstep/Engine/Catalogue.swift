@@ -39,7 +39,7 @@ final class Catalogue: Replica, ReplicaState {
             view: view.number,
             members: view.members.map { member in
                 .init(
-                    peer: member.peer, line: ShardPlace.catalogue.line(in: view.number),
+                    peer: member.peer, row: ShardPlace.catalogue.row(in: view.number),
                     ring: ShardPlace.catalogue.ring(in: view.number)
                 )
             },

@@ -151,7 +151,7 @@ struct ViewAwareTests {
     @Test("An actor learns of views only when every replica is view-aware")
     func hearNothingAsLongAsSomeReplicaWouldNot() {
         var state = CatalogueState()
-        let place = ShardPlace(lines: 1 << 16, rings: 1 << 17, ringSize: 4096)
+        let place = ShardPlace(rows: 1 << 16, rings: 1 << 17, ringSize: 4096)
         func view(_ number: UInt64, _ names: String) -> View {
             let members = names.enumerated().map { rank, name in
                 View.Member(

@@ -12,7 +12,7 @@ private final class ScriptedFabric: Fabric {
     private let poller: Poller
     private let log: Log
     private var doorbells: [Int] = []
-    private var line = Catalogue.layout(of: twoMembers).members[1].line
+    private var row = Catalogue.layout(of: twoMembers).members[1].row
 
     /// The peer's actions, one each time that the node is about to sleep.
     enum Step: CaseIterable {
@@ -62,10 +62,10 @@ private final class ScriptedFabric: Fabric {
         let tag = ViewTag(view: twoMembers.number)
         switch step {
         case .receive:
-            peer.region.storeReleasing(Counter.pack(rounds, tag), at: line + CounterRow.sent)
-            peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: line + CounterRow.received)
+            peer.region.storeReleasing(Counter.pack(rounds, tag), at: row + CounterRow.sent)
+            peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: row + CounterRow.received)
         case .release:
-            peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: line + CounterRow.released)
+            peer.region.storeReleasing(Counter.pack(2 * rounds, tag), at: row + CounterRow.released)
         }
         doorbells = [CatalogueShard.id]
     }
