@@ -63,7 +63,7 @@ public final class Coordination: Sendable {
     convenience init(_ node: Node, _ options: Options) async throws {
         let grace = options.grace ?? node.configuration.failureTimeout * 5
         guard grace >= .milliseconds(10) else {
-            throw CoordinationError(.invalid, "`grace` must be 10 milliseconds or more, and is \(grace).")
+            throw CoordinationError(.invalid, "`grace` is \(grace); it must be 10 milliseconds or more.")
         }
         var group = options.group
         group.usesCanary = false

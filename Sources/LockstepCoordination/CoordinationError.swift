@@ -50,20 +50,24 @@ extension CoordinationError {
 
     static func timedOut(_ key: String, after timeout: Duration) -> CoordinationError {
         CoordinationError(
-            .timedOut, "\"\(key)\" was not to be had within \(timeout): others hold it, or have not come."
+            .timedOut,
+            """
+            "\(key)" was not available within \(timeout): other tasks hold it, or have not arrived. Try again, or wait \
+            longer.
+            """
         )
     }
 
     static func broken(_ key: String) -> CoordinationError {
-        CoordinationError(.broken, "Somebody who waited at \"\(key)\" has gone. Wait again, all of you.")
+        CoordinationError(.broken, "A party that waited at \"\(key)\" is gone. All parties must wait again.")
     }
 
     static func lost(_ key: String) -> CoordinationError {
         CoordinationError(
             .lost,
             """
-            This process was cut off from the others, who may have given "\(key)" to somebody else since. What was done last \
-            under its token may have been refused.
+            This process was cut off from the others, who may have given "\(key)" to another holder since. The last \
+            writes with its token may have been refused.
             """
         )
     }

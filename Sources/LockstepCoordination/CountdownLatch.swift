@@ -14,7 +14,7 @@ public struct CountdownLatch: Sendable {
 
     init(_ coordination: Coordination, _ name: String, count: Int) throws {
         guard count > 0 else {
-            throw CoordinationError(.invalid, "A latch must count down from 1 or more, and \"\(name)\" from \(count).")
+            throw CoordinationError(.invalid, "The count of the latch \"\(name)\" is \(count); it must be 1 or more.")
         }
         (self.coordination, key, self.count) = (coordination, name, count)
     }
@@ -25,7 +25,7 @@ public struct CountdownLatch: Sendable {
     @discardableResult
     public func countDown(by steps: Int = 1) async throws -> Int {
         guard steps > 0 else {
-            throw CoordinationError(.invalid, "A latch is counted down by 1 or more, and not by \(steps).")
+            throw CoordinationError(.invalid, "A latch cannot count down by \(steps); the step must be 1 or more.")
         }
         return max(0, count - (try await coordination.coordinator.count(key, by: steps)))
     }

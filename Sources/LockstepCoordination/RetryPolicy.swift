@@ -18,7 +18,7 @@ public struct RetryPolicy: Codable, Sendable, Hashable {
     func check() throws {
         guard attemptsMax >= 1, pause >= .zero, pauseMax >= .zero else {
             throw CoordinationError(
-                .invalid, "An item needs an attempt or more, and pauses of no less than nothing: \(self).")
+                .invalid, "The retry policy is \(self); it needs at least 1 attempt and no negative pause.")
         }
     }
 

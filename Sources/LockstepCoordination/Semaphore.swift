@@ -34,7 +34,8 @@ public struct Semaphore: Sendable {
     private func check(_ count: Int) throws {
         guard (1...gate.capacity).contains(count) else {
             throw CoordinationError(
-                .invalid, "Of \"\(gate.key)\", 1 to \(gate.capacity) permits may be asked for, and not \(count)."
+                .invalid,
+                "The request for \"\(gate.key)\" is for \(count) permits; it must be for 1 to \(gate.capacity)."
             )
         }
     }

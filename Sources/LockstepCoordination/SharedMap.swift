@@ -29,7 +29,7 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
     @discardableResult
     public func set(_ value: Value?, for key: String) async throws -> UInt64 {
         let version = try await store.put(value.map(encoded), at: key, on: shelf, replacing: nil)
-        guard let version else { preconditionFailure("what replaces anything must be put") }
+        guard let version else { preconditionFailure("an unconditional put must succeed") }
         return version
     }
 

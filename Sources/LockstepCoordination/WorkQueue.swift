@@ -116,7 +116,11 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
             guard result.count <= Self.resultBytesMax else {
                 throw CoordinationError(
                     .invalid,
-                    "A result of \"\(key)\" takes \(result.count) bytes, and one at most \(Self.resultBytesMax).")
+                    """
+                    A result of "\(key)" takes \(result.count) bytes; the limit is \(Self.resultBytesMax). Return a \
+                    smaller result.
+                    """
+                )
             }
             return (value, result)
         }

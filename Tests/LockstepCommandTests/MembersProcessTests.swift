@@ -31,11 +31,11 @@ struct MembersProcessTests {
         let unasked = try await forget()
         #expect(unasked.status == .code(1) && unasked.text.contains("add --yes"), "\(unasked.text)")
         let living = try await forget("--yes")
-        #expect(living.status == .code(1) && living.text.contains("\"b\" is heard"), "\(living.text)")
+        #expect(living.status == .code(1) && living.text.contains("\"b\" is still responding"), "\(living.text)")
 
         await b.membership.leave(isAbrupt: true)
         var run = try await forget("--yes")
-        while run.text.contains("is heard") { run = try await forget("--yes") }
+        while run.text.contains("is still responding") { run = try await forget("--yes") }
         #expect(run.status == .code(0) && run.text == "\(cluster) goes on without b.", "\(run.text)")
         for await view in a.views where view.members.count == 1 { break }
         await a.leave()

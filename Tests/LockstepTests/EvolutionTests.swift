@@ -73,7 +73,7 @@ struct EvolutionTests {
             #expect(try await second.count() == 5)
             let error = await #expect(throws: LockstepError.self) { try await second.ship(1) }
             #expect(error?.code == .methodUnavailable)
-            #expect(error?.message.contains("\"ship(_:)\" cannot be called yet, and was not: a runs") == true)
+            #expect(error?.message.contains("\"ship(_:)\" cannot be called yet, and did not run: a runs") == true)
             #expect(try await first.receive(1) == 6)
         }
     }

@@ -62,7 +62,7 @@ struct LevelTests {
     private func expectNotYet(_ call: () async throws -> Void) async {
         let error = await #expect(throws: LockstepError.self) { try await call() }
         #expect(error?.code == .methodUnavailable)
-        #expect(error?.message.contains("cannot be called yet, and was not: ") == true)
+        #expect(error?.message.contains("cannot be called yet, and did not run: ") == true)
     }
 
     @Test("A group stays at the oldest release's level until its members are gone")

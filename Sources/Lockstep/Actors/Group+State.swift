@@ -39,7 +39,12 @@ extension Group {
             channel.queue.waiters.forgetAnswered()
         }
         return try await waiter.reply.value(
-            within: timeout, or: "The group \"\(id)\" did not come to the state that was waited for within \(timeout)."
+            within: timeout,
+            or:
+                """
+                The group "\(id)" did not reach the awaited state within \(timeout). Check the condition, or wait \
+                longer.
+                """
         ) {
             try await channel.look(waiter, consistency, deadline: timeout.deadline)
         }

@@ -216,7 +216,8 @@ enum GroupWay: Sendable {
             case .member(let channel): return channel.current
             case .client:
                 throw LockstepError(
-                    .unsupported, "This takes a member of the cluster, and a client is none: do it on a node.")
+                    .unsupported,
+                    "This operation is available on a node, not on a client. Use a group that `node.host` returned.")
             }
         }
     }

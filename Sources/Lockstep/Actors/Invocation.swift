@@ -9,7 +9,7 @@ public struct LockstepInvocationEncoder: DistributedTargetInvocationEncoder {
 
     /// Replicated methods are not generic.
     public mutating func recordGenericSubstitution<T>(_ type: T.Type) throws {
-        throw LockstepError(.unsupported, "Replicated methods cannot be generic.")
+        throw LockstepError(.unsupported, "Replicated methods cannot be generic. Use concrete types.")
     }
 
     /// Encodes the next argument.

@@ -124,7 +124,7 @@ public final class LockstepSystem: DistributedActorSystem {
         checkIsolated()
         precondition(
             running.value.phase == .update,
-            "only an update that runs may leave or cancel an effect, or publish something"
+            "only a running update may add or cancel an effect, or publish a change"
         )
     }
 
@@ -275,7 +275,7 @@ public final class LockstepSystem: DistributedActorSystem {
         throw LockstepError(
             .unsupported,
             Act.hasOverloads(of: name)
-                ? "\(target) has namesakes of other types: call it through the group's handle."
+                ? "\(target) is overloaded: call it through the group's handle."
                 : "\(target) is not a replicated method: declare it in the body of the actor."
         )
     }

@@ -26,7 +26,8 @@ public struct GroupID: Hashable, Sendable, Codable, ExpressibleByStringLiteral, 
     func check() throws(LockstepError) {
         guard !name.hasPrefix("lockstep.") else {
             throw LockstepError(
-                .invalidConfiguration, "Group names that begin with \"lockstep.\" are taken, as \"\(name)\" is."
+                .invalidConfiguration,
+                "The group name \"\(name)\" has the reserved prefix \"lockstep.\". Choose another name."
             )
         }
         guard (1...128).contains(name.utf8.count) else {

@@ -4,8 +4,8 @@ extension LockstepError {
         LockstepError(
             .stateLost,
             """
-            Every member that had the state of "\(group)" is gone, and its state with them. Host it under another \
-            name to begin anew.
+            Every member that had the state of "\(group)" is gone. Host the group under another name to start with a \
+            new state.
             """
         )
     }
@@ -28,7 +28,7 @@ extension LockstepError {
 
     static func notRestored(_ group: GroupID, _ error: any Error) -> LockstepError {
         LockstepError(
-            .decodingFailed, "The state of \"\(group)\" that another member has given cannot be taken: \(error)",
+            .decodingFailed, "The state of \"\(group)\" from another member cannot be decoded: \(error)",
             cause: error
         )
     }
@@ -37,5 +37,5 @@ extension LockstepError {
         LockstepError(.encodingFailed, "No member can give the state of \"\(group)\": \(reason)")
     }
 
-    static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to go on.")
+    static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to continue.")
 }

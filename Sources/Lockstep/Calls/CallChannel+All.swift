@@ -40,7 +40,7 @@ extension CallChannel {
             try call.addAll(arguments)
             try await queue.send(call, nil, deadline: deadline)
         } catch {
-            queue.questions.finish(question, because: CallChannel.noAnswer("It was not asked"))
+            queue.questions.finish(question, because: CallChannel.noAnswer("The member was not asked"))
             throw error
         }
         return AskedMembers(question: question, reply: reply, deadline: deadline)
@@ -51,17 +51,18 @@ extension CallChannel {
         let questions = queue.questions
         let alarm = Task {
             try await sleep(for: .nanoseconds(max(0, asked.deadline - now())))
-            questions.finish(asked.question, because: CallChannel.noAnswer("It said nothing before the deadline"))
+            questions.finish(
+                asked.question, because: CallChannel.noAnswer("The member did not answer before the deadline"))
         }
         defer {
             alarm.cancel()
-            questions.finish(asked.question, because: CallChannel.noAnswer("Nobody waited for it"))
+            questions.finish(asked.question, because: CallChannel.noAnswer("The call did not wait for this member"))
         }
         return try await queue.outcome(of: asked.reply)
     }
 
     private static func noAnswer(_ reason: String) -> LockstepError {
-        LockstepError(.noAnswer, "\(reason); an update may have run there all the same.")
+        LockstepError(.noAnswer, "\(reason); an update may still have run there.")
     }
 }
 

@@ -21,7 +21,7 @@ extension CallChannel {
         guard call.byteCount <= sizeMax else {
             throw LockstepError(
                 .messageTooLarge,
-                "The call takes \(call.byteCount) bytes, and one to a single member at most \(sizeMax). Split it."
+                "The call takes \(call.byteCount) bytes; the limit for a call to one member is \(sizeMax). Split it."
             )
         }
         let bytes = MemberCallBytes(

@@ -128,7 +128,7 @@ final class CallChannel: Sendable {
     ) throws -> PendingReply {
         guard methods[method]?.isQuery == true else {
             throw LockstepError(
-                .unsupported, "The method \(ActorSchema.text(ofNumber: method)) is no query: call it as an update."
+                .unsupported, "The method \(ActorSchema.text(ofNumber: method)) is not a query: call it as an update."
             )
         }
         var call = CallArguments()
@@ -243,15 +243,15 @@ final class CallChannel: Sendable {
             throw LockstepError(
                 .schemaMismatch,
                 """
-                The members host "\(group)" with actors that do not go together: \(difference). Run releases that \
-                agree, or give the group another name.
+                The members host "\(group)" with incompatible actors: \(difference). Run releases that agree, or give \
+                the group another name.
                 """
             )
         case .placementDiffers(let other):
             throw LockstepError(
                 .placementMismatch,
                 """
-                The members lay "\(group)" out differently: this node as \(placement), the others as \(other). Give the \
+                The members place "\(group)" differently: this node as \(placement), the others as \(other). Give the \
                 group the same placement on all of them.
                 """
             )
@@ -269,8 +269,8 @@ final class CallChannel: Sendable {
             throw LockstepError(
                 .unsupported,
                 """
-                The cluster has \(CatalogueState.groupsMax) groups already, the most there can be: keep what "\(group)" is for in one \
-                of those.
+                The cluster has \(CatalogueState.groupsMax) groups already, which is the limit. Keep the state of \
+                "\(group)" in an existing group.
                 """)
         case .misplaced:
             throw LockstepError(.corruptMemory, "The members refuse the memory of \"\(group)\" on this node.")

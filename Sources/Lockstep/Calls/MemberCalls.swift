@@ -95,7 +95,7 @@ final class MemberCalls: Sendable {
             mustConnect?.connect(to: MeshNode(call.member))
             throw LockstepError(
                 .notExecuted,
-                "The connection with \"\(call.member.name)\" has broken, and is made anew. Call again in a moment."
+                "The connection with \"\(call.member.name)\" broke and is being reopened. Call again in a moment."
             )
         }
         setAlarm(call.deadline)
@@ -122,8 +122,8 @@ final class MemberCalls: Sendable {
             LockstepError(
                 .outcomeUnknown,
                 """
-                The task was cancelled after the call had been sent to "\(open.call.member.name)", which may run it all \
-                the same.
+                The task was cancelled after the call had been sent to "\(open.call.member.name)", which may still run \
+                it.
                 """,
                 cause: CancellationError()
             )
@@ -226,7 +226,7 @@ final class MemberCalls: Sendable {
             let name = open.call.member.name
             open.reply.fail(
                 open.isSent
-                    ? open.lost("\"\(name)\" has gone before it answered")
+                    ? open.lost("\"\(name)\" was lost before it answered")
                     : MemberCalls.notMember(open.call.member, open.call.bytes.group))
         }
     }
@@ -238,7 +238,7 @@ final class MemberCalls: Sendable {
             return state.forget { $0 == node }
         }
         for open in lost {
-            let reason = "The connection with \"\(open.call.member.name)\" has broken before it answered"
+            let reason = "The connection with \"\(open.call.member.name)\" broke before it answered"
             open.reply.fail(
                 open.isSent ? open.lost(reason) : LockstepError(.notExecuted, "\(reason) others, so it was not sent."))
         }

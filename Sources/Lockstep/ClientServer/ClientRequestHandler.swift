@@ -111,7 +111,7 @@ struct ClientRequestHandler: Sendable {
         throw LockstepError(
             .schemaMismatch,
             """
-            The group "\(channel.group)" has an actor that does not go together with the client's: \(difference). Run a \
+            The group "\(channel.group)" has an actor that is incompatible with the client's: \(difference). Run a \
             release of the client that agrees, or call another group.
             """
         )

@@ -47,7 +47,11 @@ final class ClientServerLoop: SocketLoop {
             guard cluster == self.cluster, guest.socket?.mayBe(name) == true else {
                 return reject(
                     guest, .cluster,
-                    "The client \"\(name)\" of \"\(cluster)\" is at a node of \"\(self.cluster)\", or not who it says.")
+                    """
+                    The client "\(name)" of "\(cluster)" is at a node of "\(self.cluster)", or its certificate has \
+                    another name.
+                    """
+                )
             }
             guest.isKnown = true
             send(members(), on: guest)
@@ -68,7 +72,13 @@ final class ClientServerLoop: SocketLoop {
 
     private func begin(_ request: ClientRequest, as number: UInt64, of guest: ClientGuest) {
         guard guest.unanswered < ClientLimit.requestsMax else {
-            let error = LockstepError(.notExecuted, "The client has \(ClientLimit.requestsMax) unanswered requests.")
+            let error = LockstepError(
+                .notExecuted,
+                """
+                The client has \(ClientLimit.requestsMax) unanswered requests, which is the limit. Wait for an answer \
+                first.
+                """
+            )
             return send(.refusal(number, because: error), on: guest)
         }
         guest.unanswered += 1
@@ -107,7 +117,13 @@ final class ClientServerLoop: SocketLoop {
         if let refusal = channel.queue.refusal { throw refusal }
         guest.watches.removeAll { $0.session == session }
         guard guest.watches.count < ClientLimit.watchesMax else {
-            throw LockstepError(.tooManyClients, "The client watches groups by \(ClientLimit.watchesMax) sessions.")
+            throw LockstepError(
+                .tooManyClients,
+                """
+                The client watches groups in \(ClientLimit.watchesMax) sessions, which is the limit. Share the groups' \
+                handles.
+                """
+            )
         }
         guard let type = channel.actorType as? any ReplicatedActor.Type else {
             preconditionFailure("the group of an actor must know its type")

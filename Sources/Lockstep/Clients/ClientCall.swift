@@ -158,5 +158,5 @@ final class ClientOrders: Sendable {
         }
     }
 
-    static let closed = LockstepError(.clientClosed, "The client is closed. Connect another one to go on.")
+    static let closed = LockstepError(.clientClosed, "The client is closed. Connect a new client.")
 }

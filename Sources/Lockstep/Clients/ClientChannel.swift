@@ -119,7 +119,7 @@ final class ClientChannel: Sendable {
         let kind = schema.methods.first { $0.number == method }?.kind
         guard kind == .query || target != .any && kind == .direct else {
             throw LockstepError(
-                .unsupported, "The method \(ActorSchema.text(ofNumber: method)) is no query: call it as an update."
+                .unsupported, "The method \(ActorSchema.text(ofNumber: method)) is not a query: call it as an update."
             )
         }
         let isQuery = kind == .query
@@ -141,7 +141,7 @@ final class ClientChannel: Sendable {
     private func tooLarge(_ count: Int, _ what: String) -> LockstepError {
         LockstepError(
             .messageTooLarge,
-            "\(what) takes \(count) bytes, and what a client sends at most \(ClientLimit.valueBytesMax). Split it.")
+            "\(what) takes \(count) bytes; the limit for a client is \(ClientLimit.valueBytesMax). Split it.")
     }
 
     // MARK: - Changes

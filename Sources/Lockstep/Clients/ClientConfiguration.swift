@@ -40,17 +40,17 @@ public struct ClientConfiguration: Sendable, Hashable {
             "The names of clusters and clients must be 1 to 64 of the characters A-Z a-z 0-9 . _ -"
         )
         for (timeout, setting) in [(connectTimeout, "connectTimeout"), (callTimeout, "callTimeout")] {
-            try Self.require(timeout > .zero, "`\(setting)` must be more than nothing, and is \(timeout).")
+            try Self.require(timeout > .zero, "`\(setting)` is \(timeout); it must be positive.")
         }
         try Self.require(
             ClientSessions.timeouts.contains(sessionTimeout.nanoseconds),
-            "`sessionTimeout` must be a tenth of a second to a day, and is \(sessionTimeout)."
+            "`sessionTimeout` is \(sessionTimeout); it must be 100 milliseconds to a day."
         )
         try Self.require(
             failureTimeout >= .milliseconds(20) && failureTimeout <= .seconds(30),
-            "`failureTimeout` must be 20 milliseconds to 30 seconds, and is \(failureTimeout)."
+            "`failureTimeout` is \(failureTimeout); it must be 20 milliseconds to 30 seconds."
         )
-        try Self.require(changesKept >= 0, "`changesKept` must be 0 or more, and is \(changesKept).")
+        try Self.require(changesKept >= 0, "`changesKept` is \(changesKept); it must be 0 or more.")
         for seed in seeds {
             try Self.require(
                 (1...65_535).contains(seed.port), "A seed needs a port from 1 to 65535, and \(seed) has none.")

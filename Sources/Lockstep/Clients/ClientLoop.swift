@@ -331,8 +331,12 @@ final class ClientLoop: SocketLoop {
         case .otherKey:
             self.flaw = LockstepError(
                 .invalidConfiguration,
-                "The cluster \"\(configuration.cluster)\" has another key than this client: give it the same one.")
-            return "its key is another"
+                """
+                The cluster "\(configuration.cluster)" and this client have different keys: give the client the \
+                cluster's key.
+                """
+            )
+            return "it has a different key"
         case .otherVersion(let theirs):
             self.flaw = LockstepError(
                 .incompatible,
@@ -368,7 +372,7 @@ final class ClientLoop: SocketLoop {
             flaw = flaw ?? LockstepError(.rendezvousFailed, sentence)
             close(link, sentence, isOrderly: true)
         case .pong: break
-        default: close(link, "its message does not come at this time")
+        default: close(link, "its message is out of sequence")
         }
     }
 
@@ -406,7 +410,7 @@ final class ClientLoop: SocketLoop {
                 call.mayHaveRun = true
                 fail(
                     call,
-                    LockstepError(.outcomeUnknown, "The member has gone before it answered; the call may have run."))
+                    LockstepError(.outcomeUnknown, "The member was lost before it answered; the call may have run."))
             }
         }
         replace(link)
@@ -440,8 +444,8 @@ final class ClientLoop: SocketLoop {
     private static let goneWithQuery = LockstepError(
         .noAnswer,
         """
-        The member has gone before it answered. The query may be the cause, so no other member was asked. It changes nothing: if \
-        you trust it, ask again.
+        The member was lost before it answered. The query may be the cause, so no other member was asked. It changes \
+        nothing: if you trust it, ask again.
         """)
 
     private func watch(_ session: ClientSession) {

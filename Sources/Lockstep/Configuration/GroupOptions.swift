@@ -63,28 +63,29 @@ public struct GroupOptions: Sendable, Hashable {
         guard (0...1 << 30).contains(auditInterval) else {
             throw LockstepError(
                 .invalidConfiguration,
-                "`auditInterval` must be 0 to \(1 << 30) updates, and is \(auditInterval)."
+                "`auditInterval` is \(auditInterval); it must be 0 to \(1 << 30) updates."
             )
         }
         guard backlogBytes > 0 else {
             throw LockstepError(
-                .invalidConfiguration, "`backlogBytes` must be 1 or more, and is \(backlogBytes)."
+                .invalidConfiguration, "`backlogBytes` is \(backlogBytes); it must be 1 or more."
             )
         }
         guard (1...1 << 24).contains(changesKept) else {
             throw LockstepError(
-                .invalidConfiguration, "`changesKept` must be 1 to \(1 << 24), and is \(changesKept)."
+                .invalidConfiguration, "`changesKept` is \(changesKept); it must be 1 to \(1 << 24)."
             )
         }
         guard effectAttemptsMax ?? 1 > 0 else {
             throw LockstepError(
-                .invalidConfiguration, "`effectAttemptsMax` must be 1 or more, or nil for attempts without an end."
+                .invalidConfiguration,
+                "`effectAttemptsMax` is \(effectAttemptsMax ?? 0); it must be 1 or more, or nil for no limit."
             )
         }
         guard (0..<PollerPartition.count).contains(poller ?? 0) else {
             throw LockstepError(
                 .invalidConfiguration,
-                "`poller` must be 0 to \(PollerPartition.count - 1), or nil, and is \(poller ?? 0)."
+                "`poller` is \(poller ?? 0); it must be 0 to \(PollerPartition.count - 1), or nil."
             )
         }
         guard let ringBytes else { return }

@@ -73,24 +73,24 @@ public struct NodeConfiguration: Sendable, Hashable {
         try check(name: cluster, of: "cluster")
         try check(name: name, of: "node")
         try Self.require(
-            (1...64).contains(expecting), "`expecting` must be 1 to 64 nodes, and is \(expecting)."
+            (1...64).contains(expecting), "`expecting` is \(expecting); it must be 1 to 64 nodes."
         )
         try checkNetwork()
         try NodeConfiguration.check(ringBytes: ringBytes)
         try Self.require(
             regionBytes >= ringBytes + 1 << 21 && regionBytes <= 1 << 40,
-            "`regionBytes` must be at least `ringBytes` and 2097152 more, at most 1099511627776, and is \(regionBytes)."
+            "`regionBytes` is \(regionBytes); it must be from `ringBytes` + 2097152 to 1099511627776."
         )
-        try Self.require(joinTimeout > .zero, "`joinTimeout` must be more than nothing, and is \(joinTimeout).")
+        try Self.require(joinTimeout > .zero, "`joinTimeout` is \(joinTimeout); it must be positive.")
         try Self.require(
             failureTimeout >= .milliseconds(20) && failureTimeout <= .seconds(3600),
-            "`failureTimeout` must be 20 milliseconds to an hour, and is \(failureTimeout)."
+            "`failureTimeout` is \(failureTimeout); it must be 20 milliseconds to an hour."
         )
         try pollers.check()
         try traits.labels.check()
         for (label, _) in labels.sorted { try check(name: label, of: "label") }
-        try Self.require(callTimeout > .zero, "`callTimeout` must be more than nothing, and is \(callTimeout).")
-        try Self.require(stallTimeout > .zero, "`stallTimeout` must be more than nothing, and is \(stallTimeout).")
+        try Self.require(callTimeout > .zero, "`callTimeout` is \(callTimeout); it must be positive.")
+        try Self.require(stallTimeout > .zero, "`stallTimeout` is \(stallTimeout); it must be positive.")
     }
 
     private func checkNetwork() throws(LockstepError) {
@@ -113,8 +113,8 @@ public struct NodeConfiguration: Sendable, Hashable {
             try Self.require(
                 expecting >= NodeConfiguration.quorum(of: seeds) && Set(seeds).count == seeds.count,
                 """
-                The first view has more than half of the \(seeds.count) seeds in it, which are all different, and \
-                \(expecting) nodes: expect more, or name fewer seeds.
+                `expecting` is \(expecting); it must be more than half of the \(seeds.count) seeds, and the seeds must \
+                be distinct. Expect more nodes, or name fewer seeds.
                 """
             )
             for seed in seeds {
@@ -144,7 +144,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     static func check(ringBytes: Int) throws(LockstepError) {
         try require(
             ringBytes.nonzeroBitCount == 1 && (1 << 12...1 << 30).contains(ringBytes),
-            "`ringBytes` must be a power of two from 4096 to 1073741824, and is \(ringBytes)."
+            "`ringBytes` is \(ringBytes); it must be a power of two from 4096 to 1073741824."
         )
     }
 

@@ -31,8 +31,8 @@ struct UnavailableMethods: Sendable {
         throw LockstepError(
             .methodUnavailable,
             """
-            "\(name)" cannot be called yet, and was not: \(members.joined(separator: ", ")) runs a release without it. \
-            Bring all members to one release.
+            "\(name)" cannot be called yet, and did not run: \(members.joined(separator: ", ")) runs a release without \
+            it. Bring all members to one release.
             """
         )
     }

@@ -63,7 +63,7 @@ struct EffectWorker: Sendable {
             try await queue.send(message, PendingReply(), deadline: .max)
         } catch {
             // The group has ended here, or another member does this now: it is done again, and dropped by its identity.
-            logger.debug("an effect's end was not told", metadata: ["error": "\(error)"])
+            logger.debug("an effect's completion was not reported", metadata: ["error": "\(error)"])
         }
     }
 }

@@ -36,7 +36,7 @@ struct Outbox {
             throw LockstepError(
                 .outboxFull,
                 """
-                The group's outbox has \(count) effects, which is the most. Its target does not keep up, or cannot be \
+                The group's outbox has \(count) effects, which is the limit. Its target does not keep up, or cannot be \
                 reached; the log says why.
                 """
             )

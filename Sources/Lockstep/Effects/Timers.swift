@@ -41,7 +41,7 @@ struct Timers {
     mutating func set(_ timer: Timer, at place: EffectID.Place, present: Timestamp) throws(LockstepError) {
         guard count < Self.countMax else {
             throw LockstepError(
-                .outboxFull, "The group has \(count) timers, which is the most: cancel those that are not needed."
+                .outboxFull, "The group has \(count) timers, which is the limit: cancel those that are not needed."
             )
         }
         if latest.version != place.version { latest = (place.version, now()) }

@@ -8,7 +8,7 @@ enum ControlFlaw: Error, Equatable {
     /// The message does not prove that its sender knows the cluster's key.
     case otherKey
 
-    static let outOfTurn = malformed("it does not come at this time")
+    static let outOfTurn = malformed("it is out of sequence")
 }
 
 /// A value that another process sends. `@Wire` generates its encoding, and ``isValid`` has its bounds.

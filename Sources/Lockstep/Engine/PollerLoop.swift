@@ -441,7 +441,7 @@ final class PollerLoop {
     /// Runs a call of a member to this one alone.
     func serve(_ call: MemberCall) {
         guard let engine = shards.value.engines.first(where: { $0?.value.group == call.group }) ?? nil else {
-            return call.refuse("It does not host \"\(call.group)\".")
+            return call.refuse("The member does not host \"\(call.group)\".")
         }
         engine.value.serve(call, in: view.number)
     }

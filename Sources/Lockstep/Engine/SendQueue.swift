@@ -311,8 +311,8 @@ final class SendQueue: Sendable {
             throw LockstepError(
                 .messageTooLarge,
                 """
-                The message takes \(byteCount) bytes, and one for "\(group)" at most \(payloadMax). Raise \
-                `ringBytes`, or split it.
+                The message takes \(byteCount) bytes; the limit for "\(group)" is \(payloadMax). Raise `ringBytes`, or \
+                split it.
                 """
             )
         }

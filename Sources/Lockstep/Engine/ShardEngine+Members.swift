@@ -29,7 +29,7 @@ extension ShardEngine {
     }
 
     private func run(_ call: MemberCall) {
-        guard call.deadline > now() else { return call.refuse("Its deadline has passed.") }
+        guard call.deadline > now() else { return call.refuse("The call's deadline has passed.") }
         guard call.way != .local else { return replica.serve(call) }
         let reply = PendingReply(onCancel: .waitsOn)
         queue.ask(OutgoingQuery(content: .asked(call), way: call.way, deadline: call.deadline, reply: reply))

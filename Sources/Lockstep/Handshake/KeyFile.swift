@@ -10,7 +10,10 @@ struct KeyFile {
     func read() throws(LockstepError) -> [UInt8] {
         guard let bytes = try readIfThere() else {
             throw problem(
-                "is not there. Make one with `(umask 077; head -c 32 /dev/urandom > \(path))`, and give it to all nodes."
+                """
+                does not exist. Make one with `(umask 077; head -c 32 /dev/urandom > \(path))`, and give it to all \
+                nodes.
+                """
             )
         }
         return bytes
@@ -41,12 +44,19 @@ struct KeyFile {
         guard status.st_mode & S_IFMT == S_IFREG else { throw problem("is not a file: name one.") }
         guard [0, geteuid()].contains(status.st_uid) else {
             throw problem(
-                "belongs to user \(status.st_uid), who knows it, and this process to user \(geteuid()): take another.")
+                """
+                belongs to user \(status.st_uid), but this process runs as user \(geteuid()). Use a key that this user \
+                owns.
+                """
+            )
         }
         guard status.st_mode & (S_IRWXG | S_IRWXO) == 0 else {
             throw problem(
-                "may be read or written by others than its owner. Say `chmod 600 \(path)` or, if somebody may have done so "
-                    + "already, put another key there and restart all nodes.")
+                """
+                may be read or written by other users. Run `chmod 600 \(path)` or, if the key may have leaked, put \
+                another key there and restart all nodes.
+                """
+            )
         }
     }
 
@@ -54,7 +64,7 @@ struct KeyFile {
 
     private var wrongSize: LockstepError {
         let size = sizes.count == 1 ? "\(sizes.lowerBound)" : "\(sizes.lowerBound) to \(sizes.upperBound)"
-        return problem("does not have \(size) bytes, as a key has. Put another there, and restart all nodes.")
+        return problem("does not have \(size) bytes. Replace it with a key of that size, and restart all nodes.")
     }
 
     /// Returns the error for a failed system call, with the text of `errno`.

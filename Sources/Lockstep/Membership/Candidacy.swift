@@ -29,7 +29,11 @@ struct Candidacy {
         let taken = Set(view.members.map(\.peer.index))
         guard let place = (0..<Peer.countMax).filter({ !taken.contains($0) }).randomElement() else {
             throw LockstepError(
-                .rendezvousFailed, "The cluster has \(Peer.countMax) nodes already, the most there can be."
+                .rendezvousFailed,
+                """
+                The cluster has \(Peer.countMax) nodes already, which is the limit. Remove a node, or connect as a \
+                client.
+                """
             )
         }
         return (MemberRecord(Peer(place), mesh.own), view)
@@ -90,8 +94,8 @@ struct Candidacy {
             throw LockstepError(
                 .joinTimedOut,
                 """
-                The cluster runs, and has not taken this node in before the deadline. Its members need a majority of \
-                their view for that: look whether they have it.
+                The cluster is running, but did not admit this node before the deadline. Check with `lockstep status` \
+                that its members have a majority of their view.
                 """
             )
         }

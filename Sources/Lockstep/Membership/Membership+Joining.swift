@@ -66,8 +66,8 @@ extension Membership {
     private static let clusterIsGone = LockstepError(
         .stateLost,
         """
-        The cluster that had gone on without this node is gone, and the state of its groups with it: end this process, and \
-        start all nodes anew.
+        The cluster that had gone on without this node is gone, and the state of its groups with it: end this process, \
+        and restart all nodes.
         """
     )
 

@@ -20,7 +20,7 @@ extension Membership {
             while true {
                 try await sleep(for: .seconds(5))
                 let given = exchange.given.map { "\(($0 * 100).rounded(.down)) %" }.joined(separator: ", ")
-                logger.info("this node stays until others have what only it has", metadata: ["given": "\(given)"])
+                logger.info("this node stays until it has handed over its state", metadata: ["given": "\(given)"])
             }
         }
         try? await handedOver.value(as: Void.self)

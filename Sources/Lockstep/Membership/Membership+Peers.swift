@@ -90,7 +90,7 @@ extension Membership {
 
     private func renew(_ member: MemberRecord) {
         guard let node = try? member.node else { return }
-        logger.warning("the connection to a member has ended, and is made anew", metadata: ["member": "\(node.name)"])
+        logger.warning("the connection to a member ended and is being reopened", metadata: ["member": "\(node.name)"])
         rendezvous.mesh.renew(node)
     }
 

@@ -175,7 +175,7 @@ public actor Membership {
             guard record != me, machine.suspects.contains(record.peer) else {
                 throw LockstepError(
                     .invalidConfiguration,
-                    "The member \"\(name)\" is heard, so it lives: let it leave, or end its process.")
+                    "The member \"\(name)\" is still responding: let it leave, or end its process.")
             }
             return record
         }

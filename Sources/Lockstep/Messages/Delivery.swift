@@ -78,8 +78,8 @@ public struct Delivery: Sendable {
             LockstepError(
                 .methodUnavailable,
                 """
-                "\(name)" cannot be called yet, and was not: it is of level \(since), and some member runs a release of \
-                level \(level). Bring all members to one release.
+                "\(name)" cannot be called yet, and did not run: it is of level \(since), and some member runs a \
+                release of level \(level). Bring all members to one release.
                 """
             )
         )

@@ -77,7 +77,10 @@ enum MemberReplyBytes: Codable {
         case .answered(.success(let bytes)) where bytes.count > Self.resultBytesMax:
             self = .failed(
                 question, threw: false,
-                "The result takes \(bytes.count) bytes, and of one member at most \(Self.resultBytesMax) come. Ask for it in parts."
+                """
+                The result takes \(bytes.count) bytes; the limit for a call to one member is \(Self.resultBytesMax). \
+                Ask for it in parts.
+                """
             )
         case .answered(.success(let bytes)): self = .result(question, bytes)
         case .answered(.failure(let error)):

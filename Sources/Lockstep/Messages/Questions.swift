@@ -14,7 +14,8 @@ final class Questions: Sendable {
 
         func question(_ reply: PendingReply) -> Question {
             var question = Question(members: members, reply: reply)
-            let error = LockstepError(.noAnswer, "It does not send in the group, so it cannot answer.")
+            let error = LockstepError(
+                .noAnswer, "The member does not send in the group, so it cannot answer. Set `options.sends` there.")
             for place in silent { question.answers[place] = .failure(error) }
             return question
         }

@@ -95,7 +95,8 @@ extension GroupRegistry {
     }
 
     private static func notHosted(_ group: GroupID) -> LockstepError {
-        LockstepError(.groupNotHosted, "\"\(group)\" could not be hosted on this node; `node.host` threw why.")
+        LockstepError(
+            .groupNotHosted, "\"\(group)\" could not be hosted on this node; see the error that `node.host` threw.")
     }
 
     private static func madeElsewhere(_ group: GroupID) -> LockstepError {

@@ -140,7 +140,7 @@ final class Incarnation: Sendable {
         // Once for each limit.
         if duration.nanoseconds % limit.nanoseconds < limit.nanoseconds / Int64(StallCount.looks) {
             logger.error(
-                "an update takes long, and no other replica has shown that it is this node's fault, which stays",
+                "an update takes long; this node stays, because no other replica has shown that it is at fault",
                 metadata: ["in": "\(registry.name(of: step))", "for": "\(duration)", "bytes": "\(step.size)"])
         }
         return true
@@ -156,8 +156,8 @@ final class Incarnation: Sendable {
         let error = LockstepError(
             .notMember,
             """
-            This node has left its cluster, because for \(duration) its thread was stuck in \(work). Let that do less \
-            at once, or run the group on a dedicated thread, and start the node anew.
+            This node has left its cluster, because for \(duration) its thread was stuck in \(work). Split that work, \
+            or run the group on a dedicated thread, and restart the node.
             """
         )
         abandonment.withLock { $0 = error }

@@ -86,14 +86,14 @@ extension ActorReplica {
         LockstepError(
             .tooManyClients,
             """
-            The group "\(group)" has \(ClientSessions.countMax) sessions of clients, which is the most. Close clients that \
-            are not needed.
+            The group "\(group)" has \(ClientSessions.countMax) sessions of clients, which is the limit. Close clients \
+            that are not needed.
             """
         )
     }
 
     private static var isSettled: LockstepError {
-        LockstepError(.outcomeUnknown, "The client has said before that it does not wait for this update any more.")
+        LockstepError(.outcomeUnknown, "The client had already stopped waiting for this update.")
     }
 
     private static var isTooEarly: LockstepError {

@@ -15,7 +15,10 @@ enum ClientOutcome: Codable, Sendable, Hashable {
         switch answer {
         case .success(let bytes) where bytes.count > ClientLimit.valueBytesMax:
             let reason =
-                "The result takes \(bytes.count) bytes, and to a client go at most \(ClientLimit.valueBytesMax). Ask for it in parts."
+                """
+                The result takes \(bytes.count) bytes; the limit for a client is \(ClientLimit.valueBytesMax). Ask for \
+                it in parts.
+                """
             self = .failed(code: LockstepError.Code.noAnswer.description, message: reason)
         case .success(let bytes):
             self = .result(bytes)

@@ -27,7 +27,7 @@ struct PieceHead: Equatable {
         let count = try reader.readVarint()
         guard let tag = WireTag(rawValue: byte), [.bytes, .array, .set, .map].contains(tag),
             let count = Int(exactly: count)
-        else { throw WireError.malformed(offset: start, reason: "no collection begins so") }
+        else { throw WireError.malformed(offset: start, reason: "the start of a collection is invalid") }
         self.init(tag: tag, count: count)
     }
 

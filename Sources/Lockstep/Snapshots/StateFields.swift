@@ -28,7 +28,8 @@ struct StateFields {
                 case .whole: return Field(name: try reader.read(), head: nil)
                 case .inPieces: return Field(name: try reader.read(), head: try PieceHead(from: &reader))
                 case .end: return nil
-                case nil: throw WireError.malformed(offset: start, reason: "no part of a state begins so")
+                case nil:
+                    throw WireError.malformed(offset: start, reason: "the start of a part of the state is invalid")
                 }
             }
         }

@@ -124,7 +124,7 @@ extension SocketLoop {
         }
         reject(
             links.first { $0.handshake.role == .called && !$0.handshake.isProven } ?? link, .tooMany,
-            "\(sockets.owner) has \(limit) connections: call another node, or end the processes that are too many.")
+            "\(sockets.owner) has \(limit) connections: call another node, or end unneeded processes.")
     }
 
     /// Sends a message, or closes the connection if it is broken or its peer has left too much unread.

@@ -193,7 +193,7 @@ final class StateExchange: Sendable {
             (state.searches.refuse(request, because: reason), state.incoming[request]?.state)
         }
         // If it had begun to come, the replica asks again when it has noticed that.
-        incoming?.end(because: .cannotBeGiven(reason ?? "The member that gave the state has it no more."))
+        incoming?.end(because: .cannotBeGiven(reason ?? "The member that sent the state no longer has it."))
         guard let shard else { return }
         Task {
             try? await sleep(for: pause)

@@ -40,7 +40,7 @@ struct StateSearches {
 
     /// A replica needs its state in a view; what it asked for before counts no more.
     mutating func begin(_ sources: [UInt64], for group: GroupID, shard: Int, in view: UInt64) {
-        precondition(!sources.isEmpty, "a replica is given its state by somebody")
+        precondition(!sources.isEmpty, "a state transfer needs at least one source")
         var search = Search(group: group, sources: sources, view: view, began: now())
         if let former = searches[shard], former.view == view, former.group == group {
             search.failures = former.failures

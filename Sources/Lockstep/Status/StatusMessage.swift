@@ -40,8 +40,8 @@ enum StatusMessage {
         LockstepError(
             .noAnswer,
             """
-            The node "\(node.node)" of the cluster "\(node.cluster)" did not answer, or answers as another release does. Look \
-            whether its process is stopped or of another release.
+            The node "\(node.node)" of the cluster "\(node.cluster)" did not answer, or its answer cannot be read. \
+            Check whether its process is stopped or runs another release.
             """,
             cause: cause)
     }

@@ -132,7 +132,7 @@ final class PendingReply: @unchecked Sendable {
     /// The outcome, which must be there.
     @inlinable
     func outcome<Value: Sendable>(as type: Value.Type = Value.self) throws -> Value {
-        precondition(isAnswered, "an outcome must be there before it is taken")
+        precondition(isAnswered, "a reply must be answered before its outcome is taken")
         if let error { throw identified(error) }
         guard result.holds(type) else { throw PendingReply.isNo(type) }
         return result.get()
@@ -164,7 +164,7 @@ final class PendingReply: @unchecked Sendable {
             fail(
                 LockstepError(
                     .outcomeUnknown,
-                    "The task was cancelled after the call had been sent, which may be executed all the same.",
+                    "The task was cancelled after the call had been sent, so the call may still run.",
                     cause: CancellationError()
                 )
             )
@@ -211,7 +211,7 @@ struct ReplySlot {
     @inlinable
     func get<Value>() -> Value {
         guard Self.fits(Value.self) else {
-            guard let box = box as? Box<Value> else { preconditionFailure("a value must be taken as what it is") }
+            guard let box = box as? Box<Value> else { preconditionFailure("a result must be taken as its own type") }
             return box.value
         }
         return withUnsafeBytes(of: words) { $0.load(as: Value.self) }

@@ -88,7 +88,7 @@ final class PendingRequests: Sendable {
 
     private static let hasLagged = CoordinationError(
         .lost,
-        "This process did not keep up with what was given to whom, and has given back what it waited for. Ask again."
+        "This process did not keep up with the coordinator's grants, and has withdrawn its waiting requests. Ask again."
     )
 }
 

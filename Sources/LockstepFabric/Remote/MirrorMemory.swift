@@ -12,13 +12,13 @@ package final class MirrorMemory: Sendable {
     /// - Parameter size: That of the peer's region.
     package init(size: Int) throws(FabricError) {
         guard size >= SharedMemoryLayout.arenaOffset, size % 8 == 0 else {
-            throw FabricError("A peer has a region of \(size) bytes, in which no node fits.")
+            throw FabricError("A peer has a region of \(size) bytes, which is too small for a node.")
         }
         var base: UnsafeMutableRawPointer?
         let result = lockstep_memory_map(size, &base)
         guard result == 0, let base else {
             throw .system(
-                "\(size) bytes of memory for a peer's region cannot be had", -result,
+                "\(size) bytes of memory for a peer's region cannot be allocated", -result,
                 mend: "Raise this process's limit on address space, or lower `regionBytes` on all nodes."
             )
         }

@@ -13,7 +13,7 @@ package final class SharedMemoryBlock: Sendable {
 
     /// Makes a block, which is zeroed.
     package init(name: String, size: Int) throws(FabricError) {
-        precondition(size > 0, "a block must have some bytes, because nothing cannot be mapped")
+        precondition(size > 0, "a block must not be empty, because 0 bytes cannot be mapped")
         var descriptor: Int32 = -1
         var base: UnsafeMutableRawPointer?
         var result = lockstep_region_create(name, size, &descriptor, &base)
@@ -48,7 +48,7 @@ package final class SharedMemoryBlock: Sendable {
 
     /// Returns bytes for the block's creator to write. They are valid as long as the block lives.
     package func bytesToWrite(_ range: Range<Int>) -> UnsafeMutableRawBufferPointer {
-        guard let made else { preconditionFailure("only who made a block may write it") }
+        guard let made else { preconditionFailure("only the process that made a block may write it") }
         return made.bytes(range)
     }
 
@@ -61,7 +61,7 @@ package final class SharedMemoryBlock: Sendable {
 
     private static func failure(_ size: Int, _ result: Int32) -> FabricError {
         .system(
-            "A block of \(size) bytes of shared memory cannot be had", -result,
+            "A block of \(size) bytes of shared memory cannot be allocated", -result,
             mend: "Free memory on this host, or raise the limits of this process on memory and open files."
         )
     }

@@ -40,7 +40,12 @@ package final class SharedMemoryMirror: Sendable {
             )
         }
         guard SharedMemoryRegion.isPollerCount(pollers) else {
-            throw FabricError("A peer's region says that its node has \(pollers) pollers, which cannot be.")
+            throw FabricError(
+                """
+                A peer's region says that its node has \(pollers) pollers, which is invalid. Run one release on all \
+                nodes.
+                """
+            )
         }
     }
 }

@@ -108,7 +108,7 @@ package final class SharedMemoryRegion: Sendable {
         let result = lockstep_region_reserve(descriptor, range.lowerBound, range.count)
         guard result == 0 else {
             throw .system(
-                "\(range.count) bytes of shared memory cannot be had", -result,
+                "\(range.count) bytes of shared memory cannot be allocated", -result,
                 mend: "Free memory on this host, or raise the memory limit of its control group."
             )
         }

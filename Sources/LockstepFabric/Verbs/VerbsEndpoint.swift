@@ -44,7 +44,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
         }
         guard words[1] <= 1, words[2] <= UInt16.max, (256...4096).contains(words[3]),
             words[4] <= UInt64.max - words[5], words[6...].allSatisfy({ $0 <= UInt32.max })
-        else { throw FabricError("A peer sent an RDMA address that cannot be one.") }
+        else { throw FabricError("A peer sent an invalid RDMA address. Run one release on all nodes.") }
         isEthernet = words[1] == 1
         (lid, mtu) = (UInt16(words[2]), UInt32(words[3]))
         (mirrorAddress, mirrorSize) = (words[4], words[5])

@@ -46,7 +46,8 @@ extension VerbsHandle {
     /// A protection domain.
     static func domain(on device: VerbsHandle) throws(FabricError) -> VerbsHandle {
         try made(
-            "The RDMA device gives no protection domain", mend: "Another program may have used up its resources.",
+            "The RDMA device cannot create a protection domain",
+            mend: "Another program may have used up its resources.",
             of: [device], free: { lockstep_verbs_free_domain($0) },
             by: { lockstep_verbs_domain(device.pointer, &$0) }
         )
@@ -72,7 +73,8 @@ extension VerbsHandle {
     static func channel(on device: VerbsHandle) throws(FabricError) -> (handle: VerbsHandle, descriptor: Int32) {
         var descriptor: Int32 = -1
         let handle = try made(
-            "The RDMA device gives no completion channel", mend: "Raise the limit on open files of this process.",
+            "The RDMA device cannot create a completion channel",
+            mend: "Raise the limit on open files of this process.",
             of: [device], free: { lockstep_verbs_free_channel($0) },
             by: { lockstep_verbs_channel(device.pointer, &$0, &descriptor) }
         )
@@ -84,7 +86,7 @@ extension VerbsHandle {
         _ depth: Int, on device: VerbsHandle, announcedAt channel: VerbsHandle?, tag: Int
     ) throws(FabricError) -> VerbsHandle {
         try made(
-            "The RDMA device gives no queue of \(depth) completions",
+            "The RDMA device cannot create a queue of \(depth) completions",
             mend: "Other programs may have used up its resources.",
             of: channel.map { [device, $0] } ?? [device], free: { lockstep_verbs_free_completions($0) },
             by: { lockstep_verbs_completions(device.pointer, UInt32(depth), channel?.pointer, UInt64(tag), &$0) }
@@ -98,7 +100,7 @@ extension VerbsHandle {
         var given = request
         defer { request = given }
         return try made(
-            "The RDMA device gives no queue pair of \(given.sends) writes",
+            "The RDMA device cannot create a queue pair of \(given.sends) writes",
             mend: "Other programs may have used up its resources.",
             of: [domain, completions], free: { lockstep_verbs_free_queue_pair($0) },
             by: {

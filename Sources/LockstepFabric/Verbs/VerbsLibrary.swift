@@ -11,7 +11,8 @@ package enum VerbsLibrary {
             FabricError(
                 """
                 This program was built without RDMA, since a header was missing. Install it (apt-get install \
-                libibverbs-dev librdmacm-dev) and build from nothing (`swift package clean`), or choose another fabric.
+                libibverbs-dev librdmacm-dev) and make a clean build (`swift package clean`), or choose another \
+                fabric.
                 """,
                 isConfiguration: true
             )

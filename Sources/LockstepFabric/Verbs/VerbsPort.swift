@@ -32,7 +32,7 @@ package final class VerbsPort: Sendable {
         let result = lockstep_verbs_query(device.pointer, UInt8(choice.port.number), &attributes)
         guard result == 0 else {
             throw .system(
-                "The RDMA port \(choice.port.device):\(choice.port.number) cannot be asked what it is", -result,
+                "The RDMA port \(choice.port.device):\(choice.port.number) cannot be queried", -result,
                 mend: "Load the device's driver again, or use another port."
             )
         }

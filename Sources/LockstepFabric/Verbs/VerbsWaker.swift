@@ -16,7 +16,7 @@ package final class VerbsWaker: Sendable {
         let result = lockstep_wake_pair(&reader, &writer)
         guard result == 0 else {
             throw .system(
-                "A pair of descriptors cannot be had", -result,
+                "A pair of descriptors cannot be allocated", -result,
                 mend: "Raise the limit on open files of this process."
             )
         }

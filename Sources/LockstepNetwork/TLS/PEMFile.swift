@@ -19,7 +19,7 @@
                 guard errno == ENOENT else { throw failed("opened") }
                 throw problem(
                     """
-                    is not there. Make a folder for this node with `lockstep certificate node`, and name it in \
+                    does not exist. Make a folder for this node with `lockstep certificate node`, and name it in \
                     `.tcp(.tls(.folder("…")))`.
                     """)
             }
@@ -36,14 +36,17 @@
         private func check(_ status: stat) throws(LockstepError) {
             guard [0, geteuid()].contains(status.st_uid) else {
                 throw problem(
-                    "belongs to user \(status.st_uid), who knows it, and this process to user \(geteuid()): take another."
+                    """
+                    belongs to user \(status.st_uid), but this process runs as user \(geteuid()). Use a key that this \
+                    user owns.
+                    """
                 )
             }
             guard status.st_mode & (S_IRWXG | S_IRWXO) == 0 else {
                 throw problem(
                     """
-                    may be read or written by others than its owner. Say `chmod 600 \(path)` or, if somebody may have done \
-                    so already, make the node another certificate.
+                    may be read or written by other users. Run `chmod 600 \(path)` or, if the key may have leaked, \
+                    issue a new certificate for the node.
                     """)
             }
         }
@@ -56,7 +59,9 @@
                 guard count >= 0 else { throw failed("read") }
                 guard count > 0 else { return all }
                 all += part.prefix(count)
-                guard all.count <= Self.bytesMax else { throw problem("has more than 1 MiB, so it is something else.") }
+                guard all.count <= Self.bytesMax else {
+                    throw problem("is larger than the limit of 1 MiB: name a PEM file.")
+                }
             }
         }
 

@@ -53,7 +53,7 @@
         private static func certificates(_ file: PEMFile) throws(LockstepError) -> [NIOSSLCertificate] {
             let bytes = try file.read()
             guard let certificates = try? NIOSSLCertificate.fromPEMBytes(bytes), !certificates.isEmpty else {
-                throw file.problem("is not a certificate in PEM: copy it anew.")
+                throw file.problem("is not a certificate in PEM: copy it again.")
             }
             return certificates
         }
@@ -65,7 +65,7 @@
                 give([])
             }
             guard let key else {
-                throw file.problem("is not a private key in PEM, without a passphrase: copy it anew.")
+                throw file.problem("is not a private key in PEM, without a passphrase: copy it again.")
             }
             return key
         }

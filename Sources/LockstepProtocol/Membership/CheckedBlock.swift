@@ -21,7 +21,7 @@ struct CheckedBlock {
 
     /// Writes the words, and returns what must be pushed of the block.
     func write(_ words: [UInt64], key: Key, to region: Region) -> Range<Int> {
-        precondition(words.count <= capacity, "whoever writes a block must have seen that the words fit")
+        precondition(words.count <= capacity, "the words must fit into the block")
         region.storeReleasing(UInt64(words.count), at: start)
         region.storeReleasing(Self.checksum(words, key), at: start + 8)
         for (index, word) in words.enumerated() { region.storeReleasing(word, at: start + 16 + index * 8) }

@@ -117,7 +117,7 @@ public final class ChildProcess: Sendable {
     private func reap(into state: inout State, block: Bool) {
         let result = lockstep_reap(id, block ? 1 : 0)
         if result == -EAGAIN { return }
-        precondition(result >= 0, "Somebody else has reaped process \(id).")
+        precondition(result >= 0, "Process \(id) was already reaped by other code.")
         state.status = ProcessStatus(shell: result)
     }
 }

@@ -47,7 +47,7 @@ struct ClientServerTests {
                     Issue.record("\(message) was not refused")
                     continue
                 }
-                #expect(sentence.contains("does not come at this time"))
+                #expect(sentence.contains("is out of sequence"))
                 #expect(try await raw.next() == nil)
             }
         }

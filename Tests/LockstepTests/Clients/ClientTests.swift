@@ -357,7 +357,7 @@ struct ClientTests {
         var configuration = alone.clientConfiguration
         configuration.key = .secret(Array(repeating: 1, count: 32))
         let error = await #expect(throws: LockstepError.self) { _ = try await Client.connect(configuration) }
-        #expect(error?.code == .invalidConfiguration && error?.message.contains("another key") == true)
+        #expect(error?.code == .invalidConfiguration && error?.message.contains("different keys") == true)
         await node.leave()
     }
 

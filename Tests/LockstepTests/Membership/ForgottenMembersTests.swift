@@ -15,7 +15,7 @@ struct ForgottenMembersTests {
         while true {
             do {
                 return try await node.membership.forget(names)
-            } catch let error as LockstepError where error.message.contains("is heard") {
+            } catch let error as LockstepError where error.message.contains("is still responding") {
                 try await Task.sleep(for: .milliseconds(50))
             }
         }

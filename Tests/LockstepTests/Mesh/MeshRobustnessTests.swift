@@ -68,7 +68,7 @@ struct MeshRobustnessTests {
                 try await RawMeshPeer(to: member, in: cluster).hello(in: cluster, id: member.mesh.own.id), .malformed,
                 "identity"
             ),
-            (MeshMessage.post(kind: 1, []).encoded(), .malformed, "does not come at this time"),
+            (MeshMessage.post(kind: 1, []).encoded(), .malformed, "is out of sequence"),
             ([1, 2, 3], .malformed, "ends too early"),
         ] {
             let raw = try await RawMeshPeer(to: member, in: cluster)
@@ -137,7 +137,7 @@ struct MeshRobustnessTests {
         guard case .reject(.tooMany, let sentence)? = try await strangers.first?.next() else {
             throw RendezvousError.rejected("the first stranger has not made room")
         }
-        #expect(sentence.contains("too many"))
+        #expect(sentence.contains("end unneeded processes"))
         try await pair[1].connect(to: pair[0])
     }
 

@@ -29,7 +29,7 @@
                 let files = try certificates.files("a")
                 try FileManager.default.removeItem(atPath: files[keyPath: path])
                 expectObjection(
-                    to: files, "\(files[keyPath: path]) is not there. Make a folder", "lockstep certificate node")
+                    to: files, "\(files[keyPath: path]) does not exist. Make a folder", "lockstep certificate node")
             }
         }
 
@@ -106,7 +106,7 @@
             configuration.seeds = ["127.0.0.1:7400"]
             let error = await #expect(throws: LockstepError.self) { try await Node.join(configuration) }
             #expect(error?.code == .invalidConfiguration)
-            #expect(error?.message.contains("/nowhere/authority.pem is not there") == true)
+            #expect(error?.message.contains("/nowhere/authority.pem does not exist") == true)
         }
 
         private func expectObjection(
