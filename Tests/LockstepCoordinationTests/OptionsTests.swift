@@ -1,6 +1,7 @@
-import Lockstep
-import LockstepCoordination
 import Testing
+
+@testable import Lockstep
+@testable import LockstepCoordination
 
 @Suite("Coordination options", .timeLimit(.minutes(1)))
 struct OptionsTests {
@@ -17,6 +18,19 @@ struct OptionsTests {
             #expect(try await shared[2].lock("door").withLock { $0 } > first)
             #expect(try await shared[2].map("rooms", of: Int.self).get("hall")?.value == 7)
             try await expectTurns(of: Array(shared[1...]), each: 10)
+        }
+    }
+
+    @Test("Locks and maps work on dedicated threads")
+    func runsOnDedicatedThreads() async throws {
+        var options = Coordination.Options()
+        options.group.execution = .dedicatedThread
+        try await withCoordinations(of: 2, options) { shared, _ in
+            let channels = try [shared[0].coordinator.group.channel, shared[0].store.group.channel]
+            for channel in channels { #expect(channel.options.execution == .dedicatedThread) }
+            _ = try await shared[0].map("rooms", of: Int.self).set(7, for: "hall")
+            #expect(try await shared[1].map("rooms", of: Int.self).get("hall")?.value == 7)
+            try await expectTurns(of: shared, each: 10)
         }
     }
 

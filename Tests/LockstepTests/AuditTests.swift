@@ -31,6 +31,9 @@ distributed actor Drifter {
     distributed func fill(_ count: Int) { many = Array(repeating: 1, count: count) }
 
     distributed func sleep(milliseconds: Int) { waste(milliseconds) }
+
+    @Query
+    distributed func ponder(milliseconds: Int) { waste(milliseconds) }
 }
 
 private func waste(_ milliseconds: Int) {
@@ -146,6 +149,17 @@ struct AuditTests {
         try await withDrifters(auditInterval: 0, logger: log.logger) { drifters in
             try await drifters[0].sleep(milliseconds: 40)
             try await log.wait(for: "sleep(milliseconds:)", "drifter")
+        }
+    }
+
+    @Test("A slow query of one member is logged as a query, with its name")
+    func aSlowQueryIsLoggedAsAQuery() async throws {
+        let log = LogLines()
+        try await withCluster(of: 2, logger: log.logger) { nodes in
+            let drifters = try await hostEverywhere("drifter", on: nodes) { Drifter(actorSystem: $0) }
+            try await drifters[0].on(nodes[0].membership.view.members[1]).ponder(milliseconds: 40)
+            try await log.wait(for: "took long", "ponder(milliseconds:)")
+            #expect(log.lines.contains { $0.contains("a query took long") })
         }
     }
 

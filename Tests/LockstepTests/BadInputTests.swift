@@ -214,6 +214,16 @@ struct BadInputTests {
         }
     }
 
+    @Test("A call of a method in an extension is rejected with advice to move the method")
+    func aMethodInAnExtensionIsExplained() async throws {
+        try await withCluster(of: 1) { nodes in
+            _ = try await nodes[0].host("ledger") { OtherLedger(actorSystem: $0) }
+            let reference = try OtherLedger.resolve(id: "ledger", using: nodes[0].actorSystem)
+            let error = await #expect(throws: LockstepError.self) { try await reference.clear() }
+            #expect(error?.message.contains("declare it in the body of the actor") == true)
+        }
+    }
+
     @Test("An update cannot be called as a query")
     func anUpdateIsNotRunAsAQuery() async throws {
         try await withLedgers { ledgers in
@@ -267,6 +277,7 @@ struct BadInputTests {
     func anArgumentThatCannotBeDecodedRunsNowhere() async throws {
         try await withLedgers { ledgers in
             #expect(await code { try await ledgers[0].take(other: Undecodable()) } == .decodingFailed)
+            for ledger in ledgers { #expect(try await ledger.lines().isEmpty) }
             #expect(try await ledgers[1].deposit(1, to: "x") == 1)
             try await expectEqualCopies(ledgers)
         }

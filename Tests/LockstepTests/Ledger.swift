@@ -60,7 +60,7 @@ distributed actor Ledger {
 
     distributed func take(_ value: Unencodable) {}
 
-    distributed func take(other value: Undecodable) {}
+    distributed func take(other value: Undecodable) { history.append("taken") }
 
     @Query
     distributed func balance(of account: String) -> Int { accounts[account, default: 0] }
@@ -89,6 +89,11 @@ distributed actor OtherLedger {
     private var total = 0
 
     distributed func deposit(_ amount: Int) { total += amount }
+}
+
+extension OtherLedger {
+    /// A method that the macro does not see.
+    distributed func clear() { total = 0 }
 }
 
 /// An actor whose type has an argument.

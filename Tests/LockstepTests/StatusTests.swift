@@ -146,4 +146,12 @@ struct StatusTests {
             #expect(try await ledgers[0].group.status().stateHash != before.stateHash)
         }
     }
+
+    @Test("A new cluster logs that it begins without state", .timeLimit(.minutes(1)))
+    func aNewClusterLogsThatItIsEmpty() async throws {
+        let cluster = TestCluster(size: 1)
+        let nodes = try await cluster.found()
+        try await cluster.log.wait(for: "the cluster begins, and no group has any state")
+        await leave(nodes)
+    }
 }

@@ -35,6 +35,10 @@ struct MulticastReportTests {
         }
     }
 
+    private func roundFigures(in message: PerfMessage) -> RoundFigures? {
+        if case .round(let figures) = message { figures } else { nil }
+    }
+
     @Test("The multicast report computes rates from the members' figures")
     func ratesUseTheSlowestMember() throws {
         let report = try MulticastReport(setup(), reports())
@@ -87,7 +91,7 @@ struct MulticastReportTests {
     @Test("The multicast report fails if a member's checksum differs")
     func whatIsNotReceivedIsAnError() throws {
         var reports = reports()
-        guard case .round(var figures) = reports[1][2] else { return }
+        var figures = try #require(roundFigures(in: reports[1][2]))
         figures.received.sum += 1
         reports[1][2] = .round(figures)
         let error = try #require(throws: ProgramFailure.self) { try MulticastReport(setup(), reports) }
@@ -98,7 +102,7 @@ struct MulticastReportTests {
     @Test("The multicast report fails if the bare ring lost a message")
     func whatIsReadFromTheRingIsCompared() throws {
         var reports = reports()
-        guard case .round(var figures) = reports[1][0] else { return }
+        var figures = try #require(roundFigures(in: reports[1][0]))
         figures.ring.messages -= 1
         reports[1][0] = .round(figures)
         let error = try #require(throws: ProgramFailure.self) { try MulticastReport(setup(), reports) }

@@ -24,15 +24,22 @@ struct WedgeReportTests {
         #expect(report(groups: 10_000).words.count < MembershipLayout(start: 0).capacity)
     }
 
-    @Test("Decoding a damaged wedge report does not crash")
+    @Test("A wedge report that is cut or has an impossible count is rejected")
     func isNothingIfItIsDamaged() {
-        let words = report(groups: 9).words
-        for count in 1..<words.count { _ = WedgeReport(words: Array(words.prefix(count))) }
-        #expect(WedgeReport(words: []) == nil)
+        let written = report(groups: 9)
+        let words = written.words
+        // The holders follow three words and nine shards. A report may have no holders.
+        let holdersStart = 12
+        let countIndices = [0, 2, holdersStart + 2]
+        for count in words.indices where count != holdersStart {
+            #expect(WedgeReport(words: Array(words.prefix(count))) == nil, "\(count) words")
+        }
         for index in words.indices {
             var damaged = words
             damaged[index] = .max
-            _ = WedgeReport(words: damaged)
+            let read = WedgeReport(words: damaged)
+            #expect(read != written, "word \(index)")
+            if countIndices.contains(index) { #expect(read == nil, "word \(index)") }
         }
     }
 }

@@ -144,15 +144,22 @@ struct ClientStreamTests {
         await leave(nodes)
     }
 
-    @Test("A TCP client can call through the `nearest` policy")
+    @Test("The `nearest` policy prefers a member of this host to one of a lower rank")
     func nearestIsTheMemberOfThisHost() async throws {
-        var cluster = TestCluster(size: 2, seeds: NodeAddress.free(1))
+        // A node that shares no memory has no local address, like a node of another host.
+        var cluster = TestCluster(size: 1, seeds: NodeAddress.free(1))
+        var nodes = try await cluster.found()
         cluster.sharesMemory = true
-        let nodes = try await cluster.found()
-        _ = try await hostLedger(on: nodes)
+        cluster.failureTimeout = nodes[0].configuration.failureTimeout
+        nodes.append(try await cluster.join("b"))
+        let panels = try await hostEverywhere("panel", on: nodes) { Panel(actorSystem: $0) }
+        for panel in panels { _ = try await panel.add(1) }
         let client = try await cluster.connect()
-        let ledger = try await client.group(Ledger.self, "ledger", through: .nearest)
-        #expect(try await ledger.deposit(1, to: "x") == 1)
+        for (policy, name) in [(MemberPolicy.first, "a"), (.nearest, "b")] {
+            let panel = try await client.group(Panel.self, "panel", through: policy)
+            let askers = try await panel.all.asker().map { try $0.value }
+            #expect(askers == [name, name])
+        }
         await client.close()
         await leave(nodes)
     }

@@ -1,6 +1,7 @@
-import Lockstep
 import LockstepTesting
 import Testing
+
+@testable import Lockstep
 
 @Suite("Placement in a running cluster", .timeLimit(.minutes(2)))
 struct PlacementTests {
@@ -174,19 +175,20 @@ struct PlacementTests {
 
 @Suite("Node roles", .timeLimit(.minutes(2)))
 struct NodeRoleTests {
-    private func join(_ cluster: String, _ name: String, _ role: NodeRole, expecting: Int = 3) async throws -> Node {
-        var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: expecting)
+    private func join(_ cluster: TestCluster, _ name: String, _ role: NodeRole) async throws -> Node {
+        var configuration = cluster.configuration(name)
         configuration.failureTimeout = .seconds(2)
         configuration.role = role
         configuration.labels = ["zone": "z-\(name)"]
         return try await Node.join(configuration)
     }
 
-    private func found(_ roles: [NodeRole]) async throws -> [Node] {
-        let cluster = "test-\(UInt64.random(in: .min ... .max))"
+    /// Founds a cluster. Votes count only over TCP: with shared memory, the kernel reports which nodes have ended.
+    private func found(_ roles: [NodeRole], overTCP: Bool = false) async throws -> [Node] {
+        let cluster = TestCluster(size: roles.count, seeds: overTCP ? NodeAddress.free(roles.count) : [])
         return try await withThrowingTaskGroup(of: Node.self) { group in
             for (letter, role) in zip("abcdefg", roles) {
-                group.addTask { try await join(cluster, String(letter), role, expecting: roles.count) }
+                group.addTask { try await join(cluster, String(letter), role) }
             }
             var nodes: [Node] = []
             for try await node in group { nodes.append(node) }
@@ -205,32 +207,34 @@ struct NodeRoleTests {
         await leave(nodes)
     }
 
-    @Test("A member and a witness continue after the other member leaves")
+    @Test("A member and a witness continue after the other member crashes")
     func twoNodesAndAWitnessGoOnWithoutOneOfThem() async throws {
-        let nodes = try await found([.member, .member, .witness])
+        let nodes = try await found([.member, .member, .witness], overTCP: true)
         let ledgers = try await hostLedger(on: Array(nodes.prefix(2)))
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
         let failure = await #expect(throws: LockstepError.self) {
             try await nodes[2].host("ledger") { Ledger(actorSystem: $0) }
         }
         #expect(failure?.code == .unsupported)
-        await nodes[0].leave()
+        await nodes[0].membership.leave(isAbrupt: true)
+        _ = try await nodes[1].view { $0.members.count == 2 }
         #expect(try await ledgers[1].deposit(1, to: "x") == 6)
         await leave(nodes)
     }
 
-    @Test("A lone voting member continues after two readers leave")
+    @Test("A lone voting member continues after two readers crash")
     func readersDoNotCount() async throws {
-        let nodes = try await found([.reader, .member, .reader])
+        let nodes = try await found([.reader, .member, .reader], overTCP: true)
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
         #expect(try await ledgers[2].balance(of: "x") == 5)
         // Two of three are gone at once, and the one that votes goes on.
-        async let first: Void = nodes[0].leave()
-        async let last: Void = nodes[2].leave()
+        async let first: Void = nodes[0].membership.leave(isAbrupt: true)
+        async let last: Void = nodes[2].membership.leave(isAbrupt: true)
         _ = await (first, last)
+        _ = try await nodes[1].view { $0.members.count == 1 }
         #expect(try await ledgers[1].deposit(1, to: "x") == 6)
-        await nodes[1].leave()
+        await leave(nodes)
     }
 
     @Test("An invalid label is rejected")

@@ -50,7 +50,7 @@ struct WatchdogTests {
             let behind = try await slow.pipeline.append(2)
             for call in [code(of: stuck), code(of: behind)] { #expect(await call() == .outcomeUnknown) }
             #expect(await code { _ = try await slow.numbers() } == .notExecuted)
-            try await log.wait(for: "an update takes long", "pass(_:)")
+            try await log.wait(for: "an update takes long", "pass(_:)", "bytes")
             latch.open()
             while try await slow.numbers() != [1, 0, 2] { await Task.yield() }
         }

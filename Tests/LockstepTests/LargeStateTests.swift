@@ -1,0 +1,65 @@
+import LockstepTesting
+import Testing
+
+@testable import Lockstep
+
+/// A value whose encoding waits at a latch, if it names one.
+struct LatchedValue: Codable, Sendable {
+    var latch = ""
+
+    private enum CodingKeys: CodingKey { case latch }
+
+    func encode(to encoder: any Encoder) throws {
+        if !latch.isEmpty { Latch.named(latch).pass() }
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        try container.encode(latch, forKey: .latch)
+    }
+}
+
+/// An actor with a large state whose hash takes as long as a test wants.
+@Replicated
+distributed actor SlowToHash {
+    private var numbers: [Int] = []
+    private var tail: LatchedValue = LatchedValue()
+
+    distributed func fill(_ latch: String) {
+        numbers = Array(repeating: 1, count: 10_000)
+        tail.latch = latch
+    }
+
+    distributed func grow() -> Int {
+        numbers.append(1)
+        return numbers.count
+    }
+}
+
+@Suite("A large state", .timeLimit(.minutes(1)))
+struct LargeStateTests {
+    @Test("Updates run while the audit hashes a large state")
+    func isAuditedBesideTheReplica() async throws {
+        try await expectAnUpdateDuringAHash(#function, auditInterval: 1) { _ in }
+    }
+
+    @Test("Updates run while `status()` hashes a large state")
+    func isHashedForAStatusBesideTheReplica() async throws {
+        try await expectAnUpdateDuringAHash(#function, auditInterval: 0) { _ = try await $0.group.status() }
+    }
+
+    private func expectAnUpdateDuringAHash(
+        _ name: String, auditInterval: Int, hash: @escaping @Sendable (SlowToHash.Handle) async throws -> Void
+    ) async throws {
+        try await withCluster(of: 1) { nodes in
+            let latch = Latch.named(name)
+            defer { latch.open() }
+            var options = GroupOptions()
+            options.auditInterval = auditInterval
+            let handle = try await nodes[0].host("large", options: options) { SlowToHash(actorSystem: $0) }
+            try await handle.fill(name)
+            let hashing = Task { try await hash(handle) }
+            await latch.waitForArrivals(1)
+            #expect(try await handle.grow() == 10_001)
+            latch.open()
+            try await hashing.value
+        }
+    }
+}
