@@ -51,7 +51,9 @@ extension Membership {
     }
 
     /// Waits until this node is out of the cluster, and returns the reason.
-    nonisolated func waitForEnd() async -> LockstepError { (try? await ended.value()) ?? .hasLeft }
+    nonisolated func waitForEnd() async -> LockstepError {
+        (try? await ended.value(as: LockstepError.self)) ?? .hasLeft
+    }
 
     /// Stops the machine and the shards. The thread ends after this job.
     func end(_ exclusion: Exclusion) {
