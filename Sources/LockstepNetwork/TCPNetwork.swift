@@ -53,6 +53,7 @@ package final class TCPNetwork: StreamNetwork {
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    try channel.closeOnExec()
                     try Self.prepare(channel, to: address, node, security, socket)
                 }
             }

@@ -27,9 +27,13 @@ final class TCPPort: StreamPort {
         let strangers = Strangers(logger)
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
             .childChannelOption(.autoRead, value: false)
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try Self.admit(channel, security, strangers, take) }
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.closeOnExec()
+                    try Self.admit(channel, security, strangers, take)
+                }
             }
         do {
             port = try await Self.bind(bootstrap, to: address)

@@ -1,3 +1,4 @@
+import Glibc
 import LockstepFabric
 import Testing
 
@@ -13,6 +14,22 @@ struct TCPClusterTests {
     @Test("Every member runs every update over TCP")
     func everyMemberRunsEveryUpdate() async throws {
         try await cluster.runUpdatesOfAll()
+    }
+
+    @Test("A child process inherits neither the port of a node nor its connections")
+    func socketsCloseOnExec() async throws {
+        let cluster = TestCluster(size: 2, seeds: NodeAddress.free(2))
+        let nodes = try await cluster.found()
+        let flags = (0..<Int32(4096)).filter { descriptor in
+            [getsockname, getpeername].contains { name in
+                var (address, size) = (sockaddr(), socklen_t(MemoryLayout<sockaddr>.size))
+                guard name(descriptor, &address, &size) == 0, address.sa_family == AF_INET else { return false }
+                let port = unsafeBitCast(address, to: sockaddr_in.self).sin_port.bigEndian
+                return cluster.seeds.contains { $0.port == port }
+            }
+        }.map { fcntl($0, F_GETFD) }
+        #expect(flags.count >= 4 && !flags.contains(0))
+        await leave(nodes)
     }
 
     @Test("Nodes on one host share memory unless TCP is requested")
