@@ -20,12 +20,15 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
         try await store.entry(at: key, on: shelf).map(Self.decode)
     }
 
-    /// The values whose keys begin so.
+    /// Returns the values whose keys begin with `prefix`. A client receives at most 16 MiB at once.
     public func all(prefix: String = "") async throws -> [String: Versioned<Value>] {
         try Self.decode(try await store.entries(of: shelf, prefix: prefix))
     }
 
     /// Replaces a value, or removes it with nil, and returns its version.
+    ///
+    /// - Throws: `LockstepError` with `messageTooLarge` if the value exceeds a quarter of the ring of ``Coordination/Options/group``, or
+    ///   16 MiB in a client.
     @discardableResult
     public func set(_ value: Value?, for key: String) async throws -> UInt64 {
         let version = try await store.put(value.map(encoded), at: key, on: shelf, replacing: nil)
@@ -33,12 +36,14 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
         return version
     }
 
-    /// Does the same if the present value still has a version, 0 for no value; nil if not.
+    /// Replaces a value that still has `version`, 0 for no value, and returns its new version; nil if it has another.
     public func set(_ value: Value?, for key: String, replacing version: UInt64) async throws -> UInt64? {
         try await store.put(value.map(encoded), at: key, on: shelf, replacing: version)
     }
 
     /// Watches the keys that begin with `prefix`: first their current values, then every change, in order.
+    ///
+    /// In a client the current values may take at most 16 MiB together.
     public func watch(prefix: String = "") -> Watch {
         Watch(store: store, shelf: shelf, prefix: prefix)
     }

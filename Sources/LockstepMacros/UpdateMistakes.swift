@@ -39,7 +39,7 @@ extension Mistake {
         Mistake(
             "concurrent", at: token,
             "'\(token.text)' runs outside the order of the updates; do this outside the actor, and send "
-                + "what comes of it with an update")
+                + "the result with an update, or call another group with 'call(_:)'")
     }
 
     static func lock(_ token: TokenSyntax) -> Mistake {

@@ -6,6 +6,23 @@ import Testing
 
 @Suite("Barriers and latches", .timeLimit(.minutes(2)))
 struct BarrierTests {
+    @Test("A member that has just joined passes a barrier with the others")
+    func takesNewcomersThatAskAtOnce() async throws {
+        try await withCoordinations(of: 2) { coordinations, nodes in
+            for number in 0..<10 {
+                var configuration = nodes[0].configuration
+                configuration.name = "late\(number)"
+                async let generation = coordinations[0].barrier("step\(number)", parties: 2).wait()
+                let node = try await Node.join(configuration)
+                let generations = try await (
+                    node.coordination().barrier("step\(number)", parties: 2).wait(), generation
+                )
+                #expect(generations.0 == generations.1)
+                await node.leave()
+            }
+        }
+    }
+
     @Test("A barrier releases all parties together in each generation")
     func letAllOfAGenerationGo() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in

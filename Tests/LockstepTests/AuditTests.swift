@@ -152,12 +152,16 @@ struct AuditTests {
         }
     }
 
-    @Test("A slow query of one member is logged as a query, with its name")
-    func aSlowQueryIsLoggedAsAQuery() async throws {
+    @Test("A slow query is logged as a query, with its name", arguments: ["own", "one", "all"])
+    func aSlowQueryIsLoggedAsAQuery(replicas: String) async throws {
         let log = LogLines()
         try await withCluster(of: 2, logger: log.logger) { nodes in
             let drifters = try await hostEverywhere("drifter", on: nodes) { Drifter(actorSystem: $0) }
-            try await drifters[0].on(nodes[0].membership.view.members[1]).ponder(milliseconds: 40)
+            switch replicas {
+            case "own": try await drifters[0].ponder(milliseconds: 40)
+            case "one": try await drifters[0].on(nodes[0].membership.view.members[1]).ponder(milliseconds: 40)
+            default: _ = try await drifters[0].all.ponder(milliseconds: 40)
+            }
             try await log.wait(for: "took long", "ponder(milliseconds:)")
             #expect(log.lines.contains { $0.contains("a query took long") })
         }

@@ -76,12 +76,16 @@ import Testing
             }
         }
 
-        @Test("A query is checked on its first 64 calls, then on every 16th")
+        @Test("A query is checked on its first 64 calls, then for a hundredth of the time")
         func isLookedForLessOftenWhereItIsAskedOften() {
             var check = QueryCheck()
-            let due = (0..<128).filter { _ in check.isDue(1) }
-            #expect(due == Array(0..<64) + [64, 80, 96, 112])
-            let isDueElsewhere = check.isDue(2)
+            let due = (Int64(0)..<400).filter { time in
+                guard check.isDue(1, at: time) else { return false }
+                check.end(at: time + 1)
+                return true
+            }
+            #expect(due == Array(0..<64) + [163, 263, 363])
+            let isDueElsewhere = check.isDue(2, at: 400)
             #expect(isDueElsewhere)
         }
     }

@@ -139,7 +139,7 @@ final class Incarnation: Sendable {
         // Once for each limit.
         if duration.nanoseconds % limit.nanoseconds < limit.nanoseconds / Int64(StallCount.looks) {
             logger.error(
-                "an update takes long; this node stays, because no other replica has shown that it is at fault",
+                "\(kind == .query ? "a query" : "an update") takes long; this node stays, because no other replica has shown that it is at fault",
                 metadata: ["in": "\(registry.name(of: step))", "for": "\(duration)", "bytes": "\(step.size)"])
         }
         return true

@@ -8,6 +8,7 @@ extension ActorReplica {
         let answer = execute(header, message.payload, nil, on: actor)
         actor.actorSystem.end()
         counts.value.answered += 1
+        if watch.value.isSlow { reportSlow(header.method) }
         send(answer, to: header, message, on: actor)
     }
 

@@ -6,22 +6,26 @@
     /// Which queries are checked for changes of the state.
     ///
     /// Where the state is small it is hashed before and after the query, and a query that changed it is refused. Each
-    /// method is checked the first times, and then now and then; the choice is no matter of chance or time, so that a
-    /// test finds the same each time it runs. A large state is hashed on another thread, for a hundredth of the time,
-    /// and the log reports any change.
+    /// method is checked the first 64 times, so that a test finds the same each time it runs, and then for a hundredth of
+    /// the time. A large state is hashed on another thread, also for a hundredth of the time, and the log reports any change.
     struct QueryCheck {
         private static let firstTimes = 64
-        private static let oneIn = 16
         /// The number of calls, by method number.
         private var counts: [UInt32: Int] = [:]
+        /// The beginning of the last check, and the earliest time for the next.
+        private var (began, next) = (Int64(0), Int64.min)
         let ofLargeStates = LargeStateChecks()
 
         /// True if this call of a method is to be checked.
-        mutating func isDue(_ method: UInt32) -> Bool {
+        mutating func isDue(_ method: UInt32, at time: Int64 = now()) -> Bool {
             let count = counts[method, default: 0]
             counts[method] = count + 1
-            return count < Self.firstTimes || count % Self.oneIn == 0
+            began = time
+            return count < Self.firstTimes || time >= next
         }
+
+        /// Notes the end of the check that was due last.
+        mutating func end(at time: Int64 = now()) { next = time + 99 * (time - began) }
     }
 
     /// The state before a method that may not change it, as far as it is looked at.
@@ -69,6 +73,7 @@
         func change(
             of before: CheckedState, by method: UInt32, _ kind: ActorSchema.Method.Kind, on actor: isolated Actor
         ) -> LockstepError? {
+            defer { queryCheck.value.end() }
             let group = actor.id
             switch before {
             case .small(let hash):

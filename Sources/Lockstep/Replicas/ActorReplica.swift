@@ -311,6 +311,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private func answer(_ query: OutgoingQuery, _ payload: UnsafeRawBufferPointer, on actor: isolated Actor) {
         guard let header = CallHeader(payload) else { return }
         progress.begin(method: header.method)
+        watch.value.begin()
+        defer { if watch.value.isSlow { reportSlow(header.method) } }
         let start = pace.value.begin(header.method)
         defer { if let start { pace.value.end(header.method, begunAt: start) } }
         #if DEBUG

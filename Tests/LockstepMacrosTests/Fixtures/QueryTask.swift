@@ -7,5 +7,5 @@ distributed actor QueryTask {
 
     @Query
     distributed func later() { Task { last += 1 } }
-    // expected-error @-1 {{'Task' runs outside the order of the updates; do this outside the actor, and send what comes of it with an update}}
+    // expected-error @-1 {{'Task' runs outside the order of the updates; do this outside the actor, and send the result with an update, or call another group with 'call(_:)'}}
 }

@@ -45,11 +45,11 @@ distributed actor ForeignNames {
         _ = ObjectIdentifier(self)
         // expected-error @-1 {{'ObjectIdentifier' gives other values in every process; compute the value from what is hashed}}
         Task.detached { print(date) }
-        // expected-error @-1 {{'Task' runs outside the order of the updates; do this outside the actor, and send what comes of it with an update}}
+        // expected-error @-1 {{'Task' runs outside the order of the updates; do this outside the actor, and send the result with an update, or call another group with 'call(_:)'}}
         if Task.isCancelled { return }
-        // expected-error @-1 {{'Task' runs outside the order of the updates; do this outside the actor, and send what comes of it with an update}}
+        // expected-error @-1 {{'Task' runs outside the order of the updates; do this outside the actor, and send the result with an update, or call another group with 'call(_:)'}}
         DispatchQueue.main.async { print(1) }
-        // expected-error @-1 {{'DispatchQueue' runs outside the order of the updates; do this outside the actor, and send what comes of it with an update}}
+        // expected-error @-1 {{'DispatchQueue' runs outside the order of the updates; do this outside the actor, and send the result with an update, or call another group with 'call(_:)'}}
         _ = Mutex<Int>(1)
         // expected-error @-1 {{'Mutex' has no use here, since the updates run one after the other, and waiting holds up every group of the node; remove it}}
         _ = getenv("HOME")
