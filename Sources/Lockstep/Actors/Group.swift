@@ -130,7 +130,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The queue of a member, which this must be.
     @usableFromInline var queue: SendQueue {
         guard case .member(let channel) = way else { preconditionFailure("a client has no ring") }
-        return channel.current.queue
+        // A channel that was superseded only fails to hasten the result.
+        return channel.queue
     }
 
     /// Sends an update of a member if its ring has room; nil if this is a client.

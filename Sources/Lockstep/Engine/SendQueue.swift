@@ -184,15 +184,19 @@ final class SendQueue: Sendable {
             return try commit(message, into: space, for: caller)
         }
         try checkSize(message.byteCount)
-        return try commit(for: caller) { state throws(LockstepError) in
+        var reply: PendingReply?
+        let isFirst = try state.withLock { state throws(LockstepError) -> Bool? in
             guard try canClaim(state), let ring = state.ring?.range else { return nil }
             if !state.unavailableMethods.isEmpty { try message.withBytes(state.unavailableMethods.check) }
             guard let claim = state.ring?.claims.claim(payloadSize: message.byteCount) else { return nil }
             message.withBytes { region.region.bytes(claim.payload(0, in: ring)).copyMemory(from: $0) }
-            let reply = state.reply(for: caller)
+            reply = state.reply(for: caller)
             state.ring?.commit(claim, reply)
-            return reply ?? .unawaited
+            return noteCommit()
         }
+        guard let isFirst else { return nil }
+        handOver(for: caller, reply, isFirst: isFirst)
+        return reply ?? .unawaited
     }
 
     /// Sends a message as soon as the ring has room for it.
@@ -213,14 +217,15 @@ final class SendQueue: Sendable {
             throw error
         }
         message.withBytes { space.bytes(0).copyMemory(from: $0) }
-        return try commit(space, for: caller)
+        return try commit(space, for: caller) ?? .unawaited
     }
 
     /// Makes written messages the next in this node's order, and returns the reply to the last of them.
-    @discardableResult
-    func commit(_ space: RingSpace, for caller: Caller = .none) throws(LockstepError) -> PendingReply {
-        try commit(for: caller) { state throws(LockstepError) in
-            let reply = state.reply(for: caller)
+    @discardableResult @inline(__always)
+    func commit(_ space: RingSpace, for caller: Caller = .none) throws(LockstepError) -> PendingReply? {
+        var reply: PendingReply?
+        let isFirst = try state.withLock { state throws(LockstepError) in
+            reply = state.reply(for: caller)
             if state.ring?.view == space.view {
                 state.ring?.commit(space.claim, reply)
             } else if let reason = state.failure ?? state.refusal {
@@ -228,25 +233,24 @@ final class SendQueue: Sendable {
             } else {
                 carry(space, space.count, reply, &state)
             }
-            return reply ?? .unawaited
-        } ?? .unawaited
+            return noteCommit()
+        }
+        handOver(for: caller, reply, isFirst: isFirst)
+        return reply
     }
 
-    /// Runs `body` under the lock, and hands the messages that it has committed to the poller. It returns nil if there are none.
+    /// Notes a commit under the lock; true if it is the first since the poller has looked.
     @inline(__always)
-    private func commit(
-        for caller: Caller, _ body: (inout State) throws(LockstepError) -> PendingReply?
-    ) throws(LockstepError) -> PendingReply? {
-        var isFirst = false
-        let reply = try state.withLock { state throws(LockstepError) -> PendingReply? in
-            guard let reply = try body(&state) else { return nil }
-            isFirst = !isPollerTold.load(ordering: .relaxed)
-            isPollerTold.store(true, ordering: .relaxed)
-            return reply
-        }
-        if case .awaiting = caller, let reply, poller.turn(shard, until: reply) { return reply }
+    private func noteCommit() -> Bool {
+        defer { isPollerTold.store(true, ordering: .relaxed) }
+        return !isPollerTold.load(ordering: .relaxed)
+    }
+
+    /// Brings a commit to the poller's loop: a caller that waits turns the loop itself if it can.
+    @inline(__always)
+    private func handOver(for caller: Caller, _ reply: PendingReply?, isFirst: Bool) {
+        if case .awaiting = caller, let reply, poller.turn(shard, until: reply) { return }
         if isFirst { poller.mark(shard) }
-        return reply
     }
 
     var unavailableMethods: UnavailableMethods { state.withLock { $0.unavailableMethods } }
@@ -306,16 +310,17 @@ final class SendQueue: Sendable {
 
     /// Throws if a message is too long for the ring. A member that does not send gets `notSender` later, when it
     /// claims.
+    @inline(__always)
     func checkSize(_ byteCount: Int) throws(LockstepError) {
-        guard byteCount <= payloadMax || !sends else {
-            throw LockstepError(
-                .messageTooLarge,
-                """
-                The message takes \(byteCount) bytes; the limit for "\(group)" is \(payloadMax). Raise `ringBytes`, or \
-                split it.
-                """
-            )
-        }
+        guard byteCount <= payloadMax || !sends else { throw tooLarge(byteCount) }
+    }
+
+    @inline(never)
+    private func tooLarge(_ byteCount: Int) -> LockstepError {
+        LockstepError(
+            .messageTooLarge,
+            "The message takes \(byteCount) bytes; the limit for \"\(group)\" is \(payloadMax). Raise `ringBytes`, or split it."
+        )
     }
 
     private func claim(_ byteCount: Int, upTo count: Int, _ state: inout State) throws(LockstepError) -> RingSpace? {

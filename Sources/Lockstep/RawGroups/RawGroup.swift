@@ -117,7 +117,7 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
 
     @usableFromInline
     func commitAwaiting(_ space: RingSpace) throws -> PendingReply {
-        try channel.queue.commit(space, for: .awaiting(deadline: channel.deadline))
+        try channel.queue.commit(space, for: .awaiting(deadline: channel.deadline)) ?? .unawaited
     }
 
     @usableFromInline
