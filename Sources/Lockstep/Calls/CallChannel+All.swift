@@ -39,7 +39,7 @@ extension CallChannel {
             call.begin(
                 number, as: changesNothing ? .askedQuery : .askedUpdate, question: question, baggage: baggage)
             try call.addAll(arguments)
-            try await queue.send(call, nil, deadline: deadline)
+            try await queue.send(call, for: .posting(deadline: deadline))
         } catch {
             queue.questions.finish(question, because: CallChannel.noAnswer("The member was not asked"))
             throw error

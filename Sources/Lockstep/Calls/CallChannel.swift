@@ -101,13 +101,9 @@ final class CallChannel: Sendable {
             try encode(method, arguments, into: &call)
             let deadline = deadline(within: timeout)
             let caller: SendQueue.Caller =
-                isAwaited ? .awaiting(deadline: deadline) : .pipelining(PendingReply(deadline: deadline))
+                isAwaited ? .awaiting(deadline: deadline) : .pipelining(deadline: deadline)
             if let reply = try queue.trySend(call, for: caller) { return .sent(reply) }
-            return .unsent { [queue, call = call.kept] in
-                let reply = PendingReply()
-                try await queue.send(call, reply, deadline: deadline)
-                return reply
-            }
+            return .unsent { [queue, call = call.kept] in try await queue.send(call, for: caller) }
         }
     }
 
@@ -116,9 +112,7 @@ final class CallChannel: Sendable {
         guard let header = message.withUnsafeBytes({ CallHeader($0) }), methods[header.method] != nil else {
             throw LockstepError(.schemaMismatch, "\(typeName) has no such method in this release.")
         }
-        let reply = PendingReply()
-        try await queue.send(CallArguments(message: message), reply, deadline: deadline)
-        try await queue.outcome(of: reply, as: Void.self)
+        try await queue.call(CallArguments(message: message), deadline: deadline, returning: Void.self)
     }
 
     /// Encodes a query and hands it to the poller.
@@ -190,9 +184,13 @@ final class CallChannel: Sendable {
             guard !lacksState else { return .unknown }
             return try await onReplica { $0.outcome(of: message, isOver: isOver) }
         case .client(let session, let sequence):
-            let (record, reply) = (SessionRecord.withdraw(session, sequence: sequence), PendingReply(onCancel: .ends))
-            try await queue.send(.ofSession(record), reply, deadline: deadline(within: timeout))
-            return try await queue.outcome(of: reply)
+            do {
+                return try await queue.call(
+                    .ofSession(.withdraw(session, sequence: sequence)), deadline: deadline(within: timeout))
+            } catch {
+                try Task.checkCancellation()
+                throw error
+            }
         }
     }
 

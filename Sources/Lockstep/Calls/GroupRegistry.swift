@@ -83,10 +83,8 @@ final class GroupRegistry: Sendable {
     func register(_ registration: Registration) async throws -> Registration.Outcome {
         while true {
             do {
-                let reply = PendingReply()
                 let update = try CatalogueUpdate.host(registration).encoded()
-                try await catalogueQueue.send(update, reply, deadline: callTimeout.deadline)
-                return try await catalogueQueue.outcome(of: reply, as: Registration.Outcome.self)
+                return try await catalogueQueue.call(update, deadline: callTimeout.deadline)
             } catch let error as LockstepError where [.outcomeUnknown, .notExecuted].contains(error.code) {
                 continue
             }

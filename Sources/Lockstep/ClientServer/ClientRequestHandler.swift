@@ -44,9 +44,8 @@ struct ClientRequestHandler: Sendable {
     private func order(
         _ message: CallArguments, _ channel: CallChannel, patience: Int64, _ number: UInt64, _ reply: @escaping Reply
     ) async throws {
-        let pending = PendingReply()
         let deadline = min(channel.deadline, now().deadline(after: patience))
-        try await channel.queue.send(message, pending, deadline: deadline)
+        let pending = try await channel.queue.send(message, for: .pipelining(deadline: deadline))
         Task {
             do {
                 reply(.answer(number, try await channel.queue.outcome(of: pending, as: ClientAnswer.self)))

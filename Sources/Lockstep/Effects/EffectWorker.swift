@@ -60,7 +60,7 @@ struct EffectWorker: Sendable {
     private func report(_ done: DoneEffect) async {
         do {
             let message = try CallArguments.ofDone(done)
-            try await queue.send(message, nil, deadline: .max)
+            try await queue.send(message, for: .none)
         } catch {
             // The group has ended here, or another member does this now: it is done again, and dropped by its identity.
             logger.debug("an effect's completion was not reported", metadata: ["error": "\(error)"])

@@ -238,7 +238,7 @@ extension PollerLoop {
     func announce(_ update: CatalogueUpdate) {
         Task(executorPreference: PollerTasks(poller)) { [catalogueQueue] in
             // If it cannot be sent, this node is no member any more.
-            try? await catalogueQueue.send(update.encoded(), nil, deadline: .max)
+            _ = try? await catalogueQueue.send(update.encoded(), for: .none)
         }
     }
 }

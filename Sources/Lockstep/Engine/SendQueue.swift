@@ -31,13 +31,24 @@ final class SendQueue: Sendable {
     /// True if the poller has been told that there is work to take. It changes under the lock.
     private let isPollerTold = Atomic<Bool>(false)
 
-    /// The task that waits for the outcome of a message.
-    enum Caller {
-        case none
-        /// A task that may do other things first.
-        case pipelining(PendingReply)
+    /// The sender of a message. At its deadline it stops waiting, for room as for the outcome.
+    struct Caller {
+        fileprivate enum Interest { case none, later, now }
+
+        fileprivate let interest: Interest
+        let deadline: Int64
+
+        /// A sender that waits for no outcome, and for room as long as that takes.
+        static var none: Caller { posting(deadline: .max) }
+
+        /// A task that waits for no outcome.
+        static func posting(deadline: Int64) -> Caller { Caller(interest: .none, deadline: deadline) }
+
+        /// A task that may do other things before it waits.
+        static func pipelining(deadline: Int64) -> Caller { Caller(interest: .later, deadline: deadline) }
+
         /// A task that waits next. It turns the poller's loop itself if it can.
-        case awaiting(deadline: Int64)
+        static func awaiting(deadline: Int64) -> Caller { Caller(interest: .now, deadline: deadline) }
     }
 
     struct State: ~Copyable {
@@ -82,19 +93,15 @@ final class SendQueue: Sendable {
         /// Returns the reply that a caller waits for, and notes its deadline.
         @inline(__always)
         mutating func reply(for caller: Caller) -> PendingReply? {
-            switch caller {
-            case .none:
-                return nil
-            case .pipelining(let reply):
-                note(deadline: reply.deadline)
-                return reply
-            case .awaiting(let deadline):
-                if !isKnownUniquelyReferenced(&spare) { spare = PendingReply() }
-                spare?.renew()
-                spare?.deadline = deadline
-                note(deadline: deadline)
-                return spare.take()
+            guard caller.interest != .none else { return nil }
+            note(deadline: caller.deadline)
+            guard let reply = isKnownUniquelyReferenced(&spare) ? spare.take() : nil else {
+                spare = nil
+                return PendingReply(deadline: caller.deadline)
             }
+            reply.renew()
+            reply.deadline = caller.deadline
+            return reply
         }
 
         /// The callers of committed messages that the poller has not taken.
@@ -121,7 +128,9 @@ final class SendQueue: Sendable {
         /// Commits the messages of a claim as the next in order; `reply` waits for the last of them.
         mutating func commit(_ claim: Claim, _ reply: PendingReply?) {
             let last = claims.commit(claim) + UInt64(claim.count - 1)
-            if let reply { add(.reply(reply), of: last) }
+            guard let reply else { return }
+            reply.id = MessageID(view: view, rank: rank, number: last)
+            callers.append((last, .reply(reply)))
         }
 
         /// Hands the commits and their callers to the poller.
@@ -131,7 +140,6 @@ final class SendQueue: Sendable {
         }
 
         /// Adds the callers of message `number`, which is the next in order.
-        @inline(__always)
         mutating func add(_ waiting: InFlight, of number: UInt64) {
             if case .reply(let reply) = waiting { reply.id = MessageID(view: view, rank: rank, number: number) }
             callers.append((number, waiting))
@@ -199,12 +207,19 @@ final class SendQueue: Sendable {
         return reply ?? .unawaited
     }
 
-    /// Sends a message as soon as the ring has room for it.
-    nonisolated(nonsending) func send(_ message: CallArguments, _ reply: PendingReply?, deadline: Int64) async throws {
-        reply?.deadline = deadline
-        let caller = reply.map(Caller.pipelining) ?? Caller.none
-        guard try trySend(message, for: caller) == nil else { return }
-        _ = try commit(message, into: await waitForSpace(message.byteCount, upTo: 1, deadline: deadline), for: caller)
+    /// Sends a message as soon as the ring has room for it, and returns the reply that the caller waits for.
+    @discardableResult
+    nonisolated(nonsending) func send(_ message: CallArguments, for caller: Caller) async throws -> PendingReply {
+        if let reply = try trySend(message, for: caller) { return reply }
+        let space = try await waitForSpace(message.byteCount, upTo: 1, deadline: caller.deadline)
+        return try commit(message, into: space, for: caller)
+    }
+
+    /// Sends a message and returns its outcome.
+    nonisolated(nonsending) func call<Value: Sendable>(
+        _ message: CallArguments, deadline: Int64, returning type: Value.Type = Value.self
+    ) async throws -> Value {
+        try await outcome(of: send(message, for: .pipelining(deadline: deadline)))
     }
 
     private func commit(_ message: CallArguments, into space: RingSpace, for caller: Caller) throws(LockstepError)
@@ -249,7 +264,7 @@ final class SendQueue: Sendable {
     /// Brings a commit to the poller's loop: a caller that waits turns the loop itself if it can.
     @inline(__always)
     private func handOver(for caller: Caller, _ reply: PendingReply?, isFirst: Bool) {
-        if case .awaiting = caller, let reply, poller.turn(shard, until: reply) { return }
+        if caller.interest == .now, let reply, poller.turn(shard, until: reply) { return }
         if isFirst { poller.mark(shard) }
     }
 
@@ -285,12 +300,10 @@ final class SendQueue: Sendable {
     /// group. When the read is delivered, all members have received it, so no view had begun without this member when
     /// it was sent. Every update acknowledged in the present view until then has been received here.
     private func askThroughCatalogue(_ query: OutgoingQuery) {
-        precondition(catalogue != nil, "every member sends in the catalogue")
+        guard let catalogue else { preconditionFailure("every member sends in the catalogue") }
         Task(executorPreference: PollerTasks(poller)) { [self] in
-            let mark = PendingReply()
             do {
-                try await catalogue?.send(CallArguments(message: []), mark, deadline: query.deadline)
-                try await catalogue?.outcome(of: mark, as: Void.self)
+                try await catalogue.call(CallArguments(message: []), deadline: query.deadline, returning: Void.self)
             } catch {
                 return query.reply.fail(error)
             }

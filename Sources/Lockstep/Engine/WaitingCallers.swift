@@ -100,11 +100,11 @@ final class WaitingCallers: @unchecked Sendable {
     func forgetAnswered(spare: inout PendingReply?) {
         while delivered > 0 {
             delivered -= 1
-            let waiting = sent.removeFirst().waiting
-            if case .reply(let reply) = waiting, reply.isAnswered, reply.isPlain {
-                if spare == nil { spare = reply }
-            } else {
-                others.append(waiting)
+            switch sent.removeFirst().waiting {
+            case .reply(let reply):
+                if reply.isAnswered, reply.isPlain { spare = reply } else { others.append(.reply(reply)) }
+            case .queries(let queries):
+                others.append(.queries(queries))
             }
         }
         while others.first?.isAnswered == true { forgotten.append(others.removeFirst()) }

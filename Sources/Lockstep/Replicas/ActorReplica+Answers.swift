@@ -31,7 +31,7 @@ extension ActorReplica {
         do {
             guard try queue.trySend(call, for: .none) == nil else { return }
             Task(executorPreference: PollerTasks(queue.poller)) { [queue] in
-                try await queue.send(call, nil, deadline: .max)
+                try await queue.send(call, for: .none)
             }
         } catch {
             // The view is over, as it is where the asker waits.

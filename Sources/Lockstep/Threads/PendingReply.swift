@@ -11,7 +11,7 @@ import Synchronization
 final class PendingReply: @unchecked Sendable {
     @usableFromInline let phase = Atomic<UInt8>(Phase.pending)
     private let waiters = Mutex(Waiters())
-    @exclusivity(unchecked) private var cancellation: Cancellation
+    private let cancellation: Cancellation
     /// The identity of the call's message once it is sent. Written before any thread can answer.
     @exclusivity(unchecked) var id: MessageID?
     /// The time at which the caller stops waiting for the message. Written before the message is sent.
@@ -73,7 +73,7 @@ final class PendingReply: @unchecked Sendable {
 
     /// Resets the reply for reuse. It must have an outcome that no task will read again.
     func renew() {
-        (id, error, result, cancellation) = (nil, nil, ReplySlot(), .leavesUnknown)
+        (id, error, result) = (nil, nil, ReplySlot())
         phase.store(Phase.pending, ordering: .relaxed)
     }
 
