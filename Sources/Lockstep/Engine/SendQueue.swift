@@ -66,8 +66,8 @@ final class SendQueue: Sendable {
         var queries: [OutgoingQuery] = []
         /// The queries that take no position.
         var unordered: [OutgoingQuery] = []
-        /// An answered reply, which is used again if its task has let go of it.
-        var spare: PendingReply?
+        /// Answered replies, oldest first. Each is used again if its task has let go of it.
+        var spare: Deque<PendingReply> = []
         var failure: LockstepError?
         /// The error for calls while this node has no replica in the present view.
         var refusal: LockstepError?
@@ -95,8 +95,7 @@ final class SendQueue: Sendable {
         mutating func reply(for caller: Caller) -> PendingReply? {
             guard caller.interest != .none else { return nil }
             note(deadline: caller.deadline)
-            guard let reply = isKnownUniquelyReferenced(&spare) ? spare.take() : nil else {
-                spare = nil
+            guard var reply = spare.popFirst(), isKnownUniquelyReferenced(&reply) else {
                 return PendingReply(deadline: caller.deadline)
             }
             reply.renew()

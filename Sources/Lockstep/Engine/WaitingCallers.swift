@@ -45,6 +45,9 @@ final class WaitingCallers: @unchecked Sendable {
     /// The callers of a message, with its number among this node's messages of the view.
     typealias Entry = (number: UInt64, waiting: InFlight)
 
+    /// The limit of replies that are kept for reuse: about 600 KB.
+    private static var spareMax: Int { 4096 }
+
     /// The callers of sent messages, in delivery order.
     @exclusivity(unchecked) private var sent: Deque<Entry> = []
     /// The number of entries of `sent` that were delivered. Other threads do not read it.
@@ -96,13 +99,17 @@ final class WaitingCallers: @unchecked Sendable {
     /// Adds queries that take no position.
     func add(_ queries: [OutgoingQuery]) { others.append(.queries(queries)) }
 
-    /// Forgets the answered callers. Keeps one of their replies in `spare`, since allocating one is slow.
-    func forgetAnswered(spare: inout PendingReply?) {
+    /// Forgets the answered callers. Keeps their replies in `spare`, since allocating one is slow.
+    func forgetAnswered(spare: inout Deque<PendingReply>) {
         while delivered > 0 {
             delivered -= 1
             switch sent.removeFirst().waiting {
             case .reply(let reply):
-                if reply.isAnswered, reply.isPlain { spare = reply } else { others.append(.reply(reply)) }
+                if !reply.isAnswered || !reply.isPlain {
+                    others.append(.reply(reply))
+                } else if spare.count < Self.spareMax {
+                    spare.append(reply)
+                }
             case .queries(let queries):
                 others.append(.queries(queries))
             }
