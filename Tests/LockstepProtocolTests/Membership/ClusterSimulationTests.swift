@@ -29,7 +29,7 @@ struct ClusterSimulationTests {
         ("hearing", 1959), ("stop", 11), ("majority", 11), ("wedge", 1), ("promise", 1613), ("quorum", 76), ("trim", 1),
         ("same-ballot", 76), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 588), ("grant", 1383),
         ("query", 7),
-        ("votes", 85), ("state", 130), ("place", 707), ("canary", 25), ("clear", 22), ("announce", 27), ("screen", 2),
+        ("votes", 85), ("state", 76), ("place", 560), ("canary", 25), ("clear", 53), ("announce", 27), ("screen", 2),
     ]
 
     @Test("The cluster simulation finds a violation when a rule is disabled", arguments: brokenRules)
