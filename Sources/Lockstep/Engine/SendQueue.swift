@@ -95,7 +95,10 @@ final class SendQueue: Sendable {
         mutating func reply(for caller: Caller) -> PendingReply? {
             guard caller.interest != .none else { return nil }
             note(deadline: caller.deadline)
-            guard var reply = spare.popFirst(), isKnownUniquelyReferenced(&reply) else {
+            // The newest is in the cache. A task that pipelines still holds it, and has let go of the oldest.
+            guard var reply = caller.interest == .now ? spare.popLast() : spare.popFirst(),
+                isKnownUniquelyReferenced(&reply)
+            else {
                 return PendingReply(deadline: caller.deadline)
             }
             reply.renew()
