@@ -122,6 +122,7 @@ let package = Package(
             dependencies: ["LockstepFabric", .product(name: "DequeModule", package: "swift-collections")],
             swiftSettings: simulatedSwiftSettings
         ),
+        .target(name: "LockstepLog", dependencies: ["CLockstep"], swiftSettings: simulatedSwiftSettings),
         .macro(
             name: "LockstepMacros",
             dependencies: macroDependencies,
@@ -131,7 +132,7 @@ let package = Package(
         .target(
             name: "Lockstep",
             dependencies: [
-                "CLockstep", "LockstepFabric", "LockstepProtocol", "LockstepMacros",
+                "CLockstep", "LockstepFabric", "LockstepLog", "LockstepProtocol", "LockstepMacros",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "HeapModule", package: "swift-collections"),

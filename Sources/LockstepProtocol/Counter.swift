@@ -44,13 +44,12 @@ package enum CounterRow {
     static let sent = 0
     /// The longest gap-free prefix of the total order that it holds.
     static let received = 8
-    /// The prefix that is on its stable storage.
-    static let persisted = 16
     /// The prefix whose ring bytes it no longer needs.
     static let released = 24
     /// The round after its last message: a hint that tells messages from nulls without reading the ring.
     static let messagesBelow = 32
     /// The ``CanaryStep`` of the canary; at another member, the last step of an announcing canary that it has seen.
+    /// A durable group has no canary, and counts the entries on the member's disk here.
     static let canaryStep = 40
     /// One more than the position that the canary runs, 0 between two batches. It is written for each message, and read when a
     /// view ends, like the next.

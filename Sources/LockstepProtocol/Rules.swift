@@ -84,6 +84,16 @@ package struct Rules: OptionSet, Sendable {
     /// Among different builds, receive only updates whose arguments can be decoded.
     package static let screen = Rules(rawValue: 1 << 35)
 
+    /// Run an entry of a durable group when every holder has it on disk.
+    package static let writeAhead = Rules(rawValue: 1 << 36)
+    /// Tell other members of a vote or an entry when it is on disk.
+    package static let persistedBeforePublished = Rules(rawValue: 1 << 37)
+    /// Take a damaged log for damaged, and not for short.
+    package static let tornOrDamaged = Rules(rawValue: 1 << 38)
+    /// Drop the entries of a term that lie behind the point at which a recovery has ended it.
+    package static let voidBeyondTrim = Rules(rawValue: 1 << 39)
+
+    package static let durability: Rules = [.writeAhead, .persistedBeforePublished, .tornOrDamaged, .voidBeyondTrim]
     package static let multicast: Rules = [
         .order, .null, .stability, .ringReuse, .pushOrder, .claimOrder, .viewTag, .wake,
     ]
@@ -93,7 +103,7 @@ package struct Rules: OptionSet, Sendable {
         .deadPromise, .deadValue, .halfWritten, .state, .place, .canary, .clear, .announce, .echo, .screen,
     ]
 
-    package static let all = multicast.union(membership)
+    package static let all = multicast.union(membership).union(durability)
 
     /// Each rule by the name that the command line uses.
     package static let named: [(name: String, rule: Rules)] = [
@@ -105,6 +115,8 @@ package struct Rules: OptionSet, Sendable {
         ("grant", .grant), ("query", .query), ("holder", .holder), ("votes", .votes),
         ("ahead", .ahead), ("dead-promise", .deadPromise), ("dead-value", .deadValue), ("half-written", .halfWritten),
         ("state", .state), ("place", .place), ("canary", .canary), ("clear", .clear), ("announce", .announce),
-        ("echo", .echo), ("screen", .screen),
+        ("echo", .echo), ("screen", .screen), ("write-ahead", .writeAhead),
+        ("persisted-before-published", .persistedBeforePublished), ("torn-or-damaged", .tornOrDamaged),
+        ("void-beyond-trim", .voidBeyondTrim),
     ]
 }

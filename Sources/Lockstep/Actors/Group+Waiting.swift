@@ -23,18 +23,3 @@ extension Group {
         }
     }
 }
-
-extension PendingReply {
-    /// Begins to wait, and waits for the outcome, in all no longer than for a time.
-    func value<Value: Sendable>(
-        as type: Value.Type = Value.self, within timeout: Duration, or failure: String, _ begin: () async throws -> Void
-    ) async throws -> Value {
-        let alarm = Task {
-            try await sleep(for: timeout)
-            fail(LockstepError(.timedOut, failure))
-        }
-        defer { alarm.cancel() }
-        try await begin()
-        return try await value()
-    }
-}

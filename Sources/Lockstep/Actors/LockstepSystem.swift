@@ -42,6 +42,7 @@ public final class LockstepSystem: DistributedActorSystem {
         /// How many effects this update has left.
         var leftCount = 0
         var phase = Phase.outside
+        var isReplaying = false
         /// The replicas of the group, and this node's place among them.
         var replicas: [View.Member]
         var place: Int
@@ -115,7 +116,7 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Publishes an update's change to the readers on this node.
     func publish(_ change: some Codable & Sendable, to clients: Set<SessionKey>? = nil) {
         checkMayLeave()
-        guard let changes else { return }
+        guard let changes, !isReplaying else { return }
         changes.append(
             change, size: WireWriter.size(of: change), version: running.value.context.version, for: clients)
     }
@@ -133,6 +134,15 @@ public final class LockstepSystem: DistributedActorSystem {
         checkIsolated()
         precondition(running.value.phase == .query, "the queries of a replica may be asked only while a condition runs")
     }
+
+    /// True while the replica runs updates from its log again. They publish nothing.
+    var isReplaying: Bool {
+        get { running.value.isReplaying }
+        set { running.value.isReplaying = newValue }
+    }
+
+    /// The incarnation of this node.
+    var incarnation: UInt64 { registry.view.me.incarnation }
 
     /// The number of the last update.
     var version: UInt64 { running.value.context.version }

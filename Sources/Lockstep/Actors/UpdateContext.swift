@@ -66,7 +66,7 @@ public struct UpdateContext: Sendable {
 
     /// The context of a change of views: an update that comes before all of the new view.
     mutating func begin(_ view: GroupView) {
-        begin(stamp: view.change.time.nanoseconds, position: .max, callerPlace: 0)
+        begin(stamp: view.change.time.nanoseconds, position: ~version, callerPlace: 0)
     }
 
     /// The context of a query.

@@ -8,6 +8,7 @@ extension LockstepError {
     /// | 78 | `EX_CONFIG` | ``Code/invalidConfiguration``, ``Code/nameTaken``, ``Code/incompatible``, ``Code/schemaMismatch`` | another configuration or release |
     /// | 69 | `EX_UNAVAILABLE` | ``Code/unsupportedHost`` | another host, or more memory |
     /// | 65 | `EX_DATAERR` | ``Code/stateLost`` | nothing: the state is gone, and an operator has to begin anew |
+    /// | 74 | `EX_IOERR` | ``Code/storageFailed`` | room on the disk, or another disk |
     /// | 70 | `EX_SOFTWARE` | all others | to mend the program |
     public var exitCode: Int32 {
         switch code {
@@ -17,6 +18,7 @@ extension LockstepError {
         case .invalidConfiguration, .nameTaken, .incompatible, .schemaMismatch: 78
         case .unsupportedHost: 69
         case .stateLost: 65
+        case .storageFailed: 74
         default: 70
         }
     }

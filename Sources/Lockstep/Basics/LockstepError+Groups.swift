@@ -37,5 +37,9 @@ extension LockstepError {
         LockstepError(.encodingFailed, "No member can give the state of \"\(group)\": \(reason)")
     }
 
+    static func notDurable(_ group: GroupID) -> LockstepError {
+        LockstepError(.unsupported, "The group \"\(group)\" has no log. Host it with `durability: .everyMember`.")
+    }
+
     static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to continue.")
 }

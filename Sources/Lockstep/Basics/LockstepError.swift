@@ -100,6 +100,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let excluded = Code("excluded")
         /// Every member that had the group's state is gone.
         public static let stateLost = Code("stateLost")
+        /// The data directory cannot be read or written, is full, or hangs. A node that had joined leaves its cluster.
+        public static let storageFailed = Code("storageFailed")
         /// This node has left its cluster. The call was not executed.
         public static let notMember = Code("notMember")
         /// A peer's memory holds data that no correct peer writes. The group has stopped on this node.

@@ -227,7 +227,8 @@ final class CallChannel: Sendable {
             group: group, schema: schema, plan: placement.plan, hasState: actorType != nil, place: place,
             partition: partition, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
             build: options.build ?? actorType.map(BuildID.of) ?? 0,
-            time: Timestamp(nanoseconds: lockstep_realtime_ns())
+            time: Timestamp(nanoseconds: lockstep_realtime_ns()),
+            directory: registry.pollers.log?[group].map(DataDirectory.init)
         )
         // A separate task: a cancelled caller must not leave a registration without a replica.
         let outcome = try await Task(executorPreference: registry.pollers.executor(of: queue.poller)) { [registry] in
@@ -260,6 +261,8 @@ final class CallChannel: Sendable {
                 with the same `poller` in the options of all of them.
                 """
             )
+        case .logRefused(let reason):
+            throw LockstepError(.incompatible, "This node cannot host \"\(group)\": \(reason).")
         case .stateLost:
             throw LockstepError.stateLost(group)
         case .tooMany:

@@ -38,6 +38,11 @@ public struct GroupOptions: Sendable, Hashable {
     /// come back. It keeps fewer if they exceed 16 MiB.
     public var changesKept = 1024
 
+    /// Whether the group's state outlives its processes; the same at all members.
+    public var durability: Durability
+    /// The snapshots that this node takes of a durable group, and the history that it keeps.
+    public var snapshots = SnapshotPolicy()
+
     /// The identity of the actor's code; nil for that of this program (``BuildID``).
     package var build: UInt64?
     /// For tests: the replica is made anew from a snapshot after one in so many updates; 0 for never.
@@ -48,7 +53,7 @@ public struct GroupOptions: Sendable, Hashable {
     package var auditsAll = false
 
     /// Creates the default options, which suit most groups.
-    public init() {}
+    public init(durability: Durability = .inMemory) { self.durability = durability }
 
     /// The thread that runs a replica.
     public enum Execution: Sendable, Hashable {
@@ -88,6 +93,13 @@ public struct GroupOptions: Sendable, Hashable {
                 "`poller` is \(poller ?? 0); it must be 0 to \(PollerPartition.count - 1), or nil."
             )
         }
+        guard durability == .inMemory || !usesCanary else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`usesCanary` is true; a durable group has no canary. Leave it out: `lockstep log skip` passes over an update that traps."
+            )
+        }
+        try snapshots.check()
         guard let ringBytes else { return }
         try NodeConfiguration.check(ringBytes: ringBytes)
     }

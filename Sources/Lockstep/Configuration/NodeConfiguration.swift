@@ -51,6 +51,11 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The most memory that this node shares with its peers, in bytes: room for the rings of all its groups. It is
     /// taken as groups are hosted, not before.
     public var regionBytes = 1 << 30
+    /// The directory in which this node keeps its durable groups (``GroupOptions/durability``). It is created if it is missing,
+    /// and belongs to this node's name and cluster from then on.
+    public var dataDirectory: String?
+    /// A node whose disk has not finished a write for so long, while those of other replicas have, leaves its cluster.
+    public var diskTimeout: Duration = .seconds(5)
 
     /// The behavior of a node that was excluded: the others did not hear it, since it was stopped or cut off.
     public enum Rejoin: Sendable, Hashable {
@@ -63,7 +68,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     }
 
     /// A configuration with the defaults for everything else.
-    public init(cluster: String, name: String, expecting: Int) {
+    public init(cluster: String, name: String, expecting: Int, dataDirectory: String? = nil) {
+        self.dataDirectory = dataDirectory
         self.cluster = cluster
         self.name = name
         self.expecting = expecting
@@ -86,6 +92,9 @@ public struct NodeConfiguration: Sendable, Hashable {
             failureTimeout >= .milliseconds(20) && failureTimeout <= .seconds(3600),
             "`failureTimeout` is \(failureTimeout); it must be 20 milliseconds to an hour."
         )
+        try Self.require(
+            diskTimeout >= .milliseconds(20), "`diskTimeout` is \(diskTimeout); it must be 20 milliseconds or more.")
+        try Self.require(dataDirectory != "", "`dataDirectory` is empty; it must be a path, or nil.")
         try pollers.check()
         try traits.labels.check()
         for (label, _) in labels.sorted { try check(name: label, of: "label") }

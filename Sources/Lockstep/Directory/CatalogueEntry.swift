@@ -29,9 +29,11 @@ struct CatalogueEntry: Codable, Sendable {
     private var poll = PlacementPoll()
     /// Where the rings are, if members read messages in the memory of their senders.
     private(set) var rings: RingPlaces?
+    /// Nil for a group in memory.
+    var durable: DurableEntry?
 
     enum Stage: Codable {
-        /// Some member of the view does not host the group yet.
+        /// Some member of the view does not host the group yet, or a durable group recovers.
         case waiting
         case active
         /// Every member that was known to have the state is gone, and others were being given it: one of them may have all of it.
@@ -50,6 +52,8 @@ struct CatalogueEntry: Codable, Sendable {
         var status = ReplicaStage.spare
         /// True if the member is about to leave the cluster, so that other members take over its replicas.
         var isLeaving = false
+        /// True if the member cannot take the state.
+        var hasRefused = false
     }
 
     /// How far a member is with a group that it hosts.
@@ -65,13 +69,16 @@ struct CatalogueEntry: Codable, Sendable {
         self.shardID = shardID
         (partition, plan, keepsState) = (registration.partition, registration.plan, registration.hasState)
         rings = registration.hasState ? nil : RingPlaces()
+        durable = registration.directory.map { _ in DurableEntry() }
     }
 
     // MARK: - Events
 
     /// A member hosts the group. Its registration stays where it was made first: the others may have read that place.
-    mutating func add(_ registration: Registration, of node: UInt64, in view: View) -> ShardPlace {
+    mutating func add(_ registration: Registration, of member: View.Member, in view: View) -> ShardPlace {
+        let node = member.incarnation
         let known = hosts[node]
+        if let directory = registration.directory { durable?.add(directory, of: member, at: registration.time) }
         let place = known?.place ?? registration.place
         hosts[node] = Host(
             place: place, schema: registration.schema, usesCanary: registration.usesCanary,
@@ -86,6 +93,8 @@ struct CatalogueEntry: Codable, Sendable {
     mutating func noteRestored(_ node: UInt64) {
         if hosts[node]?.status == .restoring { hosts[node]?.status = .whole }
     }
+
+    mutating func noteRefused(_ node: UInt64) { hosts[node]?.hasRefused = true }
 
     /// A member that may have had all of the state has not got it.
     mutating func noteUnrestored(_ node: UInt64) {
@@ -107,6 +116,7 @@ struct CatalogueEntry: Codable, Sendable {
         let leftOut = (view.change.map { $0.left + $0.silent } ?? []).map(\.incarnation)
         rings?.enter(leftOut: former.intersection(leftOut))
         hosts = hosts.filter { members.contains($0.key) }
+        guard durable == nil else { return enterDurable(view, members) }
         switch stage {
         case .active where canBegin(with: replicas), .searching where canBegin(with: replicas):
             stage = .active
@@ -161,10 +171,51 @@ struct CatalogueEntry: Codable, Sendable {
 
     mutating func noteEnd(of node: UInt64) { rings?.noteEnd(of: node) }
 
+    // MARK: - Durable groups
+
+    /// Returns the reason why a member with this directory, or without one, cannot host the group.
+    func objection(to directory: DataDirectory?) -> String? {
+        if let durable, let directory { return durable.objection(to: directory) }
+        guard durable != nil || directory != nil else { return nil }
+        return
+            "the other members keep it \(durable == nil ? "in memory" : "on disk"). Give it the same `durability` on all members"
+    }
+
+    /// A durable group begins only with a view, so that all its replicas log the same views.
+    private mutating func enterDurable(_ view: View, _ members: Set<UInt64>) {
+        durable?.keep(only: members)
+        if stage == .active, !canBegin(with: replicas), let term = durable?.vote.term {
+            (stage, suspension) = (.waiting, nil)
+            poll.cancel()
+            for node in hosts.keys { hosts[node]?.status = .spare }
+            durable?.recover(after: term, at: view.change?.time)
+        }
+        if mayRecover(in: view), let (best, former) = durable?.chooseLog() {
+            activate(best.isEmpty ? assigned(in: view) : best, in: view)
+            for node in former.subtracting(replicas) { hosts[node]?.status = .restoring }
+            level = max(level, durable?.vote.level ?? level)
+        }
+        guard stage == .active else { return }
+        layOut(in: view)
+        let (whole, isRestoring) = (whole(in: view), isRestoring)
+        durable?.enter(view, with: whole, isRestoring: isRestoring, at: level)
+    }
+
+    private func mayRecover(in view: View) -> Bool {
+        guard stage == .waiting, let durable, hosts.values.contains(where: { !$0.isLeaving }) else { return false }
+        return missing(in: view).isEmpty && hosts.keys.allSatisfy(durable.hasOffered) && durable.awaitedLogs.isEmpty
+    }
+
+    private func whole(in view: View) -> [View.Member] {
+        view.members.filter { hosts[$0.incarnation]?.status == .whole }
+    }
+
+    private var isRestoring: Bool { hosts.values.contains { $0.status == .restoring && !$0.hasRefused } }
+
     // MARK: - Laying out
 
     private mutating func activateIfComplete(in view: View) {
-        guard stage == .waiting, !hosts.isEmpty, missing(in: view).isEmpty else { return }
+        guard stage == .waiting, durable == nil, !hosts.isEmpty, missing(in: view).isEmpty else { return }
         guard !plan.isCustom else { return poll.ask() }
         activate(assigned(in: view), in: view)
         suspend(unlessEnoughIn: view)
@@ -249,7 +300,8 @@ struct CatalogueEntry: Codable, Sendable {
     ///
     /// - Parameter isRestored: True if this node has the state, whether the others know it yet or not.
     func holders(in view: View, isRestored: Bool) -> StateHolders? {
-        guard keepsState, stage == .active || stage == .searching else { return nil }
+        // The holder of a durable group may come back as another incarnation, which needs a view.
+        guard keepsState, durable == nil, stage == .active || stage == .searching else { return nil }
         func members(_ status: ReplicaStage) -> [View.Member] {
             view.members.filter { hosts[$0.incarnation]?.status == status }
         }
@@ -283,7 +335,8 @@ struct CatalogueEntry: Codable, Sendable {
     /// True if a view has to begin for the group to have other replicas.
     func wantsView(in view: View) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }
-        guard stage == .active else { return false }
+        guard stage == .active else { return mayRecover(in: view) }
+        if durable?.wantsHolders(whole(in: view), isRestoring: isRestoring) == true { return true }
         if rings?.wantsView == true || refused?.view == view.number { return true }
         if plan.isCustom { return poll.planned != nil }
         guard hosts.values.contains(where: { $0.status == .spare }) else { return false }
@@ -321,7 +374,7 @@ struct CatalogueEntry: Codable, Sendable {
         guard host.isLeaving else { return false }
         let heirs = others.filter { $0?.isLeaving != true }
         if heirs.isEmpty { return true }
-        return !wantsView(in: view) && heirs.contains { $0?.status == .whole }
+        return !wantsView(in: view) && durable?.stage != .voting && heirs.contains { $0?.status == .whole }
             && !heirs.contains { $0?.status == .restoring }
     }
 }

@@ -30,7 +30,8 @@ struct CatalogueState: Codable, Sendable {
         guard entry.plan == registration.plan || entry.hosts.isEmpty else { return .placementDiffers("\(entry.plan)") }
         guard entry.partition == registration.partition else { return .pollerDiffers(entry.partition) }
         guard registration.place.isValid(in: node.regionSize) else { return .misplaced }
-        let place = entry.add(registration, of: node.incarnation, in: view)
+        if let objection = entry.objection(to: registration.directory) { return .logRefused(objection) }
+        let place = entry.add(registration, of: node, in: view)
         groups[registration.group] = entry
         began = began ?? registration.time
         return .accepted(at: place)
@@ -46,6 +47,14 @@ struct CatalogueState: Codable, Sendable {
 
     /// Notes that a replica refuses an update of the present view.
     mutating func note(_ update: RefusedUpdate, in group: String) { groups[group]?.note(update) }
+
+    /// Notes a step of a durable group.
+    mutating func note(_ update: DurableEntry.Update, in group: String, on node: View.Member) {
+        groups[group]?.durable?.note(update, of: node.incarnation)
+    }
+
+    /// A member cannot take the state of a group.
+    mutating func noteRefused(_ group: String, on node: View.Member) { groups[group]?.noteRefused(node.incarnation) }
 
     /// A former member has ended.
     mutating func noteEnd(of node: UInt64) { for group in groups.keys { groups[group]?.noteEnd(of: node) } }
@@ -118,7 +127,12 @@ struct CatalogueState: Codable, Sendable {
     }
 
     /// Why the calls of an active group wait, as readable text; nil if they do not.
-    func suspension(of group: GroupID) -> String? { groups[group.name]?.suspension }
+    func suspension(of group: GroupID) -> String? {
+        groups[group.name].flatMap { $0.durable?.suspension ?? $0.suspension }
+    }
+
+    /// Returns the record of a durable group; nil for any other.
+    func durable(_ group: GroupID) -> DurableEntry? { groups[group.name]?.durable }
 
     /// Returns the input for this node's placement function of a group, with the question's number.
     func placementQuestion(of group: GroupID, in view: View) -> (number: UInt64, request: PlacementContext)? {
@@ -141,7 +155,7 @@ struct CatalogueState: Codable, Sendable {
         return GroupStatus.Placement(
             name: "\(entry.plan)", replicas: isActive ? names(.whole) : [],
             restoring: isActive ? names(.restoring) : [],
-            spares: isActive ? names(.spare) : [], suspension: entry.suspension,
+            spares: isActive ? names(.spare) : [], suspension: suspension(of: group),
             warnings: isActive
                 ? view.members.filter(entry.isReplica).sharedHosts + [entry.objection].compactMap(\.self) : []
         )
@@ -178,7 +192,8 @@ struct CatalogueState: Codable, Sendable {
             sources: entry.sources(among: members, for: hosts[me].schema.level),
             change: hosts.allSatisfy(\.schema.isViewAware)
                 ? GroupView(view, members, former: entry.former, changes: changes) : nil,
-            canary: entry.canary(among: members), mixesBuilds: hosts.contains { $0.build != hosts[me].build }
+            canary: entry.canary(among: members), mixesBuilds: hosts.contains { $0.build != hosts[me].build },
+            term: entry.durable?.vote.term ?? 0, isViewAware: hosts.allSatisfy(\.schema.isViewAware)
         )
     }
 
@@ -221,6 +236,10 @@ struct GroupPart {
     let canary: Canary?
     /// True if the replicas run different builds of the actor.
     let mixesBuilds: Bool
+    /// The term of a durable group.
+    var term: UInt64 = 0
+    /// True if the actor of every replica hears of views.
+    var isViewAware = false
 
     /// The place of a member among the replicas.
     func place(ofRank rank: Int) -> Int? { members.firstIndex { $0.rank == rank } }

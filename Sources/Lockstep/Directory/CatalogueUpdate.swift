@@ -16,6 +16,8 @@ enum CatalogueUpdate: Codable, Sendable {
     case refused(group: String, reason: String)
     /// The sender cannot decode an update of a group.
     case undecodable(group: String, RefusedUpdate)
+    /// A step in the recovery of a durable group, or in a change of its holders.
+    case durable(group: String, DurableEntry.Update)
 
     init(_ payload: UnsafeRawBufferPointer) throws { self = try WireReader.value(in: payload) }
 
@@ -44,13 +46,16 @@ struct Registration: Codable, Sendable {
     let build: UInt64
     /// When the member said so, by its clock.
     let time: Timestamp?
+    /// Nil for a group in memory.
+    let directory: DataDirectory?
 
     init(
         group: GroupID, schema: ActorSchema, plan: PlacementPlan = ReplicaPlacement.everyone.plan,
         hasState: Bool = true,
         place: ShardPlace, partition: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, build: UInt64 = 0,
-        time: Timestamp? = nil
+        time: Timestamp? = nil, directory: DataDirectory? = nil
     ) {
+        self.directory = directory
         (self.partition, self.usesCanary, self.runsInline, self.time) = (partition, usesCanary, runsInline, time)
         self.group = group.name
         self.build = build
@@ -69,6 +74,8 @@ struct Registration: Codable, Sendable {
         case placementDiffers(String)
         /// The other members have given it this poller.
         case pollerDiffers(Int)
+        /// The member's durability or log does not go together with those of the others, for this reason.
+        case logRefused(String)
         /// The memory that it names is not in the member's region.
         case misplaced
         /// Every member that had the group's state is gone.

@@ -92,8 +92,7 @@ struct Backlog {
         for entry in entries {
             switch entry {
             case .view(let view, let part):
-                replica.enter(view, part.members, at: part.level)
-                if let change = part.change { replica.note(change) }
+                replica.begin(view, part)
             case .message(let message):
                 replica.execute(message)
             case .skipped(let message):

@@ -144,10 +144,14 @@ final class Catalogue: Replica, ReplicaState {
                 if update.view == view.number { state.note(update, in: group) }
                 note("refuses an update of", group, sender, update.reason)
                 pending?.succeed(())
+            case .durable(let group, let update):
+                state.note(update, in: group, on: sender)
+                pending?.succeed(())
             case .leaving:
                 state.noteLeaving(sender)
                 pending?.succeed(())
             case .refused(let group, let reason):
+                state.noteRefused(group, on: sender)
                 note("cannot take the state of", group, sender, reason)
                 pending?.succeed(())
             }

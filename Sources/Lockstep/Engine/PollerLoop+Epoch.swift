@@ -71,6 +71,8 @@ extension PollerLoop {
             shards.value.noteChanged(shard)
         } else if catalogue.state.isLost(group) {
             engine.value.fail(LockstepError.stateLost(group))
+        } else if catalogue.state.durable(group)?.stage == .recovering {
+            engine.value.becomeSpare(nil)
         } else if catalogue.state.isSpare(in: group, of: view) {
             let replicas = catalogue.state.replicasElsewhere(of: group, in: view)
             engine.value.becomeSpare(replicas.map { LockstepError.notReplica(group, $0) })
@@ -111,6 +113,10 @@ extension PollerLoop {
         answerLeaveWaiters()
         guard catalogue.isWhole else { return }
         reportEnds()
+        for case let engine? in shards.value.engines where !engine.value.hasFailed {
+            guard let entry = catalogue.state.durable(engine.value.group) else { continue }
+            engine.value.durable?.follow(entry, in: view, among: engine.value.active?.value.part.members ?? [])
+        }
         for engine in shards.value.engines {
             guard let engine, let question = catalogue.state.placementQuestion(of: engine.value.group, in: view),
                 let answer = engine.value.lay(question.request, as: question.number)

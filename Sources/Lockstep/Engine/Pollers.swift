@@ -11,6 +11,8 @@ final class Pollers: Sendable {
     let all: [Poller]
     /// The updates that take long, here and at the other members.
     let stalls = StallBoard()
+    /// The log of their durable groups; nil if the node has no data directory.
+    let log: NodeLog?
     private let tasks: [PollerTasks]
     private let placed = Mutex(Placed())
 
@@ -21,7 +23,8 @@ final class Pollers: Sendable {
     }
 
     /// Creates one poller for each channel of the region.
-    init(_ region: SharedMemoryRegion, homes: [PollerHome]) {
+    init(_ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil) {
+        self.log = log
         precondition(homes.count == region.pollers, "a region must have a channel for each poller")
         let lease = Lease()
         all = homes.enumerated().map { index, home in

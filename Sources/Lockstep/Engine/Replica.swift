@@ -1,3 +1,4 @@
+import LockstepLog
 import LockstepProtocol
 
 /// The receiver of a shard's delivered messages. It lives on the poller's thread.
@@ -33,6 +34,9 @@ protocol Replica: EffectRunner {
 
     /// The actor hears of the view that has begun, if it wants to.
     func note(_ change: GroupView)
+
+    /// Begins a view in which the replica has the state.
+    func begin(_ view: View, _ part: GroupPart)
 
     /// True if a replica that comes later has to be given the state.
     var hasState: Bool { get }
@@ -133,6 +137,26 @@ protocol MessageRunner: ReplicaState, EffectRunner {
     func holdResults()
 
     func showResults()
+
+    /// Runs the entries of a durable group's record, and answers the callers that wait for them, by their indices.
+    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry])
+
+    /// Captures the state for a snapshot.
+    func captureLogged() -> LoggedState
+
+    /// Begins to load a snapshot. It and the records behind it stay hidden from tasks and other members.
+    ///
+    /// - Returns: A closure that decodes the state on any thread. Its result puts that state in place, on the actor's thread.
+    func beginReplay(from state: LoggedState) throws -> @Sendable () throws -> @Sendable () -> Void
+
+    /// Ends a replay, after so many messages of each replica in the present view.
+    func endReplay(executed: [UInt64])
+}
+
+/// A replica that runs an actor, itself or on a dedicated thread.
+protocol RunnerHost: Replica {
+    /// Runs a closure on the actor's thread, behind all earlier ones. It is given nil if the actor is gone.
+    func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void)
 }
 
 extension MessageRunner {
@@ -140,6 +164,11 @@ extension MessageRunner {
 }
 
 extension Replica {
+    func begin(_ view: View, _ part: GroupPart) {
+        enter(view, part.members, at: part.level)
+        if let change = part.change { note(change) }
+    }
+
     func deliverShort(
         from core: inout OrderedMulticast, own: inout OwnMessages
     ) throws(ProtocolError) -> (hasDelivered: Bool, isMoreLeft: Bool) { (try deliver(from: &core, own: &own), false) }

@@ -27,9 +27,8 @@ extension ShardEngine {
         queue.enter(view, with: part.members, isCanary: part.canary?.place == part.layout.me)
         lags = LagWatch()
         if backlog?.begin(view, part) == true { return }
-        replica.enter(view, part.members, at: part.level)
-        guard backlog == nil else { return }
-        if let change = part.change { replica.note(change) }
+        guard backlog == nil else { return replica.enter(view, part.members, at: part.level) }
+        replica.begin(view, part)
         begin()
     }
 
@@ -62,6 +61,7 @@ extension ShardEngine {
     mutating func becomeSpare(_ reason: LockstepError?) {
         (isRestored, backlog) = (false, nil)
         attempt += 1
+        durable?.unload()
         replica.setRunsEffects(false)
         guard let reason else { return }
         queue.refuse(because: reason)
@@ -120,6 +120,7 @@ extension ShardEngine {
     mutating func failInFlight(_ error: LockstepError) {
         for (_, waiting) in queue.takeUndelivered() { waiting.fail(error, queries: .unanswered) }
         active?.value.own.failUnconfirmed(error)
+        durable?.failCallers(error, queries: .unanswered)
     }
 
     // MARK: - State

@@ -77,6 +77,9 @@ struct ShardEngine: ~Copyable {
         self.replica = replica
     }
 
+    /// The replica, if the group is durable.
+    var durable: DurableReplica? { replica as? DurableReplica }
+
     var isActive: Bool { active != nil }
 
     /// True if the view has used half of its positions: the next one begins anew with them.
@@ -180,6 +183,8 @@ struct ShardEngine: ~Copyable {
         for (_, waiting) in queue.takeUndelivered() { waiting.fail(because: error) }
         for query in active?.value.own.unordered.takeAll() ?? [] { query.reply.fail(error) }
         active?.value.own.failUnconfirmed(.unknown(after: error))
+        durable?.failCallers(.unknown(after: error), queries: error)
+        durable?.unload()
         replica.stopEffects()
         refuseEarly(error)
     }

@@ -2,7 +2,7 @@ import LockstepProtocol
 
 /// The poller's side of a replica that runs on a dedicated thread: it copies the delivered messages, so that the
 /// senders may use that part of their rings again, and leaves the rest to the dedicated thread.
-final class ThreadedReplica: Replica {
+final class ThreadedReplica: RunnerHost {
     private let thread: DedicatedThread
     /// True if it takes everything, because the view ends.
     private var takesAll = false
@@ -31,6 +31,8 @@ final class ThreadedReplica: Replica {
     func skip(_ message: OrderedMulticast.Message, _ inFlight: InFlight?) {
         thread.command { [kept = KeptMessage(message)] replica in kept.withMessage { replica?.skip($0, inFlight) } }
     }
+
+    func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void) { thread.command(body) }
 
     var isBusy: Bool { thread.isBusy() }
 

@@ -12,7 +12,7 @@ struct NodeResources: Sendable {
     /// Lets the kernel tell peers when the calling thread ends. Tests let it fail.
     var holdLife: @Sendable (SharedMemoryRegion) throws -> LifeHold = { try LifeHold($0) }
 
-    init(_ configuration: NodeConfiguration) throws {
+    init(_ configuration: NodeConfiguration, log: NodeLog? = nil) throws {
         let homes = try configuration.pollers.homes(near: configuration.deviceNUMANode)
         do {
             try NodeFabric.checkKernel()
@@ -27,7 +27,7 @@ struct NodeResources: Sendable {
         } catch {
             throw LockstepError(.unsupportedHost, error.description, cause: error)
         }
-        pollers = Pollers(region, homes: homes)
+        pollers = Pollers(region, homes: homes, log: log)
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first, region: region)

@@ -48,6 +48,9 @@ struct CallHeader {
         /// A client's session begins, goes on or ends: ``SessionRecord``.
         case session = 9
 
+        /// True if the message may change the state, and so has a version.
+        @inline(__always) var isUpdate: Bool { self != .report && self != .askedQuery && self != .answer }
+
         /// True if every member sends the method's result or error.
         @inline(__always) var isAsked: Bool { self == .askedUpdate || self == .askedQuery }
 

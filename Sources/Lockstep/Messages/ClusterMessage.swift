@@ -11,7 +11,7 @@ enum ClusterMessage: Codable, Sendable {
     /// Whether it may.
     case following(Bool)
     /// A replica needs the state of a group in a view. The number of the question is in all that follows.
-    case giveState(group: String, request: UInt64, view: UInt64)
+    case giveState(group: String, request: UInt64, view: UInt64, log: LogRequest? = nil)
     /// The state as it is at a position comes in chunks: in slots of the memory that comes with the message, or in
     /// messages.
     case state(request: UInt64, position: UInt64, updates: UInt64, executed: [UInt64], slots: StateChunk.Slots?)

@@ -1,3 +1,4 @@
+import LockstepLog
 import LockstepProtocol
 import Logging
 
@@ -16,6 +17,7 @@ extension GroupRegistry {
             ? DedicatedThread(backlogMax: options.backlogBytes) { channel.mark() } : nil
         try await publish(channel) {
             let first = try self.make(channel, thread, make)
+            let log = try await openLog(of: channel, first)
             var logger = logger
             logger[metadataKey: "group"] = "\(group)"
             let worker = EffectWorker(
@@ -36,7 +38,7 @@ extension GroupRegistry {
                     try self.make(channel, thread, make)
                 }
             }
-            try await open(channel, thread, replica)
+            try await open(channel, thread, log, replica)
         }
         return channel
     }
@@ -56,16 +58,47 @@ extension GroupRegistry {
 
     /// Opens a group whose replica runs on a dedicated thread, or on the poller if there is none.
     private func open<Replica: ReplicatedActor>(
-        _ channel: CallChannel, _ thread: DedicatedThread?, _ replica: @escaping @Sendable () -> ActorReplica<Replica>
+        _ channel: CallChannel, _ thread: DedicatedThread?, _ log: GroupLog?,
+        _ replica: @escaping @Sendable () -> ActorReplica<Replica>
     ) async throws {
-        guard let thread else { return try await channel.open(replica) }
-        try thread.start()
+        try thread?.start()
         do {
-            try await channel.open { ThreadedReplica(thread, replica) }
+            try await channel.open {
+                let runner: any RunnerHost = if let thread { ThreadedReplica(thread, replica) } else { replica() }
+                guard let log else { return runner }
+                return DurableReplica(runner, log, channel.queue)
+            }
         } catch {
-            thread.end()
+            thread?.end()
             throw error
         }
+    }
+
+    /// Checks the stored history of a group, and returns its log; nil for a group in memory.
+    private func openLog<Replica: ReplicatedActor>(of channel: CallChannel, _ first: Replica) async throws -> GroupLog?
+    {
+        let group = channel.group
+        guard channel.options.durability != .inMemory else {
+            guard pollers.log?.store.manifest.groups[group.name]?.end.index ?? 0 > 0 else { return nil }
+            throw LockstepError(
+                .invalidConfiguration,
+                "The data directory has a log of \"\(group)\". Host it with `durability: .everyMember`, or give the group in memory another name."
+            )
+        }
+        guard let node = pollers.log else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "The group \"\(group)\" is durable, and this node has no `dataDirectory`. Set it in the node's configuration."
+            )
+        }
+        let state = first.inIsolationOfItsMaker(ActorReplica<Replica>.captureState(of:))
+        let log = try await NodeLog.read(within: node.configuration.joinTimeout) {
+            let log = try GroupLog(group, channel.schema, channel.options.snapshots, in: node)
+            try log.begin(with: LoggedState(.init(updates: 0, level: channel.schema.level, view: nil), state))
+            return log
+        }
+        node[group] = log
+        return log
     }
 
     /// Makes an instance with an actor system of its own.
@@ -87,6 +120,7 @@ extension GroupRegistry {
             try await open()
         } catch {
             channel.close(because: Self.notHosted(group))
+            pollers.log?[group] = nil
             release(group)
             throw error
         }

@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepLog
 import LockstepProtocol
 import Logging
 import Synchronization
@@ -31,21 +32,29 @@ final class Incarnation: Sendable {
         -> Incarnation
     {
         let deadline = configuration.joinTimeout.deadline
+        var log: NodeLog?
+        if let path = configuration.dataDirectory {
+            log = try await NodeLog.open(LocalDisk(path), for: configuration, logger: logger)
+        }
         while true {
             do {
-                return try await joinOnce(configuration, feed, deadline: deadline, logger)
+                return try await joinOnce(configuration, log, feed, deadline: deadline, logger)
             } catch is Candidacy.TryAgain {
                 logger.debug("joining again")
+            } catch {
+                await log?.close()
+                throw error
             }
         }
     }
 
     private static func joinOnce(
-        _ configuration: NodeConfiguration, _ feed: ViewFeed?, deadline: Int64, _ logger: Logger
+        _ configuration: NodeConfiguration, _ log: NodeLog?, _ feed: ViewFeed?, deadline: Int64, _ logger: Logger
     ) async throws -> Incarnation {
-        let resources = try NodeResources(configuration)
+        let resources = try NodeResources(configuration, log: log)
         let membership = try await Membership.join(
             configuration, resources, feed: feed, deadline: deadline, logger: logger)
+        log?.onFailure(membership.giveUp)
         let registry = GroupRegistry(
             pollers: resources.pollers, region: resources.region, catalogueQueue: resources.catalogueQueue,
             calls: resources.calls, view: { membership.view },
@@ -110,6 +119,7 @@ final class Incarnation: Sendable {
         try? await end.value(as: Void.self)
         registry.leave(because: error)
         stopWatching()
+        await registry.pollers.log?.close()
     }
 
     /// A poller does not get on with a step. The callers that wait for it are told at their deadlines all the same.
@@ -165,6 +175,7 @@ final class Incarnation: Sendable {
         for channel in registry.leave(because: error) { channel.queue.abandon(because: error) }
         registry.catalogueQueue.abandon(because: error)
         registry.calls.end(because: error)
+        registry.pollers.log?.end(because: error)
         registry.pollers.run { $0.stop(because: error) }
         end.succeed(())
         stopWatching()

@@ -119,6 +119,10 @@ public final class Node: Sendable {
                 .invalidConfiguration, "The receiver of a raw group runs on the poller: host it with `.inline`."
             )
         }
+        guard options.durability == .inMemory else {
+            throw LockstepError(
+                .invalidConfiguration, "A raw group has no state, and cannot be durable. Host a replicated actor.")
+        }
         return RawGroup(
             try await lifecycle.host { try await $0.registry.hostRaw(group, order, options, placement, make) })
     }

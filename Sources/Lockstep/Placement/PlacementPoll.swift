@@ -33,6 +33,9 @@ struct PlacementPoll: Codable, Sendable {
         answers = [:]
     }
 
+    /// Drops the open question and its plan.
+    mutating func cancel() { (isOpen, planned) = (false, nil) }
+
     mutating func note(_ answer: Answer, of node: UInt64, to question: UInt64) {
         if isOpen, question == number { answers[node] = answer }
     }

@@ -18,6 +18,8 @@ extension ActorReplica {
         on actor: isolated Actor
     ) {
         guard let answer, let question = header.question(in: message.payload) else { return }
+        // A question ends with its view. In a later one the asker's place may be another member's.
+        guard !system.isReplaying, epoch?.view.number == (try? queue.present())?.view else { return }
         let place = actor.actorSystem.place
         guard message.sender != place else {
             if counts.value.isHeld { return heldAnswers.value.append((answer, question)) }

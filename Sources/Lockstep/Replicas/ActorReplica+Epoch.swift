@@ -17,15 +17,15 @@ extension ActorReplica {
     }
 
     func note(_ change: GroupView) {
-        guard let aware = actor as? any ViewAware else { return }
         system.begin(change)
-        aware.note(change)
+        (actor as? any ViewAware)?.note(change)
         system.end()
         nonisolated(unsafe) let replica = self
         actor.inIsolation { replica.noteChange(on: $0) }
     }
 
     func outcome(of call: MessageID, isOver: Bool) -> CallOutcome {
+        guard !system.isReplaying else { return .unknown }
         switch history.value.trace(call) {
         case .ended(let outcome):
             return outcome

@@ -21,6 +21,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     let driver: EffectDriver
     /// The view that the replica is in, the replicas there, and the level that they all support.
     var epoch: (view: View, replicas: [View.Member], level: Int)?
+    /// The last view in the log of a durable group.
+    var loggedView: LoggedView?
     let history = ThreadBound(CallHistory())
     /// The answers of a canary to its own node's calls of all members, until they may be shown.
     let heldAnswers = ThreadBound([(answer: EncodedAnswer, question: UInt64)]())
@@ -174,13 +176,13 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     /// Captures the current state, which any thread may then encode.
-    func captureState() -> CapturedState {
-        actor.inIsolation { actor in
-            var writer = StateWriter()
-            actor.writeState(to: &writer)
-            actor.actorSystem.writeState(to: &writer)
-            return writer.finish()
-        }
+    func captureState() -> CapturedState { actor.inIsolation(Self.captureState(of:)) }
+
+    static func captureState(of actor: isolated Actor) -> CapturedState {
+        var writer = StateWriter()
+        actor.writeState(to: &writer)
+        actor.actorSystem.writeState(to: &writer)
+        return writer.finish()
     }
 
     /// Makes another instance of the actor for this replica, not yet shared.
@@ -234,7 +236,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     /// Runs an update on every replica, or the queries of this node at their place.
-    private func run(_ message: OrderedMulticast.Message, _ own: InFlight?, on actor: isolated Actor) {
+    func run(_ message: OrderedMulticast.Message, _ own: InFlight?, on actor: isolated Actor) {
         counts.value.executed[message.sender] += 1
         var pending: PendingReply?
         switch own {
@@ -328,6 +330,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     private func lookAgain(on actor: isolated Actor) {
+        guard !system.isReplaying else { return }
         system.beginQuery(from: system.place)
         queue.waiters.look(at: actor)
         system.end()
@@ -387,6 +390,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
 
     /// Hashes this replica's state for the others, a large one on another thread.
     private func report(on actor: isolated Actor) {
+        guard !system.isReplaying else { return }
         let began = now()
         if let hash = audit.value.ofLargeState.take() { publish(hash) }
         let hasher = Self.hash(of: actor, isQuick: audit.value.leavesOut)

@@ -1,3 +1,12 @@
+import LockstepLog
+
+/// The entries of a durable group that a replica has when it asks for the state.
+struct LogRequest: Codable, Sendable {
+    let outline: LogOutline
+    /// The index of its oldest snapshot: entries before that are of no use to it.
+    let firstSnapshot: UInt64
+}
+
 /// Everything that another replica needs to go on from where this one is.
 struct ReplicaSnapshot: Sendable {
     /// Updates executed since the group began.
@@ -13,6 +22,8 @@ struct ReplicaSnapshot: Sendable {
         case encoded([UInt8])
         /// On its way from another node.
         case incoming(IncomingState)
+        /// In the log of a durable group. The closure blocks, and sends the part that another member lacks.
+        case logged(@Sendable (LogRequest, _ open: (_ bytes: Int) throws -> OutgoingState) throws -> Void)
     }
 
     /// Returns the reader that a replica reads the state from.
@@ -24,6 +35,7 @@ struct ReplicaSnapshot: Sendable {
         case .captured(let state): try StateReader(state.encoded())
         case .encoded(let bytes): try StateReader(bytes)
         case .incoming(let state): try StateReader(StateStream(state))
+        case .logged: preconditionFailure("a log is read by the member that it is sent to")
         }
     }
 

@@ -46,6 +46,8 @@ enum StateInterruption: Error, CustomStringConvertible {
     case cannotBeGiven(String)
     /// The receiver needs no more of the state.
     case isNotWanted
+    /// The sender cannot give the state now, and may be asked again.
+    case isNotReady
     /// This node is out of the cluster.
     case hasEnded
 
@@ -54,6 +56,7 @@ enum StateInterruption: Error, CustomStringConvertible {
         case .isGone: "The member on the other side is gone."
         case .cannotBeGiven(let reason): reason
         case .isNotWanted: "The rest is not wanted."
+        case .isNotReady: "The state cannot be given now."
         case .hasEnded: "This node is out of the cluster."
         }
     }

@@ -102,7 +102,9 @@ final class StateExchange: Sendable {
                 return refuse(question.request, because: nil)
             }
             mesh.send(
-                .giveState(group: question.group.name, request: question.request, view: question.view),
+                .giveState(
+                    group: question.group.name, request: question.request, view: question.view,
+                    log: pollers.log?[question.group]?.request),
                 to: question.source
             )
         case .isHopeless(let view, let reasons):
@@ -128,8 +130,8 @@ final class StateExchange: Sendable {
     /// Takes a message of another node: a question for a state, or an answer to one.
     func take(_ message: ClusterMessage, from node: UInt64, _ descriptor: Descriptor?) {
         switch message {
-        case .giveState(let group, let request, let view):
-            give(GroupID(group), request: request, in: view, to: node)
+        case .giveState(let group, let request, let view, let log):
+            give(GroupID(group), log, in: view, to: Receiver(node: node, request: request))
         case .state(let request, let position, let updates, let executed, let slots):
             guard let (shard, view, incoming) = accept(request, slots, descriptor) else {
                 return mesh.send(.tookChunks(request: request, count: .max), to: node)
@@ -217,44 +219,51 @@ final class StateExchange: Sendable {
     var given: [Double] { state.withLock { $0.outgoing.values.map(\.progress) } }
 
     /// Gives a member the state of a group as it is now.
-    private func give(_ group: GroupID, request: UInt64, in view: UInt64, to node: UInt64) {
+    private func give(_ group: GroupID, _ log: LogRequest?, in view: UInt64, to receiver: Receiver) {
+        let refuse: @Sendable (String?) -> Void = { [self] in
+            mesh.send(.noState(request: receiver.request, reason: $0), to: receiver.node)
+        }
         pollers.poller(of: group).run { [self] loop in
             loop.giveState(of: group, in: view) { [self] given in
-                guard let (position, snapshot) = given, case .captured(let state) = snapshot.state else {
-                    return mesh.send(.noState(request: request, reason: nil), to: node)
-                }
+                guard let (position, snapshot) = given else { return refuse(nil) }
                 // It is encoded elsewhere, so that the replica goes on meanwhile.
                 BlockingThread.run(named: "lockstep-state") { [self] in
+                    defer { state.withLock { _ = $0.outgoing.removeValue(forKey: receiver) } }
+                    let open = { try self.open(snapshot, bytes: $0, at: position, to: receiver) }
                     do {
-                        try give(state, of: snapshot, at: position, to: Receiver(node: node, request: request))
-                    } catch is StateInterruption {
-                        // The requesting node no longer wants the state.
+                        switch (snapshot.state, log) {
+                        case (.captured(let captured), _): try captured.write(to: open(captured.weight))
+                        case (.logged(let send), let log?): try send(log, open)
+                        default: refuse(nil)
+                        }
+                    } catch let interruption as StateInterruption {
+                        // In the other cases the requesting node no longer wants the state.
+                        if case .isNotReady = interruption { refuse(nil) }
                     } catch {
-                        mesh.send(.noState(request: request, reason: "\(error)"), to: node)
+                        refuse("\(error)")
                     }
                 }
             }
         }
     }
 
-    private func give(
-        _ captured: CapturedState, of snapshot: ReplicaSnapshot, at position: UInt64, to receiver: Receiver
-    ) throws {
+    /// Tells a member that a state of about so many bytes comes, and returns the way for its chunks.
+    private func open(_ snapshot: ReplicaSnapshot, bytes: Int, at position: UInt64, to receiver: Receiver) throws
+        -> OutgoingState
+    {
         guard
             let outgoing = try? OutgoingState(
-                bytes: captured.weight, handsOverMemory: sharesMemory(receiver.node) ?? false, messages: messages,
+                bytes: bytes, handsOverMemory: sharesMemory(receiver.node) ?? false, messages: messages,
                 send: { [self] in mesh.send(.chunk(request: receiver.request, $0), to: receiver.node) }
             )
         else {
             // There is no memory for it now.
-            return mesh.send(.noState(request: receiver.request, reason: nil), to: receiver.node)
+            throw StateInterruption.isNotReady
         }
-        let isWanted = state.withLock { state in
-            if !state.hasEnded { state.outgoing[receiver] = outgoing }
-            return !state.hasEnded
+        try state.withLock { state in
+            guard !state.hasEnded else { throw StateInterruption.hasEnded }
+            state.outgoing[receiver] = outgoing
         }
-        guard isWanted else { return }
-        defer { state.withLock { _ = $0.outgoing.removeValue(forKey: receiver) } }
         let descriptor = try outgoing.block?.descriptor.map { try Descriptor(copying: $0) }
         mesh.send(
             .state(
@@ -263,7 +272,7 @@ final class StateExchange: Sendable {
             ),
             with: descriptor, to: receiver.node
         )
-        try captured.write(to: outgoing)
+        return outgoing
     }
 }
 

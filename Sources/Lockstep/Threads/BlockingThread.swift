@@ -1,5 +1,6 @@
 import CLockstep
 import Glibc
+import LockstepFabric
 import Synchronization
 
 /// A thread that blocks, as the threads of Swift's own pool must not.
@@ -30,12 +31,24 @@ final class BlockingThread: Sendable {
 
     /// Runs long work on a thread of its own, or on the calling thread if none can be created.
     static func run(named name: String, _ body: @escaping @Sendable () -> Void) {
+        do { try start(named: name, body) } catch { body() }
+    }
+
+    /// Runs work on a thread of its own, real or simulated.
+    static func start(named name: String, _ body: @escaping @Sendable () -> Void) throws(ThreadError) {
         if let process = SimulatedProcess.current { return process.run(body) }
-        do {
-            _ = try BlockingThread(name: name, run: body)
-        } catch {
-            body()
+        _ = try BlockingThread(name: name, run: body)
+    }
+
+    /// Blocks the calling thread until another one reports the end of some work, and throws its error.
+    static func wait(_ begin: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) throws {
+        let (sleeper, reply) = (Sleeper(), PendingReply())
+        begin { error in
+            if let error { reply.fail(error) } else { reply.succeed(()) }
+            sleeper.wake()
         }
+        while case let wakes = sleeper.wakes, !reply.isAnswered { sleeper.sleep(since: wakes) }
+        try reply.outcome(as: Void.self)
     }
 
     private typealias Main = @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer?

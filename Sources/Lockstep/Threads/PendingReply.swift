@@ -217,3 +217,18 @@ struct ReplySlot {
         return withUnsafeBytes(of: words) { $0.load(as: Value.self) }
     }
 }
+
+extension PendingReply {
+    /// Begins to wait, and waits for the outcome, in all no longer than for a time.
+    func value<Value: Sendable>(
+        as type: Value.Type = Value.self, within timeout: Duration, or failure: String, _ begin: () async throws -> Void
+    ) async throws -> Value {
+        let alarm = Task {
+            try await sleep(for: timeout)
+            fail(LockstepError(.timedOut, failure))
+        }
+        defer { alarm.cancel() }
+        try await begin()
+        return try await value()
+    }
+}

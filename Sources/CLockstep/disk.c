@@ -1,0 +1,49 @@
+#include "lockstep_disk.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/auxv.h>
+
+#if defined(__x86_64__)
+#define CRC_TARGET "sse4.2"
+#define HAS_CRC __builtin_cpu_supports("sse4.2")
+#define CRC_WORD __builtin_ia32_crc32di
+#define CRC_BYTE __builtin_ia32_crc32qi
+#elif defined(__aarch64__)
+#define CRC_TARGET "crc"
+#define HAS_CRC (getauxval(AT_HWCAP) & HWCAP_CRC32)
+#define CRC_WORD __builtin_arm_crc32cd
+#define CRC_BYTE __builtin_arm_crc32cb
+#endif
+
+#ifdef CRC_TARGET
+__attribute__((target(CRC_TARGET))) static uint32_t by_instruction(uint32_t crc, const uint8_t *next, size_t count) {
+    crc = ~crc;
+    for (; count >= 8; count -= 8, next += 8) {
+        uint64_t word;
+        memcpy(&word, next, 8);
+        crc = (uint32_t)CRC_WORD(crc, word);
+    }
+    for (; count > 0; count--) crc = CRC_BYTE(crc, *next++);
+    return ~crc;
+}
+#endif
+
+uint32_t lockstep_crc32c_portable(uint32_t crc, const void *bytes, size_t count) {
+    crc = ~crc;
+    for (size_t index = 0; index < count; index++) {
+        crc ^= ((const uint8_t *)bytes)[index];
+        for (int bit = 0; bit < 8; bit++) crc = crc >> 1 ^ (crc & 1 ? 0x82F63B78 : 0);
+    }
+    return ~crc;
+}
+
+uint32_t lockstep_crc32c(uint32_t crc, const void *bytes, size_t count) {
+#ifdef CRC_TARGET
+    if (HAS_CRC) return by_instruction(crc, bytes, count);
+#endif
+    return lockstep_crc32c_portable(crc, bytes, count);
+}
+
+int lockstep_bypass_cache(int descriptor) { return fcntl(descriptor, F_SETFL, O_DIRECT) == 0 ? 0 : -errno; }

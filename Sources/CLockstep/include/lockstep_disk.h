@@ -1,0 +1,17 @@
+// Checksums and direct access for the files of a log.
+#ifndef LOCKSTEP_DISK_H
+#define LOCKSTEP_DISK_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+/// Continues a CRC32C (RFC 3720), with the processor's instruction where it has one. The checksum of no bytes is 0.
+uint32_t lockstep_crc32c(uint32_t crc, const void *bytes, size_t count);
+
+/// Continues a CRC32C without that instruction.
+uint32_t lockstep_crc32c_portable(uint32_t crc, const void *bytes, size_t count);
+
+/// Lets the reads and writes of a file pass by the page cache. Some file systems refuse that.
+int lockstep_bypass_cache(int descriptor);
+
+#endif

@@ -1,0 +1,23 @@
+extension Group {
+    /// Writes a snapshot of a durable group on this node now, and returns its version. Updates go on meanwhile.
+    ///
+    /// A restart runs only the updates behind the last snapshot. So take one on each member before a release that removes a method.
+    ///
+    /// - Throws: ``LockstepError``: ``LockstepError/Code/unsupported`` if the group is not durable,
+    ///   ``LockstepError/Code/encodingFailed``, or ``LockstepError/Code/timedOut``.
+    @discardableResult
+    public func takeSnapshot() async throws -> UInt64 {
+        let (channel, reply) = (try channel, PendingReply(onCancel: .ends))
+        guard channel.options.durability != .inMemory else { throw LockstepError.notDurable(id) }
+        let limit = timeout == .max ? channel.timeout : .nanoseconds(timeout)
+        return try await reply.value(
+            within: limit, or: "The snapshot of \"\(id)\" was not written within \(limit). Wait longer."
+        ) {
+            // The snapshot has every update that any caller has seen.
+            try await channel.look(StateWaiter { $1.succeed(()) }, .linearizable, deadline: limit.deadline)
+            try await channel.onPoller { loop, shard in
+                (loop.replica(shard: shard) as? DurableReplica)?.requestSnapshot(reply)
+            }
+        }
+    }
+}

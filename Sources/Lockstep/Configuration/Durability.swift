@@ -1,0 +1,48 @@
+/// Whether the state of a group outlives its processes.
+public enum Durability: Sendable, Hashable {
+    /// The state ends with the group's last replica.
+    case inMemory
+    /// An update runs when it is on the disk of every voting replica, so no crash takes back a result. The node needs a
+    /// ``NodeConfiguration/dataDirectory``.
+    case everyMember
+}
+
+/// The snapshots that a node takes of a durable group. A restart loads the last one, and runs the updates behind it again.
+public struct SnapshotPolicy: Sendable, Hashable {
+    /// A snapshot is due when the node's log has grown by so many bytes, and by at least the size of the last snapshot.
+    public var logBytes = 64 << 20
+    /// A snapshot is also due after this time, if the group has changed.
+    public var interval: Duration = .seconds(3600)
+    /// The history that is kept. It serves members that come back, and queries of the past.
+    public var retention = Retention.snapshots(2)
+
+    /// Creates the default policy.
+    public init() {}
+
+    /// The part of a group's history that stays after each snapshot. The last snapshot and the log behind it always stay.
+    public enum Retention: Sendable, Hashable {
+        /// So many snapshots, and the log from the oldest of them on.
+        case snapshots(Int)
+        /// As many snapshots, with their log, as fit into so many bytes.
+        case bytes(Int)
+        /// At least this much time before the last snapshot.
+        case age(Duration)
+        /// All snapshots and all updates.
+        case everything
+    }
+
+    func check() throws(LockstepError) {
+        let keepsAny =
+            switch retention {
+            case .snapshots(let limit), .bytes(let limit): limit > 0
+            case .age(let age): age > .zero
+            case .everything: true
+            }
+        guard logBytes > 0, interval > .zero, keepsAny else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`snapshots` has \(logBytes) as `logBytes`, \(interval) as `interval` and \(retention) as `retention`; all must be positive."
+            )
+        }
+    }
+}

@@ -1,0 +1,215 @@
+import LockstepLog
+
+/// The data directory with which a member hosts a durable group.
+struct DataDirectory: Codable, Sendable {
+    let identity: UInt64
+    let path: String
+    let origin: UInt64
+    /// The last term that the directory has promised, or has entries of.
+    let term: UInt64
+}
+
+/// A member's answer in a recovery, given after it has promised the new term.
+struct LogOffer: Codable, Sendable {
+    let vote: Vote
+    let end: LogPosition
+    let isDamaged: Bool
+    let acceptsLoss: Bool
+}
+
+extension DataDirectory {
+    init(_ log: GroupLog) {
+        let history = log.reader.history
+        let vote = history.stored.vote
+        self.init(
+            identity: log.node.identity, path: log.node.store.disk.path, origin: vote.origin,
+            term: max(vote.term, history.end.term))
+    }
+}
+
+/// The catalogue's record of a durable group: its recovery, and the changes of its holders. `docs/recovery.md` has the rules.
+struct DurableEntry: Codable, Sendable {
+    enum Stage: Codable {
+        /// No replica has the state. The hosts promise a new term, and offer their logs.
+        case recovering
+        /// The hosts with the best log give it to the other replicas.
+        case catchingUp
+        /// The hosts record a new holder set.
+        case voting
+        case established
+    }
+
+    /// An event in the catalogue's order.
+    enum Update: Codable, Sendable {
+        case offer(LogOffer, term: UInt64)
+        /// A directory has recorded a holder set. That of a holder also has all entries before it.
+        case voted(HolderSet.ID, directory: UInt64)
+        /// An operator lets the group go on without the holders that it waits for.
+        case acceptLoss
+    }
+
+    /// A node that hosts the group, or did while it was a holder.
+    struct Host: Codable {
+        let incarnation: UInt64
+        let host: HostIdentity
+        let directory: DataDirectory
+    }
+
+    private(set) var stage = Stage.recovering
+    /// The vote that every host has to record.
+    private(set) var vote = Vote()
+    /// The hosts, by the identities of their directories.
+    private(set) var hosts: [UInt64: Host] = [:]
+    /// The offers of the present members, and the votes for the last holder set, by directory.
+    private var offers: [UInt64: LogOffer] = [:]
+    private(set) var voters: Set<UInt64> = []
+    private var acceptsLoss = false
+
+    // MARK: - Hosts
+
+    /// Returns the reason why a directory cannot take part, with the next step; nil if it can.
+    func objection(to directory: DataDirectory) -> String? {
+        let origin = ([vote.origin] + hosts.values.map(\.directory.origin)).max()
+        if directory.origin != 0, origin != 0, directory.origin != origin {
+            return """
+                "\(directory.path)" holds another history of the group than the other members have. Nothing was changed. Start each \
+                node with its own directory of one cluster, or this one with an empty directory
+                """
+        }
+        guard stage != .recovering, directory.term > vote.term else { return nil }
+        return
+            "\"\(directory.path)\" has taken part in a later recovery than the other members. Nothing was changed. Restart all members together"
+    }
+
+    /// Adds a host. The clock only keeps a failed recovery from outbidding a later one.
+    mutating func add(_ directory: DataDirectory, of member: View.Member, at time: Timestamp?) {
+        hosts[directory.identity] = Host(
+            incarnation: member.incarnation, host: member.traits.host, directory: directory)
+        if stage == .recovering, directory.term >= vote.term { recover(after: directory.term, at: time) }
+    }
+
+    /// Forgets the offers of members that are gone, and the hosts that no holder set names.
+    mutating func keep(only members: Set<UInt64>) {
+        offers = offers.filter { hosts[$0.key].map { members.contains($0.incarnation) } == true }
+        hosts = hosts.filter { identity, host in
+            members.contains(host.incarnation) || vote.sets.contains { $0.holders[identity] != nil }
+        }
+    }
+
+    func directory(of node: UInt64) -> UInt64? { hosts.first { $1.incarnation == node }?.key }
+
+    /// Returns true if a member is in the last holder set, and that set is of this term.
+    func isHolder(_ node: UInt64) -> Bool {
+        (stage == .voting || stage == .established)
+            && directory(of: node).flatMap { vote.sets.last?.holders[$0] } != nil
+    }
+
+    mutating func note(_ update: Update, of node: UInt64) {
+        switch update {
+        case .offer(let offer, let term):
+            if stage == .recovering, term == vote.term, let directory = directory(of: node) {
+                offers[directory] = offer
+            }
+        case .voted(let set, let directory):
+            if stage == .voting, set == vote.sets.last?.id { voters.insert(directory) }
+        case .acceptLoss:
+            acceptsLoss = stage != .established
+        }
+        guard stage == .voting, let last = vote.sets.last, awaitedVoters.isEmpty else { return }
+        (stage, vote.sets, acceptsLoss) = (.established, [last], false)
+    }
+
+    // MARK: - Recovery
+
+    /// Asks all hosts for their logs, in a term above another.
+    mutating func recover(after term: UInt64, at time: Timestamp?) {
+        (stage, offers) = (.recovering, [:])
+        vote.term = max(term + 1, UInt64(clamping: time?.nanoseconds ?? 0))
+    }
+
+    func hasOffered(_ node: UInt64) -> Bool { directory(of: node).flatMap { offers[$0] } != nil }
+
+    /// The newest vote among the offers.
+    private var offeredVote: Vote { offers.sorted { $0.key < $1.key }.reduce(into: vote) { $0.merge($1.value.vote) } }
+
+    /// The holders without whose logs a recovery could lose an entry that has run.
+    var awaitedLogs: [String] {
+        guard !acceptsLoss, !offers.values.contains(where: \.acceptsLoss) else { return [] }
+        let (present, intact) = (Set(offers.keys), Set(offers.filter { !$1.isDamaged }.keys))
+        let lacking = offeredVote.sets.filter { set in
+            // Damage to the last batch of a log looks like a torn write, so one log is trusted only if no other can come.
+            let needed = set.count(among: present) == set.holders.count ? 1 : 2
+            return set.count(among: present) < set.majority || set.count(among: intact) < needed
+        }
+        let names = lacking.flatMap(\.holders).filter { !intact.contains($0.key) }.map {
+            present.contains($0) ? "\($1) (damaged)" : $1
+        }
+        return Set(names).sorted()
+    }
+
+    /// Ends the recovery.
+    ///
+    /// - Returns: The members with the best log, none if the group is new; and those that were holders.
+    mutating func chooseLog() -> (best: Set<UInt64>, former: Set<UInt64>) {
+        defer { offers = [:] }
+        (stage, vote) = (.catchingUp, offeredVote)
+        acceptsLoss = acceptsLoss || offers.values.contains(where: \.acceptsLoss)
+        if vote.origin == 0 { vote.origin = vote.term }
+        let end = offers.values.map(\.end).max()
+        let best = offers.filter { $1.end == end && $1.end.index > 0 }.keys
+        let former = offers.keys.filter { vote.sets.last?.holders[$0] != nil }
+        return (Set(best.compactMap { hosts[$0]?.incarnation }), Set(former.compactMap { hosts[$0]?.incarnation }))
+    }
+
+    // MARK: - Holders
+
+    /// Returns the holders among the replicas with the state: those that vote, unless none does.
+    private func holders(among whole: [View.Member]) -> [UInt64: String] {
+        let holders = whole.contains(where: \.role.votes) ? whole.filter(\.role.votes) : whole
+        return holders.reduce(into: [:]) { names, member in
+            if let directory = directory(of: member.incarnation) { names[directory] = member.name }
+        }
+    }
+
+    /// Returns true if the next view would begin with another holder set.
+    func wantsHolders(_ whole: [View.Member], isRestoring: Bool) -> Bool {
+        stage == .catchingUp ? !isRestoring : holders(among: whole) != vote.sets.last?.holders
+    }
+
+    /// Begins a view in which some replicas have the state.
+    mutating func enter(_ view: View, with whole: [View.Member], isRestoring: Bool, at level: Int) {
+        vote.level = level
+        guard wantsHolders(whole, isRestoring: isRestoring) else { return }
+        // An earlier set counts by its holders alone, so repeated failures do not lengthen the list.
+        var seen: Set<[UInt64: String]> = []
+        let next = HolderSet(id: .init(term: vote.term, view: view.number), holders: holders(among: whole))
+        (stage, vote.sets, voters) = (.voting, vote.sets.filter { seen.insert($0.holders).inserted } + [next], [])
+    }
+
+    /// The directories whose votes may establish the last holder set. It needs all its own holders, and so many of each earlier
+    /// set that the rest are no majority of it.
+    var awaitedVoters: [UInt64: String] {
+        guard stage == .voting, let last = vote.sets.last else { return [:] }
+        let isOutvoted: (HolderSet) -> Bool = {
+            $0.holders.count - $0.count(among: voters.union(last.holders.keys)) >= $0.majority
+        }
+        let sets = (acceptsLoss ? [] : vote.sets.filter(isOutvoted)) + [last]
+        return Dictionary(sets.flatMap(\.holders).filter { !voters.contains($0.key) }.map { ($0.key, $0.value) }) {
+            first, _ in first
+        }
+    }
+
+    /// The reason why calls wait, as readable text; nil if they do not.
+    var suspension: String? {
+        let awaited: [String]
+        switch stage {
+        case .established: return nil
+        case .catchingUp: return "its replicas catch up after a recovery"
+        case .recovering: awaited = awaitedLogs
+        case .voting: awaited = awaitedVoters.values.sorted()
+        }
+        guard !awaited.isEmpty else { return nil }
+        return
+            "it waits for the data directories of \(awaited.joined(separator: ", ")); if they are lost for good, see `lockstep log recover`"
+    }
+}

@@ -1,0 +1,164 @@
+import LockstepLog
+import Logging
+
+// A durable replica always gets its state from its own disk. A member that comes back first brings that disk up to date.
+extension DurableReplica {
+    var hasState: Bool { true }
+
+    /// Loads the log that this member has offered in a recovery. New entries are logged meanwhile.
+    func loadOwnLog() {
+        let reader = log.reader
+        let loader = beginSession()
+        open = LogRecord(after: reader.history.end)
+        log.node.run(named: "lockstep-load") {
+            do {
+                try loader.load(reader, executed: [])
+            } catch {
+                if !loader.session.hasEnded { throw error }
+            }
+        }
+    }
+
+    func restore(from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void) {
+        guard case .incoming(let incoming) = snapshot.state else {
+            preconditionFailure("a log must come from another member")
+        }
+        let loader = beginSession()
+        loader.session.isBehind = true
+        log.node.run(named: "lockstep-load") { [log] in
+            let result = Result {
+                try loader.session.receive(incoming)
+                try loader.session.wait()
+                let reader = log.reader
+                try loader.onPoller { replica, done in
+                    (replica.open, replica.ordered) = (LogRecord(after: reader.history.end), snapshot.executed)
+                    done(nil)
+                }
+                try loader.load(reader, executed: snapshot.executed)
+            }
+            if case .failure(let error as LogError) = result { throw error }
+            done(result)
+        }
+    }
+
+    private func beginSession() -> Loader {
+        unload()
+        let session = log.beginSession { [queue] in queue.mark() }
+        self.session = session
+        return Loader(replica: self, session: session, poller: queue.poller)
+    }
+
+    func takeSnapshot(_ body: @escaping @Sendable (Result<ReplicaSnapshot, any Error>) -> Void) {
+        guard let session else { return body(.failure(StateInterruption.isNotReady)) }
+        flush()
+        let state = ReplicaSnapshot.State.logged { [log, end = open.end] request, open in
+            guard (try? session.wait()) != nil else { throw StateInterruption.isNotReady }
+            do {
+                try log.send(upTo: end, for: request, to: open)
+            } catch let error as LogError {
+                log.noteDamage(error)
+                throw StateInterruption.isNotReady
+            }
+        }
+        body(.success(ReplicaSnapshot(updates: 0, executed: ordered, state: state)))
+    }
+
+    // MARK: - Snapshots
+
+    /// Answers a reply with the version of a snapshot that has not begun yet.
+    func requestSnapshot(_ reply: PendingReply) {
+        snapshotRequests.append(reply)
+        snapshotIfDue()
+    }
+
+    /// Begins a snapshot if one is due or asked for, and none is being written.
+    func snapshotIfDue() {
+        guard let session, isLive, snapshotInProgress == nil,
+            !snapshotRequests.isEmpty || log.isSnapshotDue(at: applied.index)
+        else { return }
+        snapshotInProgress = exchange(&snapshotRequests, with: [])
+        let loader = Loader(replica: self, session: session, poller: queue.poller)
+        runner.command { [log, applied] runner in
+            guard let runner, !session.hasEnded else { return }
+            log.save(runner.captureLogged(), at: applied, in: session) { failure in
+                try? loader.onPoller { replica, done in
+                    for reply in replica.snapshotInProgress.take() ?? [] {
+                        if let failure { reply.fail(failure) } else { reply.succeed(applied.version) }
+                    }
+                    replica.snapshotIfDue()
+                    done(nil)
+                }
+            }
+        }
+    }
+}
+
+/// The way from a thread that reads or writes files to the replica of one session.
+private struct Loader: Sendable {
+    /// Touched only on the poller.
+    nonisolated(unsafe) let replica: DurableReplica
+    let session: LogSession
+    let poller: Poller
+
+    typealias Done = @Sendable ((any Error)?) -> Void
+
+    /// Blocks until work that begins on the poller has ended.
+    func onPoller(_ body: @escaping @Sendable (DurableReplica, _ done: @escaping Done) -> Void) throws {
+        try BlockingThread.wait { done in
+            let isRunning = poller.run { _ in
+                session.hasEnded ? done(StateInterruption.isNotWanted) : body(replica, done)
+            }
+            if !isRunning { done(StateInterruption.hasEnded) }
+        }
+    }
+
+    /// Blocks until a closure has run on the actor's thread.
+    private func onRunner<Value: Sendable>(_ body: @escaping @Sendable (any MessageRunner) throws -> Value) throws
+        -> Value
+    {
+        let reply = PendingReply()
+        try onPoller { replica, done in
+            replica.runner.command { runner in
+                guard let runner else { return done(StateInterruption.hasEnded) }
+                do { reply.succeed(try body(runner)) } catch { reply.fail(error) }
+                done(nil)
+            }
+        }
+        return try reply.outcome()
+    }
+
+    /// Restores the last snapshot, and runs the entries behind it. The poller serves other groups between two records.
+    func load(_ reader: HistoryReader, executed: [UInt64]) throws {
+        let (log, end, began) = (session.log, reader.history.end, now())
+        guard let snapshot = reader.history.snapshots.last else {
+            throw LogError.damaged(
+                log.node.store.disk.path, "no snapshot of \"\(log.group)\" can be read. Restore a backup")
+        }
+        session.notePersisted(end.index)
+        let state = try LoggedState(reader.open(snapshot))
+        let decode = try onRunner { try $0.beginReplay(from: state) }
+        do {
+            let adopt = try decode()
+            try onRunner { _ in adopt() }
+        } catch StateInterruption.cannotBeGiven(let reason) {
+            // No other member has interrupted this, so asking one again would not help.
+            throw LogError.damaged(
+                "\(log.node.store.disk.path)/\(snapshot.file)", "it has changed since the start. \(reason) Start again")
+        }
+        try reader.forEachJoinedRecord(from: snapshot.position.index) { record in try onRunner { $0.run(record, []) } }
+        log.planSnapshot(countingLog: true)
+        try onPoller { replica, done in
+            (replica.stage, replica.applied) = (.loaded(executed: executed), end)
+            session.wake()
+            done(nil)
+        }
+        guard end.index > 0 else { return }
+        log.node.logger.info(
+            "a durable group is loaded",
+            metadata: [
+                "group": "\(log.group)", "version": "\(end.version)",
+                "replayed": "\(end.index - snapshot.position.index)",
+                "microseconds": "\((now() - began) / 1000)",
+            ])
+    }
+}

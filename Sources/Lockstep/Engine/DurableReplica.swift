@@ -1,0 +1,277 @@
+import DequeModule
+import LockstepLog
+import LockstepProtocol
+import Synchronization
+
+/// The replica of a durable group, between the ordered multicast and the actor. It appends stable updates to the log, and holds them
+/// back, with all that follows them, until every holder has them on disk. It lives on the poller's thread.
+final class DurableReplica: Replica {
+    let runner: any RunnerHost
+    let log: GroupLog
+    let queue: SendQueue
+    private let voter: DurableVoter
+    /// Nil while this node has no replica.
+    var session: LogSession?
+    var stage = Stage.loading
+
+    /// The entries that are not queued for the disk yet, and their callers.
+    @exclusivity(unchecked) var open = LogRecord(after: LogPosition())
+    @exclusivity(unchecked) private var callers: [WaitingCallers.Entry] = []
+    /// The number of each replica's messages in this view.
+    @exclusivity(unchecked) var ordered: [UInt64] = []
+    private var steps: Deque<Step> = []
+    /// The end of the entries that were handed to the actor.
+    var applied = LogPosition()
+    /// The index up to which entries may run.
+    private var committed: UInt64 = 0
+    /// One bit for the place of each holder; nil until the holder set is established.
+    private var holders: UInt64?
+    /// True if another holder has voted, and this one has not.
+    private var owesVote = false
+    /// True if messages are taken beyond the limit, because the view ends.
+    private var takesAll = false
+    /// The callers that wait for the next snapshot, and those of the one that is being written.
+    var snapshotRequests: [PendingReply] = []
+    var snapshotInProgress: [PendingReply]?
+
+    /// When so many bytes wait for the disks or the actor, no more messages are taken, and the senders wait.
+    private static let heldBytesMax = 8 << 20
+
+    enum Stage {
+        case loading
+        /// The actor has run entries that may not be committed.
+        case loaded(executed: [UInt64])
+        case live
+    }
+
+    private enum Step: Sendable {
+        case record(LogRecord, [WaitingCallers.Entry])
+        /// A message that changes no state.
+        case message(KeptMessage, InFlight?)
+        case queries([OutgoingQuery])
+        case call(MemberCall)
+        case runsEffects(Bool)
+
+        var bytes: Int {
+            switch self {
+            case .record(let record, _): 128 + record.bytes.count
+            case .message(let message, _): 128 + message.payload.count
+            case .queries, .call, .runsEffects: 0
+            }
+        }
+
+        func run(on runner: any MessageRunner) {
+            switch self {
+            case .record(let record, let callers): runner.run(record, callers)
+            case .message(let message, let waiting): message.withMessage { runner.run($0, waiting) }
+            case .queries(let queries): runner.answer(queries)
+            case .call(let call): runner.serve(call)
+            case .runsEffects(let runsEffects): runner.setRunsEffects(runsEffects)
+            }
+        }
+    }
+
+    init(_ runner: any RunnerHost, _ log: GroupLog, _ queue: SendQueue) {
+        (self.runner, self.log, self.queue) = (runner, log, queue)
+        voter = DurableVoter(log, on: queue.poller)
+    }
+
+    var isLive: Bool { if case .live = stage { true } else { false } }
+
+    // MARK: - A turn
+
+    func deliver(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> Bool {
+        let (hasTaken, hasPersisted) = try take(from: &core, own: &own)
+        // The other holders wait for this member's counter, so that is pushed first.
+        if hasPersisted { return true }
+        let hasRun = runCommitted()
+        snapshotIfDue()
+        return hasRun || hasTaken
+    }
+
+    func deliverShort(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> (
+        hasDelivered: Bool, isMoreLeft: Bool
+    ) {
+        let (hasTaken, hasPersisted) = try take(from: &core, own: &own)
+        return (hasTaken || hasPersisted, mayRunNext)
+    }
+
+    func isShort(_ query: OutgoingQuery) -> Bool { runner.isShort(query) }
+
+    /// Logs the stable messages, and exchanges the persisted indices.
+    private func take(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> (
+        hasTaken: Bool, hasPersisted: Bool
+    ) {
+        guard let session else { return (false, false) }
+        var hasRoom: Bool { session.heldBytes.load(ordering: .relaxed) < Self.heldBytesMax }
+        var hasTaken = false
+        while takesAll || hasRoom, let message = try core.next() {
+            hasTaken = true
+            order(message, own.take(message))
+        }
+        flush()
+        let persisted = session.persisted
+        let hasPersisted = core.notePersisted(persisted)
+        let most = core.persisted(by: .max).upperBound
+        session.isBehind = owesVote || most > persisted && (most >= open.end.index || !hasRoom)
+        if let holders {
+            committed = max(
+                committed,
+                log.node.rules.contains(.writeAhead) ? core.persisted(by: holders).lowerBound : open.end.index)
+        }
+        return (hasTaken, hasPersisted)
+    }
+
+    private func order(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
+        ordered[message.sender] += 1
+        guard let header = CallHeader(message.payload), header.kind.isUpdate else {
+            return hold(.message(KeptMessage(message), waiting))
+        }
+        open.append(LogEntry(.update, sender: message.sender, time: header.stamp, payload: message.payload))
+        if let waiting { callers.append((open.end.index, waiting)) }
+        if open.isFull { flush() }
+    }
+
+    /// Queues the open record for the disk.
+    func flush() {
+        guard !open.isEmpty else { return }
+        let record = exchange(&open, with: LogRecord(after: open.end))
+        session?.append(record)
+        hold(.record(record, exchange(&callers, with: [])))
+    }
+
+    private func hold(_ step: Step) {
+        flush()
+        session?.heldBytes.add(step.bytes, ordering: .relaxed)
+        steps.append(step)
+    }
+
+    private var mayRunNext: Bool {
+        switch (stage, steps.first) {
+        case (.loading, _), (.live, nil): false
+        case (_, .record(let record, _)): record.end.index <= committed
+        default: applied.index <= committed
+        }
+    }
+
+    private func runCommitted() -> Bool {
+        guard let session, mayRunNext else { return false }
+        if case .loaded(let executed) = stage {
+            runner.command { $0?.endReplay(executed: executed) }
+            stage = .live
+        }
+        while mayRunNext {
+            let step = steps.removeFirst()
+            if case .record(let record, _) = step { applied = record.end }
+            runner.command { runner in
+                if let runner, !session.hasEnded { step.run(on: runner) }
+                if session.heldBytes.subtract(step.bytes, ordering: .relaxed).oldValue >= Self.heldBytesMax {
+                    session.wake()
+                }
+            }
+        }
+        return true
+    }
+
+    // MARK: - Work that follows the held entries
+
+    private var isIdle: Bool { isLive && steps.isEmpty && open.isEmpty }
+
+    func answer(_ queries: [OutgoingQuery]) {
+        guard !isIdle else { return runner.answer(queries) }
+        if isLive { runner.answer(queries.filter { $0.way == .local }) }
+        let later = queries.filter { !isLive || $0.way != .local }
+        if !later.isEmpty { holdCaller(.queries(later)) }
+    }
+
+    func serve(_ call: MemberCall) { if isIdle { runner.serve(call) } else { holdCaller(.call(call)) } }
+
+    /// Holds a step that no ring limits. Now and then it drops those whose callers have given up.
+    private func holdCaller(_ step: Step) {
+        hold(step)
+        guard steps.count >= 1024, steps.count.nonzeroBitCount == 1 else { return }
+        steps.removeAll { step in
+            switch step {
+            case .queries(let queries): InFlight.queries(queries).isAnswered
+            case .call(let call): call.deadline < now()
+            default: false
+            }
+        }
+    }
+
+    func execute(_ message: KeptMessage) { message.withMessage { order($0, nil) } }
+
+    func setRunsEffects(_ runsEffects: Bool) {
+        if isIdle || session == nil { runner.setRunsEffects(runsEffects) } else { hold(.runsEffects(runsEffects)) }
+    }
+
+    func driveEffects() -> Int64? { isLive ? runner.driveEffects() : nil }
+
+    func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { runner.inspect(body) }
+
+    // MARK: - Views
+
+    /// Logs the beginning of a view. A member without a replica so far has the best log of a recovery.
+    func begin(_ view: View, _ part: GroupPart) {
+        if session == nil { loadOwnLog() }
+        flush()
+        (takesAll, ordered) = (false, part.members.map { _ in 0 })
+        open = LogRecord(after: open.end, term: part.term)
+        let kind: LogEntry.Kind = part.isViewAware && open.end.index > 0 ? .notifiedView : .view
+        WireWriter.bytes(ofPlain: LoggedView(view, part.members, level: part.level, term: part.term)).withUnsafeBytes {
+            open.append(LogEntry(kind, sender: 0, time: view.change?.time.nanoseconds ?? 0, payload: $0))
+        }
+        flush()
+    }
+
+    // The actor learns of views from the log.
+    func enter(_ view: View, _ replicas: [View.Member], at level: Int) { takesAll = false }
+
+    func note(_ change: GroupView) {}
+
+    func noteEnd() { takesAll = true }
+
+    /// Follows the catalogue's record of the group.
+    func follow(_ entry: DurableEntry, in view: View, among replicas: [View.Member]) {
+        voter.follow(entry, in: view)
+        let former = (holders, owesVote)
+        let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }
+        holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil
+        owesVote = !entry.voters.isEmpty && entry.awaitedVoters[log.node.identity] != nil
+        if former != (holders, owesVote) { queue.mark() }
+    }
+
+    // MARK: - The end
+
+    /// Fails the callers of all held steps, which may still run.
+    func failCallers(_ unknown: LockstepError, queries error: LockstepError) {
+        for step in steps {
+            switch step {
+            case .record(_, let callers): for caller in callers { caller.waiting.fail(unknown, queries: error) }
+            case .message(_, let waiting): waiting?.fail(unknown, queries: error)
+            case .queries(let queries): InFlight.queries(queries).fail(unknown, queries: error)
+            case .call, .runsEffects: break
+            }
+        }
+    }
+
+    /// Gives the replica up. The next one is loaded from the log.
+    func unload() {
+        guard session.take() != nil else { return }
+        log.endSession()
+        flush()
+        failCallers(.undelivered, queries: .unanswered)
+        for case .call(let call) in steps { call.refuse("The member has no replica of the group any more.") }
+        for reply in exchange(&snapshotRequests, with: []) + (snapshotInProgress.take() ?? []) {
+            reply.fail(LockstepError.unanswered)
+        }
+        (stage, steps, committed) = (.loading, [], 0)
+    }
+
+    func stopEffects() {
+        voter.stop()
+        runner.stopEffects()
+    }
+
+    func close() { runner.close() }
+}

@@ -1,0 +1,181 @@
+import LockstepLog
+import LockstepProtocol
+import Logging
+import Synchronization
+
+/// One hosted group's part of a node's log.
+final class GroupLog: Sendable {
+    let group: GroupID
+    let node: NodeLog
+    let schema: ActorSchema
+    private let policy: SnapshotPolicy
+    private let state: Mutex<State>
+
+    private struct State {
+        /// The intact part of a damaged history. The files stay as they are until the group goes on from it.
+        var intact: GroupHistory?
+        var session: LogSession?
+        /// The index of the last snapshot, and the size of the node's log and the time at which the next one is due.
+        var snapshot: (index: UInt64, bytes: Int, time: Int64) = (0, .max, .max)
+        /// True if damage was found after the start, so that only the last snapshot is trusted.
+        var isSuspect = false
+    }
+
+    /// Reads and checks the stored history, and writes nothing. It blocks.
+    init(_ group: GroupID, _ schema: ActorSchema, _ policy: SnapshotPolicy, in node: NodeLog) throws {
+        (self.group, self.schema, self.policy, self.node) = (group, schema, policy, node)
+        var reader = node.store.reader(of: group.name)
+        let damage = try reader.verify(for: schema, of: group)
+        if !damage.isEmpty || reader.history.isDamaged {
+            let reason = damage.first?.description ?? "Batches are missing at the end of the log."
+            node.logger.warning(
+                "a log is damaged, and is repaired from its intact parts and the other members",
+                metadata: ["group": "\(group)", "reason": "\(reason)"])
+        }
+        state = Mutex(State(intact: damage.isEmpty ? nil : reader.history))
+    }
+
+    /// A reader of the durable, intact history.
+    var reader: HistoryReader {
+        let intact = state.withLock(\.intact)
+        var reader = node.store.reader(of: group.name)
+        if let intact { reader.history.shorten(to: intact) }
+        return reader
+    }
+
+    /// Keeps the first state of a group that has no entries yet: the next process may create its actor with other arguments. It blocks.
+    func begin(with first: LoggedState) throws {
+        try node.start()
+        guard node.store.reader(of: group.name).history.end.index == 0 else { return }
+        // The manifest comes before all other files.
+        try node.wait(for: (group.name, { _ in }))
+        try node.keepingLocked {
+            let file = try first.write(at: LogPosition(), to: node.store)
+            try node.wait(for: (group.name, { $0.add(file.snapshot) }))
+        }
+        state.withLock { $0.intact = nil }
+    }
+
+    // MARK: - Sessions
+
+    var session: LogSession? { state.withLock(\.session) }
+
+    /// Ends the present session, and begins one that goes on from the intact history.
+    func beginSession(waking wake: @escaping @Sendable () -> Void) -> LogSession {
+        endSession()
+        let session = LogSession(self, wake)
+        let intact = state.withLock { state in
+            state.session = session
+            return state.intact
+        }
+        if let intact {
+            node.apply((group.name, { $0.shorten(to: intact) })) { _ in self.state.withLock { $0.intact = nil } }
+        }
+        return session
+    }
+
+    func endSession() { state.withLock { $0.session.take() }?.end() }
+
+    // MARK: - Votes
+
+    /// Records a vote behind all queued entries, and calls `done` when both are durable.
+    ///
+    /// - Parameter isHolder: True if the log has all entries of the group, whatever it lacked before.
+    func record(_ vote: Vote, isHolder: Bool, then done: @escaping @Sendable () -> Void) {
+        let apply: @Sendable (inout GroupHistory) -> Void = { [schema] history in
+            var stored = history.stored
+            stored.vote.merge(vote)
+            if vote.sets.count == 1, vote.sets.last?.id.term == vote.term { stored.acceptsLoss = false }
+            if isHolder { (history.isDamaged, stored.schema) = (false, schema) }
+            history.stored = stored
+        }
+        node.apply((group.name, apply)) { if $0 == nil { done() } }
+        if !node.rules.contains(.persistedBeforePublished), !vote.sets.isEmpty { done() }
+    }
+
+    /// Records a vote in the directory of a node of this host that does not run; false if that directory cannot give it. It blocks.
+    func record(_ vote: Vote, in path: String, as identity: UInt64) throws -> Bool {
+        let disk = node.store.disk.directory(at: path)
+        // Locking would create a missing directory.
+        _ = try disk.list()
+        let store = try LogStore.open(disk, .write, segmentBytes: node.store.segmentBytes)
+        defer { store.close() }
+        guard store.manifest.identity == identity, let given = store.manifest.groups[group.name]?.stored.vote,
+            given.term <= vote.term, [0, vote.origin].contains(given.origin)
+        else { return false }
+        try store.apply([(group.name, { $0.stored.vote.merge(vote) })])
+        return true
+    }
+
+    // MARK: - Snapshots
+
+    /// Returns true if a snapshot is due, and the group has changed since the last one.
+    func isSnapshotDue(at index: UInt64) -> Bool {
+        let due = state.withLock(\.snapshot)
+        return index > due.index && (node.bytesWritten.load(ordering: .relaxed) >= due.bytes || now() >= due.time)
+    }
+
+    /// Plans the next snapshot of a history that was loaded, or that has just got one.
+    func planSnapshot(countingLog: Bool) {
+        let history = reader.history
+        guard let last = history.snapshots.last else { return }
+        // Each start uses up a segment, however little it writes.
+        let segments = countingLog ? history.extents.count { $0.end > last.position.index } : 0
+        let left = min(max(policy.logBytes, last.bytes), .max / 2) - segments * node.store.segmentBytes
+        let bytes = node.bytesWritten.load(ordering: .relaxed) + left
+        state.withLock { $0.snapshot = (last.position.index, bytes, policy.interval.deadline) }
+    }
+
+    /// Writes a snapshot beside the replica, and cuts the history behind it.
+    func save(
+        _ captured: LoggedState, at position: LogPosition, in session: LogSession,
+        then done: @escaping NodeLog.Completion
+    ) {
+        node.run(named: "lockstep-state") { [self] in
+            do {
+                let file = try captured.write(at: position, to: node.store)
+                try node.wait(
+                    for: (group.name, { [policy] in $0.add(file.snapshot, keeping: policy.retention) }), in: session)
+                planSnapshot(countingLog: false)
+                done(nil)
+            } catch let error as LockstepError where error.code == .encodingFailed {
+                node.logger.error(
+                    "a snapshot has failed, so the log grows",
+                    metadata: ["group": "\(group)", "reason": "\(error.message)"])
+                planSnapshot(countingLog: false)
+                done(error)
+            }
+        }
+    }
+
+    var isSuspect: Bool { state.withLock(\.isSuspect) }
+
+    /// Notes damage in the history of a running replica, which then writes a new snapshot.
+    func noteDamage(_ error: LogError) {
+        node.logger.warning(
+            "a log is damaged, and gets a new snapshot", metadata: ["group": "\(group)", "reason": "\(error)"])
+        state.withLock { ($0.isSuspect, $0.snapshot) = (true, (0, 0, 0)) }
+        session?.wake()
+    }
+}
+
+extension GroupHistory {
+    fileprivate mutating func shorten(to intact: GroupHistory) {
+        let metadata = metadata
+        self = intact
+        self.metadata = metadata
+    }
+
+    /// Adds a snapshot, and forgets the history that need not be kept.
+    mutating func add(_ snapshot: Snapshot, keeping retention: SnapshotPolicy.Retention) {
+        add(snapshot)
+        let oldest: Snapshot? =
+            switch retention {
+            case .snapshots(let count): snapshots.suffix(count).first
+            case .bytes(let limit): snapshots.first { bytes(from: $0) <= limit } ?? snapshot
+            case .age(let age): snapshots.last { snapshot.position.time - $0.position.time >= age.nanoseconds }
+            case .everything: nil
+            }
+        if let oldest { removeAll(before: oldest) }
+    }
+}

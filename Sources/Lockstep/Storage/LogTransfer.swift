@@ -1,0 +1,98 @@
+import LockstepLog
+import LockstepProtocol
+import Logging
+
+/// The state transfer of a durable group, from disk to disk: the entries that the receiver lacks, behind a snapshot if the sender
+/// no longer has all of them.
+private enum LogTransfer: Codable {
+    /// The receiver begins anew with a snapshot, whose frames follow.
+    case snapshot(LogPosition, LogOutline)
+    case frame(bytes: Int)
+    case record(start: LogPosition, end: LogPosition, bytes: Int)
+    case end(LogPosition)
+}
+
+extension GroupLog {
+    /// The part of a request for the state that tells which entries this node has.
+    var request: LogRequest {
+        let history = reader.history
+        return LogRequest(outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max)
+    }
+
+    /// Sends another member the history up to a position that is durable here. It blocks.
+    func send(upTo end: LogPosition, for request: LogRequest, to open: (_ bytes: Int) throws -> OutgoingState) throws {
+        let reader = reader
+        let history = reader.history
+        guard let first = history.snapshots.first,
+            let last = history.snapshots.last(where: { $0.position.index <= end.index })
+        else { throw StateInterruption.isNotReady }
+        let common =
+            node.rules.contains(.voidBeyondTrim)
+            ? history.outline.commonPrefix(with: request.outline) : request.outline.end.index
+        let isEnough = common > 0 && common >= max(request.firstSnapshot, (isSuspect ? last : first).position.index)
+        let start = isEnough ? min(common, end.index) : last.position.index
+        let weight = history.extents.filter { $0.end > start }.reduce(isEnough ? 0 : last.bytes) { $0 + $1.bytes.count }
+        var chunks = try StateChunkWriter(to: open(weight), weight: weight)
+        if !isEnough {
+            try chunks.write(.snapshot(last.position, history.outline))
+            var frames = try reader.open(last)
+            while let frame = try frames.next() { try chunks.write(.frame(bytes: frame.count), frame) }
+        }
+        try reader.forEachJoinedRecord(from: start, to: end.index) {
+            try chunks.write(.record(start: $0.start, end: $0.end, bytes: $0.bytes.count), $0.bytes)
+        }
+        try chunks.write(.end(end))
+        try chunks.finish()
+    }
+}
+
+extension LogSession {
+    /// Writes the history that another member sends into this log. It blocks.
+    func receive(_ incoming: IncomingState) throws {
+        var chunks = StateChunkReader(incoming)
+        defer { chunks.finish() }
+        var part: LogTransfer = try chunks.read { try $0.read() }
+        var snapshotBytes = 0
+        switch part {
+        case .snapshot(let position, let outline):
+            let file = try log.node.store.makeSnapshot(at: position)
+            part = try chunks.read { try $0.read() }
+            while case .frame(let count) = part {
+                try file.append(chunks.readBytes(count))
+                part = try chunks.read { try $0.read() }
+            }
+            try file.finish()
+            snapshotBytes = file.snapshot.bytes
+            try wait { history in
+                // Entries behind the snapshot may have run, and are missing until the rest has come.
+                if history.end.index > position.index { history.isDamaged = true }
+                history.replace(with: file.snapshot, of: outline)
+            }
+        case .record(let position, _, _), .end(let position):
+            try wait { if position.index <= $0.end.index { $0.truncate(to: position) } }
+        case .frame: break
+        }
+        let start = log.reader.history.end
+        var (end, queued) = (start, 0)
+        while case .record(end, let next, let count) = part {
+            append(LogRecord(start: end, end: next, bytes: try chunks.readBytes(count)))
+            if (queued + count) >> 22 > queued >> 22 { try wait() }
+            (end, queued, part) = (next, queued + count, try chunks.read { try $0.read() })
+        }
+        guard case .end(end) = part else {
+            throw WireError.malformed(offset: 0, reason: "a part of a log is out of place")
+        }
+        log.node.logger.info(
+            "a log has caught up",
+            metadata: [
+                "group": "\(log.group)", "entries": "\(end.index - start.index)", "snapshot-bytes": "\(snapshotBytes)",
+            ])
+    }
+}
+
+extension StateChunkWriter {
+    fileprivate mutating func write(_ part: LogTransfer, _ bytes: [UInt8] = []) throws {
+        try write { try $0.write(part) }
+        try bytes.withUnsafeBytes { try write(bytes: $0) }
+    }
+}

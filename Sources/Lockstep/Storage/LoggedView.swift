@@ -1,0 +1,62 @@
+import LockstepFabric
+
+/// The beginning of a view, as the log of a group has it: all that an update can learn of its members.
+package struct LoggedView: Sendable, Codable {
+    package let term: UInt64
+    package let number: UInt64
+    package let level: Int
+    package let members: [Member]
+    /// The incarnations that have left or died. Any other that is gone counts as silent.
+    let left: [UInt64]
+    let failed: [UInt64]
+
+    package struct Member: Sendable, Codable {
+        package let name: String
+        package let incarnation: UInt64
+        package let isReplica: Bool
+        let processID: Int32
+        let role: NodeRole
+        let labels: NodeLabels
+    }
+
+    init(_ view: View, _ replicas: [View.Member], level: Int, term: UInt64) {
+        (self.term, number, self.level) = (term, view.number, level)
+        members = view.members.map {
+            Member(
+                name: $0.name, incarnation: $0.incarnation, isReplica: replicas.contains($0), processID: $0.processID,
+                role: $0.role, labels: $0.labels)
+        }
+        (left, failed) = (view.change?.left.map(\.incarnation) ?? [], view.change?.failed.map(\.incarnation) ?? [])
+    }
+
+    private var allMembers: [View.Member] {
+        members.enumerated().map { rank, member in
+            var traits = NodeTraits(member.role, member.labels)
+            traits.host = .unshared
+            return View.Member(
+                name: member.name, rank: rank, incarnation: member.incarnation, processID: member.processID,
+                traits: traits,
+                regionSize: 0, peer: Peer(rank))
+        }
+    }
+
+    /// The replicas, in the order in which entries count their senders.
+    package var replicas: [View.Member] { allMembers.filter { members[$0.rank].isReplica } }
+
+    /// Returns the view as an incarnation sees it; as its first member does if that incarnation was not in it.
+    func view(of incarnation: UInt64, change: View.Change? = nil) -> View {
+        View(
+            number: number, members: allMembers, rank: members.firstIndex { $0.incarnation == incarnation } ?? 0,
+            change: change)
+    }
+
+    /// Returns the change from the group's view before, which may have been one of an earlier cluster.
+    func change(from former: LoggedView, at time: Timestamp) -> GroupView? {
+        let gone = former.replicas.filter { replica in !members.contains { $0.incarnation == replica.incarnation } }
+        let change = View.Change(
+            time: time, joined: [], left: gone.filter { left.contains($0.incarnation) },
+            failed: gone.filter { failed.contains($0.incarnation) },
+            silent: gone.filter { !(left + failed).contains($0.incarnation) })
+        return GroupView(view(of: 0, change: change), replicas, former: Set(former.replicas.map(\.incarnation)))
+    }
+}

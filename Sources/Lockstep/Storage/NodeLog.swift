@@ -1,0 +1,272 @@
+import DequeModule
+import LockstepFabric
+import LockstepLog
+import LockstepProtocol
+import Logging
+import Synchronization
+
+/// The data directory of a running node. One thread writes all that its groups have queued meanwhile, in one batch (group commit).
+final class NodeLog: Sendable {
+    let store: LogStore
+    let configuration: NodeConfiguration
+    let rules: Rules
+    let logger: Logger
+    /// The time by which the leases have ended that the directory's former process has granted.
+    let formerLeasesEnd: Int64
+    /// The bytes written since the start, with padding.
+    let bytesWritten = Atomic<Int>(0)
+    private let state = Mutex(State())
+    private let sleeper = Sleeper()
+    private let closed = PendingReply(onCancel: .waitsOn)
+
+    private static let batchBytesMax = 1 << 20
+
+    typealias Completion = @Sendable (_ failure: LockstepError?) -> Void
+
+    private enum Work {
+        case append(LogRecord, LogSession)
+        case change(LogStore.Change?, LogSession?, Completion)
+    }
+
+    private struct State {
+        var queue: Deque<Work> = []
+        var groups: [GroupID: GroupLog] = [:]
+        /// The reason why no more work is taken.
+        var ending: LockstepError?
+        var onFailure: (@Sendable (LockstepError) -> Void)?
+        /// Watches the disk; nil until the writing thread has started.
+        var watch: Task<Void, any Error>?
+        var isAsleep = false
+        var isFillingSpare = false
+        /// The number of times that the thread has taken work.
+        var turns = 0
+        /// The threads that may still create files. The directory stays locked until all have ended.
+        var threads = 0
+    }
+
+    private init(_ store: LogStore, _ configuration: NodeConfiguration, _ rules: Rules, _ logger: Logger) {
+        (self.store, self.configuration, self.rules, self.logger) = (store, configuration, rules, logger)
+        formerLeasesEnd = configuration.failureTimeout.deadline
+    }
+
+    /// Locks and reads a node's directory. No thread stays, and nothing is written, until a durable group is hosted.
+    static func open(
+        _ disk: any Disk, for configuration: NodeConfiguration, segmentBytes: Int = LogStore.usualSegmentBytes,
+        rules: Rules = .all, logger: Logger
+    ) async throws -> NodeLog {
+        let empty = Manifest(
+            owner: LogOwner(cluster: configuration.cluster, node: configuration.name), identity: randomNumber())
+        // A process that is ending may have the lock, or a member that leaves a vote here.
+        let patience = Duration.seconds(2).deadline
+        while true {
+            do {
+                let store = try await read(within: configuration.joinTimeout) {
+                    try LogStore.open(disk, .create(empty), segmentBytes: segmentBytes)
+                }
+                return NodeLog(store, configuration, rules, logger)
+            } catch let error as LockstepError where error.cause as? LogError == .locked(disk.path) && now() < patience
+            {
+                try await sleep(for: .milliseconds(10))
+            }
+        }
+    }
+
+    /// Runs blocking work on a thread of its own.
+    static func read<Value: Sendable>(within timeout: Duration, _ body: @escaping @Sendable () throws -> Value)
+        async throws -> Value
+    {
+        let reply = PendingReply(onCancel: .ends)
+        return try await reply.value(
+            within: timeout, or: "The data directory did not answer within \(timeout). Check its disk, or wait longer."
+        ) {
+            BlockingThread.run(named: "lockstep-disk") {
+                do { reply.succeed(try body()) } catch { reply.fail(LockstepError(storage: error)) }
+            }
+        }
+    }
+
+    /// The identity of the directory.
+    var identity: UInt64 { store.manifest.identity }
+
+    /// The logs of the hosted groups.
+    subscript(group: GroupID) -> GroupLog? {
+        get { state.withLock { $0.groups[group] } }
+        set { state.withLock { if $0.ending == nil { $0.groups[group] = newValue } } }
+    }
+
+    // MARK: - Queueing
+
+    /// Starts the writing thread unless it runs.
+    func start() throws(LockstepError) {
+        let isFirst = state.withLock { state in
+            guard state.watch == nil, state.ending == nil else { return false }
+            state.watch = Task { try await watch() }
+            return true
+        }
+        if isFirst { run(named: "lockstep-log") { try self.write() } }
+        if let ending = state.withLock(\.ending) { throw ending }
+    }
+
+    /// Queues a record. The session is told when it is durable.
+    func append(_ record: LogRecord, in session: LogSession) { _ = add(.append(record, session)) }
+
+    /// Queues a change behind all earlier work. It is dropped if its session has ended by then.
+    func apply(_ change: LogStore.Change?, in session: LogSession? = nil, then done: @escaping Completion = { _ in }) {
+        if let ending = add(.change(change, session, done)) { done(ending) }
+    }
+
+    /// Blocks until a change and all earlier work are durable.
+    func wait(for change: LogStore.Change? = nil, in session: LogSession? = nil) throws {
+        try BlockingThread.wait { done in apply(change, in: session, then: done) }
+    }
+
+    private func add(_ work: Work) -> LockstepError? {
+        let (ending, mustWake) = state.withLock { state in
+            if state.ending == nil { state.queue.append(work) }
+            return (state.ending, exchange(&state.isAsleep, with: false))
+        }
+        if mustWake { sleeper.wake() }
+        return ending
+    }
+
+    // MARK: - Threads
+
+    /// Runs work that creates files on a thread of its own. An error ends the node.
+    func run(named name: String, _ body: @escaping @Sendable () throws -> Void) {
+        do {
+            try BlockingThread.start(named: name) { [self] in
+                do { try keepingLocked(body) } catch { fail(LockstepError(storage: error)) }
+            }
+        } catch {
+            fail(LockstepError(.unsupportedHost, error.description, cause: error))
+        }
+    }
+
+    /// Keeps the directory locked while `body` runs. Throws if the log has ended.
+    func keepingLocked(_ body: () throws -> Void) throws {
+        try state.withLock { state in
+            if let ending = state.ending { throw ending }
+            state.threads += 1
+        }
+        defer {
+            state.withLock { state in
+                state.threads -= 1
+                unlockIfDone(state)
+            }
+        }
+        try body()
+    }
+
+    private func unlockIfDone(_ state: borrowing State) {
+        guard state.ending != nil, state.threads == 0 else { return }
+        store.close()
+        closed.succeed(())
+    }
+
+    private func write() throws {
+        while case let wakes = sleeper.wakes, let work = takeWork() {
+            switch work.first {
+            case nil: sleeper.sleep(since: wakes)
+            case .append: try append(work)
+            case .change: try apply(work)
+            }
+        }
+    }
+
+    /// Takes the next records, or the next changes; nil when the log has ended.
+    private func takeWork() -> [Work]? {
+        state.withLock { state in
+            var (work, bytes) = ([Work](), 0)
+            while case .change? = state.queue.first { work.append(state.queue.removeFirst()) }
+            if work.isEmpty {
+                while bytes < Self.batchBytesMax, case .append(let record, _)? = state.queue.first {
+                    bytes += record.bytes.count
+                    work.append(state.queue.removeFirst())
+                }
+            }
+            (state.isAsleep, state.turns) = (work.isEmpty, state.turns + 1)
+            return state.ending == nil ? work : nil
+        }
+    }
+
+    private func append(_ work: [Work]) throws {
+        var records: [(session: LogSession, record: LogRecord)] = []
+        for case .append(let record, let session) in work where !session.hasEnded { records.append((session, record)) }
+        guard !records.isEmpty else { return }
+        try store.append(records.map { ($0.log.group.name, $1) })
+        for (session, record) in records.reversed() { session.notePersisted(record.end.index) }
+        bytesWritten.add(
+            max(store.disk.blockBytes, records.reduce(0) { $0 + $1.record.bytes.count }), ordering: .relaxed)
+        guard store.needsSpare, !state.withLock({ exchange(&$0.isFillingSpare, with: true) }) else { return }
+        run(named: "lockstep-disk") { [self] in
+            try store.makeSpare()
+            state.withLock { $0.isFillingSpare = false }
+        }
+    }
+
+    private func apply(_ work: [Work]) throws {
+        var changes: [LogStore.Change] = []
+        for case .change(let change?, let session, _) in work where session?.hasEnded != true { changes.append(change) }
+        var failure: LockstepError?
+        do { if !changes.isEmpty { try store.apply(changes) } } catch { failure = LockstepError(error) }
+        if let failure { fail(failure) }
+        for case .change(_, _, let done) in work { done(failure) }
+    }
+
+    /// Finds a write that hangs, and groups whose snapshot is due though they rest. It counts looks and not time, so a pause of the
+    /// whole process is no fault of its disk.
+    private func watch() async throws {
+        var (lastTurn, looks) = (0, 0)
+        while true {
+            try await sleep(for: configuration.diskTimeout / 4)
+            let (turn, isAsleep, groups) = state.withLock { ($0.turns, $0.isAsleep, $0.groups) }
+            let sessions = groups.sorted { $0.key.name < $1.key.name }.compactMap(\.value.session)
+            for session in sessions where session.log.isSnapshotDue(at: session.persisted) { session.wake() }
+            (lastTurn, looks) = (turn, turn == lastTurn && !isAsleep ? looks + 1 : 0)
+            guard looks >= 4, sessions.contains(where: \.isBehind) else { continue }
+            fail(
+                LockstepError(
+                    .storageFailed,
+                    """
+                    A write to "\(store.disk.path)" has not ended within `diskTimeout` (\(configuration.diskTimeout)), while the disks of \
+                    other members answer. Check the disk, and start the node again.
+                    """))
+        }
+    }
+
+    // MARK: - The end
+
+    /// Sets the closure that takes the node out of its cluster.
+    func onFailure(_ body: @escaping @Sendable (LockstepError) -> Void) { state.withLock { $0.onFailure = body } }
+
+    /// Writes nothing more, and lets the node leave: the contents of a file are unknown after a failed write.
+    func fail(_ error: LockstepError) { end(because: error)?(error) }
+
+    /// Takes no more work. Returns the closure of ``onFailure(_:)`` the first time.
+    @discardableResult
+    func end(because error: LockstepError) -> (@Sendable (LockstepError) -> Void)? {
+        let former = state.withLock { state in
+            let former = state
+            (state.ending, state.queue, state.groups, state.onFailure) = (state.ending ?? error, [], [:], nil)
+            unlockIfDone(state)
+            return former
+        }
+        former.watch?.cancel()
+        sleeper.wake()
+        for group in former.groups.values { group.endSession() }
+        for case .change(_, _, let done) in former.queue { done(error) }
+        return former.onFailure
+    }
+
+    /// Writes the queued work and unlocks the directory, unless the disk hangs.
+    func close() async {
+        try? await closed.value(as: Void.self, within: configuration.diskTimeout, or: "") {
+            if state.withLock(\.watch) == nil {
+                end(because: .hasLeft)
+            } else {
+                apply(nil) { _ in self.end(because: .hasLeft) }
+            }
+        }
+        end(because: .hasLeft)
+    }
+}

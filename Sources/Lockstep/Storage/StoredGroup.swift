@@ -1,0 +1,97 @@
+import LockstepLog
+
+/// The replicas whose disks an entry must reach before it runs, from one view on.
+package struct HolderSet: Sendable, Hashable, Codable {
+    package struct ID: Sendable, Hashable, Codable, Comparable {
+        package let term: UInt64
+        package let view: UInt64
+
+        package static func < (one: ID, other: ID) -> Bool { (one.term, one.view) < (other.term, other.view) }
+    }
+
+    package let id: ID
+    /// The names of the nodes, by the identities of their data directories.
+    package let holders: [UInt64: String]
+
+    package var majority: Int { holders.count / 2 + 1 }
+
+    /// Returns the number of holders among some directories.
+    func count(among directories: Set<UInt64>) -> Int { holders.keys.count(where: directories.contains) }
+}
+
+/// The promises that a data directory has given for a group. `docs/recovery.md` has the rules.
+package struct Vote: Sendable, Hashable, Codable {
+    /// The term in which the group was created; 0 before that. Logs of different origins have nothing in common.
+    package var origin: UInt64 = 0
+    /// The directory takes part in no earlier term.
+    package var term: UInt64 = 0
+    /// The last holder set that is known to be established, and those proposed since.
+    package var sets: [HolderSet] = []
+    /// The group's level, which never falls.
+    package var level = 1
+
+    /// Takes over the newer parts of another vote.
+    mutating func merge(_ other: Vote) {
+        (origin, term, level) = (origin == 0 ? other.origin : origin, max(term, other.term), max(level, other.level))
+        guard let theirs = other.sets.last?.id else { return }
+        if sets.last.map({ $0.id < theirs || $0.id == theirs && sets.count > other.sets.count }) ?? true {
+            sets = other.sets
+        }
+    }
+}
+
+/// The metadata that a data directory keeps with a group's history.
+package struct StoredGroup: Sendable, Hashable, Codable {
+    package var vote = Vote()
+    /// The actor that hosted the group last.
+    package var schema: ActorSchema?
+    /// True if an operator lets the next recovery go on without the missing holders.
+    package var acceptsLoss = false
+}
+
+extension GroupHistory {
+    package var stored: StoredGroup {
+        get { (try? WireReader.value(in: metadata)) ?? StoredGroup() }
+        set { metadata = WireWriter.bytes(ofPlain: newValue) }
+    }
+}
+
+extension LogStore {
+    package static let usualSegmentBytes = 8 << 20
+
+    /// Opens a data directory, and changes nothing in it.
+    package static func open(_ disk: any Disk, _ access: Access, segmentBytes: Int = usualSegmentBytes) throws(LogError)
+        -> LogStore
+    {
+        let coding = ManifestCoding(
+            encode: { WireWriter.bytes(ofPlain: $0) }, decode: { try? WireReader.value(in: $0) })
+        return try LogStore(disk, access, coding: coding, segmentBytes: segmentBytes)
+    }
+}
+
+extension WireWriter {
+    /// Encodes a value of Lockstep's own that consists of numbers and strings.
+    static func bytes(ofPlain value: some Encodable) -> [UInt8] {
+        guard let bytes = try? bytes(of: value) else { preconditionFailure("a plain value must have an encoding") }
+        return bytes
+    }
+}
+
+extension LockstepError {
+    package init(_ error: LogError) {
+        let code: Code =
+            switch error {
+            case .failed, .damaged: .storageFailed
+            case .locked, .otherOwner, .empty: .invalidConfiguration
+            case .newerFormat: .incompatible
+            }
+        self.init(code, error.description, cause: error)
+    }
+
+    /// Wraps any error from work on a data directory.
+    package init(storage error: any Error) {
+        self =
+            error as? LockstepError ?? (error as? LogError).map(Self.init)
+            ?? Self(.storageFailed, "\(error)", cause: error)
+    }
+}

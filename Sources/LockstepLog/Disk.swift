@@ -1,0 +1,57 @@
+/// The files of one data directory, real or simulated. Every method may block.
+package protocol Disk: Sendable {
+    /// The absolute path of the directory.
+    var path: String { get }
+
+    /// The unit of writing, in bytes: a crash damages no block but those that were being written.
+    var blockBytes: Int { get }
+
+    /// Creates the directory if it is missing, and keeps other writers out until the result is released.
+    ///
+    /// - Throws: ``LogError/locked(_:)`` if another writer has it.
+    func lock() throws(LogError) -> any Sendable
+
+    /// Returns the names of the files.
+    func list() throws(LogError) -> [String]
+
+    /// Opens a file. A missing one is created for writing, and is ``LogError/damaged(_:_:)`` for reading.
+    ///
+    /// - Parameter isDirect: True if all accesses are whole blocks of a ``BlockBuffer``, and so may pass by the cache.
+    func open(_ name: String, forWriting: Bool, isDirect: Bool) throws(LogError) -> any DiskFile
+
+    func remove(_ name: String) throws(LogError)
+
+    /// Makes the names of the files durable.
+    func sync() throws(LogError)
+
+    /// Returns another directory of the same host.
+    func directory(at path: String) -> any Disk
+}
+
+/// An open file, which is closed when it is released.
+package protocol DiskFile: Sendable {
+    func size() throws(LogError) -> Int
+
+    /// Reads some bytes, and returns their number: 0 only at the end of the file.
+    func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogError) -> Int
+
+    func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(LogError)
+
+    /// Makes the contents durable. After a failure they are unknown, whatever a later call reports.
+    func sync() throws(LogError)
+}
+
+extension DiskFile {
+    /// Reads a range of the file into a buffer, as far as the file goes.
+    func read(_ range: Range<Int>, into buffer: BlockBuffer) throws(LogError) {
+        let count = try min(range.upperBound, size()) - range.lowerBound
+        buffer.removeAll()
+        while buffer.count < count {
+            // A direct read asks for whole blocks, also of a file that was cut in the middle of one.
+            let room = buffer.room(for: min(range.count, count.roundedUp(to: BlockBuffer.alignment)) - buffer.count)
+            let read = try read(into: room, at: range.lowerBound + buffer.count)
+            guard read > 0 else { return }
+            buffer.count += read
+        }
+    }
+}

@@ -1,0 +1,101 @@
+/// The snapshots and entries that a data directory holds of one group. The entries have no gap from the first snapshot on.
+package struct GroupHistory: Sendable, Hashable, Codable {
+    /// The group's number in the batches of this directory.
+    let number: UInt64
+    /// The snapshots, oldest first.
+    package private(set) var snapshots: [Snapshot] = []
+    package private(set) var extents: [Extent] = []
+    package private(set) var outline = LogOutline()
+    /// True if entries may be missing that were durable.
+    package var isDamaged = false
+    /// Bytes that the node keeps with the group.
+    package var metadata: [UInt8] = []
+
+    /// The batches of a segment that hold consecutive entries of the group.
+    package struct Extent: Sendable, Hashable, Codable {
+        package let segment: Segment
+        package fileprivate(set) var bytes: Range<Int>
+        /// The index behind the last entry that counts.
+        package fileprivate(set) var end: UInt64
+        /// True if void entries may follow, so that later ones need an extent of their own.
+        fileprivate var isClosed = false
+    }
+
+    init(number: UInt64) { self.number = number }
+
+    package var end: LogPosition { outline.end }
+
+    /// The names of the files that the history needs.
+    package var files: [String] { snapshots.map(\.file) + extents.map(\.segment.file) }
+
+    /// Returns the bytes of a snapshot and of all that follows it. Batches count whole, with the records of other groups.
+    package func bytes(from snapshot: Snapshot) -> Int {
+        snapshots.drop { $0 != snapshot }.reduce(0) { $0 + $1.bytes }
+            + extents.drop { $0.end <= snapshot.position.index }.reduce(0) { $0 + $1.bytes.count }
+    }
+
+    /// Notes a record that a batch has made durable.
+    mutating func append(_ record: LogRecord, in segment: Segment, at bytes: Range<Int>) {
+        if record.end.term != end.term { outline.terms.append(.init(number: record.end.term, start: end.index)) }
+        outline.end = record.end
+        let open = extents.last.flatMap {
+            $0.segment.number == segment.number && !$0.isClosed ? extents.popLast() : nil
+        }
+        extents.append(
+            Extent(segment: segment, bytes: (open?.bytes ?? bytes).lowerBound..<bytes.upperBound, end: end.index))
+    }
+
+    /// Adds a snapshot in place of any at the same or a later position.
+    package mutating func add(_ snapshot: Snapshot) {
+        snapshots = snapshots.filter { $0.position.index < snapshot.position.index } + [snapshot]
+    }
+
+    /// Forgets a snapshot that cannot be read.
+    mutating func removeLastSnapshot() { snapshots.removeLast() }
+
+    /// Forgets all before a snapshot.
+    package mutating func removeAll(before snapshot: Snapshot) {
+        snapshots.removeAll { $0.position.index < snapshot.position.index }
+        extents.removeAll { $0.end <= snapshot.position.index }
+    }
+
+    /// Makes all behind a position void.
+    package mutating func truncate(to position: LogPosition) {
+        snapshots.removeAll { $0.position.index > position.index }
+        outline.truncate(to: position)
+        guard let last = extents.firstIndex(where: { $0.end >= position.index }) else { return }
+        extents.removeSubrange((last + 1)...)
+        (extents[last].end, extents[last].isClosed) = (position.index, true)
+    }
+
+    /// Begins anew with a snapshot of another log.
+    package mutating func replace(with snapshot: Snapshot, of other: LogOutline) {
+        (snapshots, extents, outline) = ([snapshot], [], other)
+        outline.truncate(to: snapshot.position)
+    }
+}
+
+/// The terms of a log and its end: enough to find the entries that two logs share.
+package struct LogOutline: Sendable, Hashable, Codable {
+    fileprivate struct Term: Sendable, Hashable, Codable {
+        let number: UInt64
+        let start: UInt64
+    }
+
+    /// The last 256 terms, so that an outline fits into a message.
+    fileprivate var terms: [Term] = [] { didSet { terms = terms.suffix(256) } }
+    package fileprivate(set) var end = LogPosition()
+
+    fileprivate mutating func truncate(to position: LogPosition) {
+        terms.removeAll { $0.start >= position.index }
+        end = position
+    }
+
+    /// Returns the number of entries that both logs begin with. A term has one order of entries.
+    package func commonPrefix(with other: LogOutline) -> UInt64 {
+        guard let shared = terms.last(where: other.terms.contains) else { return 0 }
+        return min(end(of: shared), other.end(of: shared))
+    }
+
+    private func end(of term: Term) -> UInt64 { terms.first { $0.number > term.number }?.start ?? end.index }
+}

@@ -1,0 +1,92 @@
+/// Reads a group's history as it was at one moment, on any thread. Its store reuses none of the files meanwhile.
+package struct HistoryReader: Sendable {
+    package var history: GroupHistory
+    let disk: any Disk
+    let pin: LogStore.Pin
+
+    package func open(_ snapshot: Snapshot) throws(LogError) -> SnapshotReader {
+        try SnapshotReader(snapshot, on: disk)
+    }
+
+    /// Visits the records between two indices, in order.
+    ///
+    /// - Throws: ``LogError`` behind the last record that can be read, or the error of `body`.
+    package func forEachRecord(from first: UInt64, to last: UInt64 = .max, _ body: (LogRecord) throws -> Void) throws {
+        let buffer = BlockBuffer()
+        var next = first
+        var chain = history.snapshots.last { $0.position.index == first }?.position.chain
+        for extent in history.extents where next < min(extent.end, last) {
+            var scanner = try Segment.Scanner(extent.segment, extent.bytes, on: disk, into: buffer)
+            let (end, path) = (min(extent.end, last), "\(disk.path)/\(extent.segment.file)")
+            while next < end {
+                guard let items = scanner.next(of: history.number) else {
+                    throw LogError.damaged(path, "the batch at byte \(scanner.offset) fails its checksum")
+                }
+                for (_, whole) in items where next < min(whole.end.index, end) {
+                    let record = whole.clamped(from: next, to: end)
+                    guard record.start.index == next, chain ?? record.start.chain == record.start.chain,
+                        record.isChained
+                    else {
+                        throw LogError.damaged(path, "the chain of entries breaks at index \(next)")
+                    }
+                    try body(record)
+                    (next, chain) = (record.end.index, record.end.chain)
+                }
+            }
+        }
+        withExtendedLifetime(pin) {}
+    }
+
+    /// Visits the same entries as ``forEachRecord(from:to:_:)``, with small records joined.
+    package func forEachJoinedRecord(from first: UInt64, to last: UInt64 = .max, _ body: (LogRecord) throws -> Void)
+        throws
+    {
+        var joined: LogRecord?
+        try forEachRecord(from: first, to: last) { record in
+            guard joined?.join(record) != true else { return }
+            try joined.map(body)
+            joined = record
+        }
+        try joined.map(body)
+    }
+
+    /// Reads all that a replica would load, and shortens ``history`` to the part that is intact. No file changes.
+    ///
+    /// - Parameter body: Receives the records behind the last intact snapshot.
+    /// - Returns: The damage that was found.
+    package mutating func verify(_ body: (LogRecord) throws -> Void = { _ in }) throws -> [LogError] {
+        var damage: [LogError] = []
+        func isIntact(_ read: () throws -> Void) throws -> Bool {
+            do {
+                try read()
+                return true
+            } catch LogError.damaged(let path, let reason) {
+                damage.append(.damaged(path, reason))
+                return false
+            }
+        }
+        while let snapshot = history.snapshots.last, try !isIntact({ try verify(snapshot) }) {
+            history.removeLastSnapshot()
+        }
+        var end = history.snapshots.last?.position ?? LogPosition()
+        if !history.snapshots.isEmpty {
+            _ = try isIntact {
+                try forEachRecord(from: end.index) { record in
+                    try body(record)
+                    end = record.end
+                }
+            }
+        }
+        if end != history.end {
+            history.truncate(to: end)
+            history.isDamaged = true
+        }
+        return damage
+    }
+
+    /// Reads all frames of a snapshot.
+    package func verify(_ snapshot: Snapshot) throws(LogError) {
+        var reader = try open(snapshot)
+        while try reader.next() != nil {}
+    }
+}

@@ -1,0 +1,109 @@
+import CLockstep
+import Glibc
+
+/// A directory of this host.
+package struct LocalDisk: Disk {
+    package let path: String
+    package var blockBytes: Int { BlockBuffer.alignment }
+
+    /// - Parameter path: Absolute, or relative to the present working directory.
+    package init(_ path: String) {
+        let working = getcwd(nil, 0)
+        defer { free(working) }
+        self.path = path.hasPrefix("/") ? path : "\(working.map { String(cString: $0) } ?? ".")/\(path)"
+    }
+
+    package func lock() throws(LogError) -> any Sendable {
+        try create()
+        let directory = try LocalFile(path, O_RDONLY | O_DIRECTORY)
+        guard flock(directory.descriptor, LOCK_EX | LOCK_NB) == 0 else {
+            throw errno == EWOULDBLOCK ? .locked(path) : .failed("lock", path, errno: errno)
+        }
+        try attempt("write to", path) { access(path, W_OK) }
+        return directory
+    }
+
+    private func create() throws(LogError) {
+        guard access(path, F_OK) != 0, path != "/" else { return }
+        let parent = LocalDisk("/" + path.split(separator: "/").dropLast().joined(separator: "/"))
+        try parent.create()
+        guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw .failed("create", path, errno: errno) }
+        try parent.sync()
+    }
+
+    package func list() throws(LogError) -> [String] {
+        guard let directory = opendir(path) else { throw .failed("list", path, errno: errno) }
+        defer { closedir(directory) }
+        var names: [String] = []
+        while let name = readdir(directory)?.pointer(to: \.d_name) {
+            names.append(String(cString: UnsafeRawPointer(name).assumingMemoryBound(to: CChar.self)))
+        }
+        return names.filter { $0 != "." && $0 != ".." }.sorted()
+    }
+
+    package func open(_ name: String, forWriting: Bool, isDirect: Bool) throws(LogError) -> any DiskFile {
+        let file = try LocalFile("\(path)/\(name)", forWriting ? O_RDWR | O_CREAT : O_RDONLY)
+        if !isDirect || lockstep_bypass_cache(file.descriptor) != 0, !forWriting {
+            // After a failed sync the cache holds bytes that the disk lacks.
+            posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_DONTNEED)
+        }
+        return file
+    }
+
+    package func remove(_ name: String) throws(LogError) {
+        try attempt("remove", "\(path)/\(name)") { unlink("\(path)/\(name)") }
+    }
+
+    package func sync() throws(LogError) {
+        let directory = try LocalFile(path, O_RDONLY | O_DIRECTORY)
+        defer { withExtendedLifetime(directory) {} }
+        try attempt("sync", path) { fsync(directory.descriptor) }
+    }
+
+    package func directory(at path: String) -> any Disk { LocalDisk(path) }
+}
+
+private final class LocalFile: DiskFile {
+    let path: String
+    let descriptor: Int32
+
+    init(_ path: String, _ flags: Int32) throws(LogError) {
+        let descriptor = open(path, flags | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else {
+            throw errno == ENOENT && flags == O_RDONLY
+                ? .damaged(path, "it is missing") : .failed("open", path, errno: errno)
+        }
+        (self.path, self.descriptor) = (path, descriptor)
+    }
+
+    deinit { close(descriptor) }
+
+    func size() throws(LogError) -> Int { try attempt("read", path) { lseek(descriptor, 0, SEEK_END) } }
+
+    func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) throws(LogError) -> Int {
+        try attempt("read", path) { pread(descriptor, bytes.baseAddress, bytes.count, offset) }
+    }
+
+    func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(LogError) {
+        var done = 0
+        while let start = bytes.baseAddress, done < bytes.count {
+            done += try attempt("write to", path) {
+                pwrite(descriptor, start + done, bytes.count - done, offset + done)
+            }
+        }
+    }
+
+    func sync() throws(LogError) { try attempt("sync", path) { fdatasync(descriptor) } }
+}
+
+/// Makes a system call, again if a signal interrupts it.
+@discardableResult
+private func attempt<Value: SignedInteger>(_ action: String, _ path: String, _ call: () -> Value) throws(LogError)
+    -> Value
+{
+    while true {
+        let value = call()
+        if value >= 0 { return value }
+        guard errno == EINTR else { throw .failed(action, path, errno: errno) }
+    }
+}

@@ -1,0 +1,38 @@
+import Glibc
+
+/// The reason why a data directory cannot be read or written.
+package enum LogError: Error, Equatable, CustomStringConvertible {
+    case failed(_ action: String, _ path: String, errno: Int32)
+    case damaged(_ path: String, _ reason: String)
+    case locked(_ path: String)
+    case newerFormat(_ path: String, format: UInt64)
+    case otherOwner(_ path: String, LogOwner)
+    case empty(_ path: String)
+
+    package var description: String {
+        switch self {
+        case .failed(let action, let path, let errno):
+            let mend =
+                switch errno {
+                case ENOSPC, EDQUOT: "Make room on that disk, and start again."
+                case EIO: "Check the disk, or replace it and start with an empty directory."
+                default: "Name a directory that this user may read and write."
+                }
+            return "This process cannot \(action) \"\(path)\": \(String(cString: strerror(errno))). \(mend)"
+        case .damaged(let path, let reason):
+            return "The file \"\(path)\" is damaged: \(reason)."
+        case .locked(let path):
+            return "Another node uses the data directory \"\(path)\". End it, or give each node a directory of its own."
+        case .newerFormat(let path, let format):
+            return
+                "The data directory \"\(path)\" has format \(format); this release reads up to \(Manifest.format). Run a newer release."
+        case .otherOwner(let path, let owner):
+            return """
+                The data directory "\(path)" belongs to the node "\(owner.node)" of the cluster "\(owner.cluster)". Start that \
+                node with it, or name another directory.
+                """
+        case .empty(let path):
+            return "There is no log in \"\(path)\". Name the `dataDirectory` of a node."
+        }
+    }
+}

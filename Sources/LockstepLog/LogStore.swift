@@ -1,0 +1,235 @@
+import Synchronization
+
+/// A data directory: one log for all durable groups of a node, and their snapshots.
+///
+/// The store has no thread. Its methods block, and return when their changes are durable. After one has thrown, the store must
+/// not be written again. Readers never wait for a writer.
+package final class LogStore: Sendable {
+    package let disk: any Disk
+    package let segmentBytes: Int
+    /// The copies of the manifest that could not be read.
+    package let damagedManifests: [String]
+    private let state: Mutex<State>
+    /// Only one thread at a time calls the methods that write.
+    private nonisolated(unsafe) var writer: Writer?
+
+    private static let (segmentPrefix, snapshotPrefix) = ("segment-", "snapshot-")
+    private static let sparesMax = 16
+
+    private struct State {
+        var manifest: Manifest
+        /// The number of pins on each file.
+        var pins: [String: Int] = [:]
+        /// The segment files that are free for another use.
+        var spares: [String] = []
+        var lastFile: Int
+    }
+
+    private final class Writer {
+        let lock: any Sendable
+        var manifests: ManifestFiles
+        /// Nil until this process has begun a segment: nothing is written behind a batch that may be torn.
+        var tail: (any DiskFile)?
+        let buffer = BlockBuffer()
+
+        init(_ lock: any Sendable, _ manifests: ManifestFiles) { (self.lock, self.manifests) = (lock, manifests) }
+    }
+
+    package enum Access: Sendable {
+        /// Takes no lock. While a node writes, a reader may find damage that a second try does not.
+        case read
+        case write
+        /// Writes, and begins with this manifest if the directory has none. An existing one must have the same owner.
+        case create(Manifest)
+    }
+
+    /// Opens a directory, and changes nothing in it.
+    package init(_ disk: any Disk, _ access: Access, coding: ManifestCoding, segmentBytes: Int) throws(LogError) {
+        let lock: (any Sendable)? = if case .read = access { nil } else { try disk.lock() }
+        let files = try disk.list()
+        var manifests = ManifestFiles(on: disk, coding)
+        var manifest = try Self.choose(manifests.read(among: files), access, files, disk)
+        if lock != nil {
+            // A process that was killed may have left writes that can be read and are not durable.
+            for name in files where manifests.names.contains(name) || name == manifest.tail?.segment.file {
+                try disk.open(name, forWriting: true, isDirect: false).sync()
+            }
+            try disk.sync()
+        }
+        try manifest.readTail(on: disk)
+        (self.disk, self.segmentBytes, damagedManifests) = (disk, segmentBytes, manifests.damaged)
+        state = Mutex(
+            State(manifest: manifest, lastFile: manifest.files.union(files).compactMap(Self.number).max() ?? 0))
+        writer = lock.map { Writer($0, manifests) }
+    }
+
+    private static func choose(_ found: Manifest?, _ access: Access, _ files: [String], _ disk: any Disk)
+        throws(LogError) -> Manifest
+    {
+        guard let found else {
+            guard files.allSatisfy({ number(of: $0) == nil }) else {
+                throw .damaged(
+                    "\(disk.path)/manifest-a",
+                    "neither copy can be read. Move the directory away, and start with an empty one")
+            }
+            guard case .create(let empty) = access else { throw .empty(disk.path) }
+            return empty
+        }
+        if case .create(let empty) = access, empty.owner != found.owner { throw .otherOwner(disk.path, found.owner) }
+        return found
+    }
+
+    /// Returns the number in the name of a segment or a snapshot; nil for any other file.
+    private static func number(of file: String) -> Int? {
+        [segmentPrefix, snapshotPrefix].first(where: file.hasPrefix).flatMap { UInt32(file.dropFirst($0.count)) }.map(
+            Int.init)
+    }
+
+    // MARK: - From any thread
+
+    /// The durable contents.
+    package var manifest: Manifest { state.withLock { $0.manifest } }
+
+    /// Returns a reader of a group's history, which is empty if the directory has none.
+    package func reader(of group: String) -> HistoryReader {
+        state.withLock { state in
+            let history = state.manifest.groups[group] ?? GroupHistory(number: 0)
+            return HistoryReader(history: history, disk: disk, pin: Pin(history.files, self, &state.pins))
+        }
+    }
+
+    /// Begins the file of a snapshot. The manifest must have been written before.
+    package func makeSnapshot(at position: LogPosition) throws(LogError) -> SnapshotWriter {
+        try SnapshotWriter(pinNewFile(Self.snapshotPrefix), at: position, on: disk)
+    }
+
+    /// True if the next segment would have to be filled while commits wait.
+    package var needsSpare: Bool {
+        state.withLock { $0.spares.isEmpty && $0.manifest.tail?.offset ?? 0 > segmentBytes / 8 }
+    }
+
+    /// Fills a file for a later segment with zeros. Reserving its space would leave a second flush to each commit.
+    package func makeSpare() throws(LogError) {
+        let (pin, zeros) = (pinNewFile(Self.segmentPrefix), BlockBuffer())
+        let file = try disk.open(pin.files[0], forWriting: true, isDirect: true)
+        zeros.append(zeros: min(segmentBytes, 1 << 18))
+        for offset in stride(from: 0, to: segmentBytes, by: zeros.count) { try file.write(zeros.bytes, at: offset) }
+        try file.sync()
+        try disk.sync()
+        state.withLock { $0.spares += pin.files }
+        withExtendedLifetime((pin, zeros)) {}
+    }
+
+    private func pinNewFile(_ prefix: String) -> Pin {
+        state.withLock { state in
+            state.lastFile += 1
+            return Pin(["\(prefix)\(state.lastFile)"], self, &state.pins)
+        }
+    }
+
+    /// Keeps files from being reused or deleted until it is released.
+    final class Pin: Sendable {
+        let files: [String]
+        private let store: LogStore
+
+        fileprivate init(_ files: [String], _ store: LogStore, _ pins: inout [String: Int]) {
+            (self.files, self.store) = (files, store)
+            for file in files { pins[file, default: 0] += 1 }
+        }
+
+        deinit {
+            store.state.withLock { state in
+                for file in files { state.pins[file] = state.pins[file].flatMap { $0 > 1 ? $0 - 1 : nil } }
+            }
+        }
+    }
+
+    // MARK: - Writing
+
+    private var openWriter: Writer {
+        guard let writer else { preconditionFailure("a store must be open for writing") }
+        return writer
+    }
+
+    /// Appends records as one batch, with one write and one flush. Each must begin at the end of its group's history.
+    package func append(_ records: [(group: String, record: LogRecord)]) throws(LogError) {
+        let writer = openWriter
+        let items = state.withLock { state in
+            records.map { (group: state.manifest.groups[$0]?.number ?? 0, record: $1) }
+        }
+        let (file, tail) = try tail(withRoomFor: Segment.size(of: items))
+        tail.segment.encode(items, at: tail.offset, into: writer.buffer, blockBytes: disk.blockBytes)
+        try file.write(writer.buffer.bytes, at: tail.offset)
+        try file.sync()
+        let written = tail.offset..<tail.offset + writer.buffer.count
+        state.withLock { state in
+            for (group, record) in records {
+                precondition(
+                    state.manifest.groups[group]?.end == record.start, "a record must continue its group's history")
+                state.manifest.groups[group]?.append(record, in: tail.segment, at: written)
+            }
+            state.manifest.tail?.offset = written.upperBound
+        }
+    }
+
+    /// Returns the segment for the next batch. A batch that exceeds a whole segment lets its file grow.
+    private func tail(withRoomFor size: Int) throws(LogError) -> (any DiskFile, Manifest.Tail) {
+        var manifest = manifest
+        if let file = openWriter.tail, let tail = manifest.tail, tail.offset + size <= tail.size { return (file, tail) }
+        if state.withLock({ $0.spares.isEmpty }) { try makeSpare() }
+        let name = state.withLock { $0.spares.removeLast() }
+        let segment = Segment(
+            file: name, number: (manifest.tail?.segment.number ?? 0) + 1, directory: manifest.identity)
+        let (file, tail) = (
+            try disk.open(name, forWriting: true, isDirect: true), Manifest.Tail(segment: segment, size: segmentBytes)
+        )
+        // The process that filled the file may have died before it was durable.
+        try file.sync()
+        manifest.tail = tail
+        try save(manifest)
+        openWriter.tail = file
+        return (file, tail)
+    }
+
+    /// A change to the history of a group, which is created if it is missing.
+    package typealias Change = (group: String, apply: @Sendable (inout GroupHistory) -> Void)
+
+    /// Applies changes, all or none, and frees the files that are no longer needed.
+    package func apply(_ changes: [Change]) throws(LogError) {
+        var manifest = manifest
+        for (group, apply) in changes {
+            let empty = GroupHistory(number: UInt64(manifest.groups.count + 1))
+            apply(&manifest.groups[group, default: empty])
+        }
+        try save(manifest)
+        try collect()
+    }
+
+    private func save(_ manifest: Manifest) throws(LogError) {
+        var manifest = manifest
+        // The scan of a former process's segment is final: another one would find repaired damage again.
+        if openWriter.tail == nil, manifest.tail?.segment == self.manifest.tail?.segment {
+            manifest.tail?.isSealed = true
+        }
+        try openWriter.manifests.write(manifest)
+        state.withLock { $0.manifest = manifest }
+    }
+
+    private func collect() throws(LogError) {
+        // Listed first: a file is pinned before it is created.
+        let files = try disk.list()
+        let needed = state.withLock { $0.manifest.files.union($0.pins.keys).union($0.spares) }
+        for name in files where Self.number(of: name) != nil && !needed.contains(name) {
+            if name.hasPrefix(Self.segmentPrefix), state.withLock({ $0.spares.count }) < Self.sparesMax,
+                try disk.open(name, forWriting: false, isDirect: true).size() == segmentBytes
+            {
+                state.withLock { $0.spares.append(name) }
+            } else {
+                try disk.remove(name)
+            }
+        }
+    }
+
+    /// Releases the directory for another writer.
+    package func close() { writer = nil }
+}

@@ -1,0 +1,133 @@
+/// The node to which a data directory belongs.
+package struct LogOwner: Sendable, Hashable, Codable {
+    package let cluster: String
+    package let node: String
+
+    package init(cluster: String, node: String) { (self.cluster, self.node) = (cluster, node) }
+}
+
+/// The table of contents of a data directory. Only the batches behind ``tail`` are newer.
+package struct Manifest: Sendable, Codable {
+    /// The version of the layout of all files.
+    package static let format: UInt64 = 1
+
+    package let owner: LogOwner
+    /// A random number: a directory that was lost and made anew is another one.
+    package let identity: UInt64
+    package internal(set) var groups: [String: GroupHistory] = [:]
+    /// The segment that is being written.
+    package internal(set) var tail: Tail?
+    /// The last segment in which batches were given up behind damage. It is kept for an operator.
+    package internal(set) var damagedFile: String?
+
+    package struct Tail: Sendable, Codable {
+        package let segment: Segment
+        /// The least size of the file, in bytes.
+        let size: Int
+        package internal(set) var offset = 0
+        /// True if no batch behind the offset counts.
+        var isSealed = false
+    }
+
+    /// Creates the manifest of an empty directory.
+    package init(owner: LogOwner, identity: UInt64) { (self.owner, self.identity) = (owner, identity) }
+
+    /// The names of the files that are in use.
+    package var files: Set<String> {
+        Set(groups.values.flatMap(\.files) + [tail?.segment.file, damagedFile].compactMap(\.self))
+    }
+
+    /// Adds the batches that were written since this manifest. A torn last batch ends the log; any other flaw is damage.
+    mutating func readTail(on disk: any Disk) throws(LogError) {
+        guard let tail, !tail.isSealed else { return }
+        do {
+            if try readBatches(of: tail, on: disk) { return }
+        } catch {
+            guard case .damaged = error else { throw error }
+        }
+        damagedFile = tail.segment.file
+        for name in groups.keys { groups[name]?.isDamaged = true }
+    }
+
+    /// Returns false if a durable batch is missing.
+    private mutating func readBatches(of tail: Tail, on disk: any Disk) throws(LogError) -> Bool {
+        let names = Dictionary(groups.map { ($1.number, $0) }) { first, _ in first }
+        var scanner = try Segment.Scanner(tail.segment, tail.offset..<Int.max, on: disk, into: BlockBuffer())
+        while case let start = scanner.offset, let items = scanner.next() {
+            for (group, record) in items {
+                guard let name = names[group], groups[name]?.end == record.start else { return false }
+                groups[name]?.append(record, in: tail.segment, at: start..<scanner.offset)
+            }
+            self.tail?.offset = scanner.offset
+        }
+        let size = try disk.open(tail.segment.file, forWriting: false, isDirect: true).size()
+        return !scanner.isVouchedFor && size >= tail.size
+    }
+}
+
+/// Turns a manifest into bytes and back. The encoding belongs to the module above this one.
+package struct ManifestCoding: Sendable {
+    let encode: @Sendable (Manifest) -> [UInt8]
+    let decode: @Sendable ([UInt8]) -> Manifest?
+
+    package init(encode: @escaping @Sendable (Manifest) -> [UInt8], decode: @escaping @Sendable ([UInt8]) -> Manifest?)
+    {
+        (self.encode, self.decode) = (encode, decode)
+    }
+}
+
+/// The two files that hold the manifest. Both are written each time, in turn: neither a crash nor damage to one loses a change
+/// that was reported as durable.
+struct ManifestFiles {
+    private static let headerSize = 32
+
+    private let disk: any Disk
+    private let coding: ManifestCoding
+    /// The copy that was read comes last, since the other may be torn.
+    private(set) var names = ["manifest-a", "manifest-b"]
+    private(set) var damaged: [String] = []
+    private var revision: UInt64 = 0
+    private var hasSyncedNames = false
+
+    init(on disk: any Disk, _ coding: ManifestCoding) { (self.disk, self.coding) = (disk, coding) }
+
+    /// Returns the newest intact copy; nil if there is none.
+    mutating func read(among files: [String]) throws(LogError) -> Manifest? {
+        var newest: Manifest?
+        for name in names {
+            guard files.contains(name), let copy = try read(name) else {
+                damaged.append(name)
+                continue
+            }
+            if copy.revision > revision {
+                (newest, revision, names) = (copy.manifest, copy.revision, names.filter { $0 != name } + [name])
+            }
+        }
+        return newest
+    }
+
+    private func read(_ name: String) throws(LogError) -> (manifest: Manifest, revision: UInt64)? {
+        let buffer = BlockBuffer()
+        try disk.open(name, forWriting: false, isDirect: false).read(0..<Int.max, into: buffer)
+        guard buffer.count >= Self.headerSize, case let size = Int(clamping: buffer[word: 8]),
+            (Self.headerSize...buffer.count).contains(size), buffer[word: 0] == buffer.checksum(of: 8..<size)
+        else { return nil }
+        guard buffer[word: 16] <= Manifest.format else { throw .newerFormat(disk.path, format: buffer[word: 16]) }
+        return coding.decode(Array(buffer[Self.headerSize..<size])).map { ($0, buffer[word: 24]) }
+    }
+
+    mutating func write(_ manifest: Manifest) throws(LogError) {
+        revision += 1
+        let (buffer, bytes) = (BlockBuffer(), coding.encode(manifest))
+        for word in [0, UInt64(Self.headerSize + bytes.count), Manifest.format, revision] { buffer.append(word: word) }
+        buffer.append(bytes)
+        buffer[word: 0] = buffer.checksum(of: 8..<buffer.count)
+        for name in names {
+            let file = try disk.open(name, forWriting: true, isDirect: false)
+            try file.write(buffer.bytes, at: 0)
+            try file.sync()
+            if !hasSyncedNames { try disk.sync() }
+        }
+        hasSyncedNames = true
+    }
+}
