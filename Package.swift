@@ -242,7 +242,8 @@ let package = Package(
         .testTarget(
             name: "LockstepTests",
             dependencies: [
-                "Lockstep", "LockstepCertificates", "LockstepFabric", "LockstepNetwork", "LockstepProtocol",
+                "Lockstep", "LockstepCertificates", "LockstepFabric", "LockstepLog", "LockstepNetwork",
+                "LockstepProtocol",
                 "LockstepServiceLifecycle", "LockstepTesting",
                 .product(name: "Instrumentation", package: "swift-distributed-tracing"),
                 .product(name: "Logging", package: "swift-log"),

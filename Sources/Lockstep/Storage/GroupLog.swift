@@ -95,6 +95,7 @@ final class GroupLog: Sendable {
 
     /// Records a vote in the directory of a node of this host that does not run; false if that directory cannot give it. It blocks.
     func record(_ vote: Vote, in path: String, as identity: UInt64) throws -> Bool {
+        if let ending = node.ending { throw ending }
         let disk = node.store.disk.directory(at: path)
         // Locking would create a missing directory.
         _ = try disk.list()
@@ -103,7 +104,7 @@ final class GroupLog: Sendable {
         guard store.manifest.identity == identity, let given = store.manifest.groups[group.name]?.stored.vote,
             given.term <= vote.term, [0, vote.origin].contains(given.origin)
         else { return false }
-        try store.apply([(group.name, { $0.stored.vote.merge(vote) })])
+        try store.apply([(group.name, { @Sendable in $0.stored.vote.merge(vote) })])
         return true
     }
 

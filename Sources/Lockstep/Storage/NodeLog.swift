@@ -88,6 +88,9 @@ final class NodeLog: Sendable {
     /// The identity of the directory.
     var identity: UInt64 { store.manifest.identity }
 
+    /// The reason why nothing is written any more; nil until then.
+    var ending: LockstepError? { state.withLock(\.ending) }
+
     /// The logs of the hosted groups.
     subscript(group: GroupID) -> GroupLog? {
         get { state.withLock { $0.groups[group] } }
@@ -104,7 +107,7 @@ final class NodeLog: Sendable {
             return true
         }
         if isFirst { run(named: "lockstep-log") { try self.write() } }
-        if let ending = state.withLock(\.ending) { throw ending }
+        if let ending { throw ending }
     }
 
     /// Queues a record. The session is told when it is durable.
