@@ -25,6 +25,11 @@ distributed actor Diary {
     distributed func all() -> [Int] { numbers }
 }
 
+extension Diary.Handle {
+    /// Adds numbers one at a time, each in a batch of its own.
+    func add(_ numbers: Range<Int>) async throws { for number in numbers { try await add(number) } }
+}
+
 /// Nodes in this process with data directories, which a test starts, crashes and starts again.
 final class DurableCluster: Sendable {
     let name = "test-\(UInt64.random(in: .min ... .max))"
@@ -94,6 +99,14 @@ final class DurableCluster: Sendable {
         for node in nodes { node.membership.resources.pollers.log?.end(because: .hasLeft) }
         for node in nodes { await node.membership.leave(isAbrupt: true) }
         for node in nodes { await node.leave() }
+    }
+
+    /// Returns the contents of a node's files.
+    func files(of node: String) throws -> [URL: Data] {
+        try FileManager.default.contentsOfDirectory(
+            at: URL(filePath: directory(of: node)), includingPropertiesForKeys: nil
+        )
+        .reduce(into: [:]) { $0[$1] = try Data(contentsOf: $1) }
     }
 
     /// Returns the stored history of a group.

@@ -1,0 +1,137 @@
+import CLockstep
+import Foundation
+import LockstepLog
+import Testing
+
+@testable import Lockstep
+
+@Suite(.timeLimit(.minutes(2)))
+struct DataDirectoryTests {
+    @Test("The checksum is CRC32C, with and without the processor's instruction")
+    func checksum() {
+        #expect(lockstep_crc32c(0, "123456789", 9) == 0xE306_9283)
+        #expect(lockstep_crc32c_portable(lockstep_crc32c(0, "1234", 4), "56789", 5) == 0xE306_9283)
+    }
+
+    /// Runs a test on the directory of an ended node, and checks that it changes no file.
+    private func withUntouchedDirectory(_ body: (DurableCluster) async throws -> Void) async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "a")[0].add(1)
+            await cluster.crash()
+            let before = try cluster.files(of: "a")
+            try await body(cluster)
+            #expect(try cluster.files(of: "a") == before)
+        }
+    }
+
+    @Test("The directory of another node or cluster is refused")
+    func otherOwner() async throws {
+        try await withUntouchedDirectory { cluster in
+            #expect(await code { _ = try await cluster.start("a") { $0.name = "b" } } == .invalidConfiguration)
+            #expect(await code { _ = try await cluster.start("a") { $0.cluster += "x" } } == .invalidConfiguration)
+        }
+    }
+
+    @Test("A second node on one directory is refused")
+    func twoNodes() async throws {
+        try await withUntouchedDirectory { cluster in
+            _ = try await cluster.start("a")
+            let error = await #expect(throws: LockstepError.self) { try await cluster.start("a") }
+            #expect(error?.cause as? LogError == .locked(cluster.directory(of: "a")))
+        }
+    }
+
+    @Test("A directory with another history of the group is refused")
+    func otherHistory() async throws {
+        try await withUntouchedDirectory { cluster in
+            try await cluster.startDiary(on: "b")[0].add(2)
+            #expect(await code { _ = try await cluster.startDiary(on: "a") } == .incompatible)
+        }
+    }
+
+    @Test("A group with a log cannot be hosted in memory")
+    func inMemory() async throws {
+        try await withUntouchedDirectory { cluster in
+            #expect(
+                await code { _ = try await cluster.startDiary(on: "a", options: GroupOptions()) }
+                    == .invalidConfiguration)
+        }
+    }
+
+    @Test("A durable group needs a data directory and the same durability on all members")
+    func settings() async throws {
+        try await DurableCluster.with { cluster in
+            let node = try await cluster.start("a") { $0.dataDirectory = nil }[0]
+            #expect(
+                await code {
+                    _ = try await node.host("diary", options: DurableCluster.options) { Diary(actorSystem: $0) }
+                } == .invalidConfiguration)
+            _ = try await node.host("diary") { Diary(actorSystem: $0) }
+            #expect(await code { _ = try await cluster.startDiary(on: "b") } == .incompatible)
+        }
+    }
+
+    @Test("A directory that cannot be created is named")
+    func unwritable() async throws {
+        try await DurableCluster.with { cluster in
+            let error = await #expect(throws: LockstepError.self) {
+                try await cluster.start("a") { $0.dataDirectory = "/proc/data" }
+            }
+            #expect(error?.code == .storageFailed && error?.message.contains("/proc/data") == true)
+        }
+    }
+
+    @Test("A newer format is refused")
+    func newerFormat() async throws {
+        try await DurableCluster.with { cluster in
+            let words: [UInt64] = [32, Manifest.format + 1, 1]
+            try FileManager.default.createDirectory(
+                atPath: cluster.directory(of: "a"), withIntermediateDirectories: true)
+            try ([UInt64(lockstep_crc32c(0, words, 24))] + words).withUnsafeBytes { Data($0) }
+                .write(to: URL(filePath: cluster.directory(of: "a") + "/manifest-a"))
+            #expect(await code { _ = try await cluster.start("a") } == .incompatible)
+        }
+    }
+
+    @Test("A node without a durable group writes nothing")
+    func unused() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "a", options: GroupOptions())[0].add(1)
+            #expect(try cluster.files(of: "a").isEmpty)
+        }
+    }
+
+    @Test(
+        "Snapshots are kept by count, size or age",
+        arguments: [
+            (SnapshotPolicy.Retention.snapshots(2), [2, 3]), (.bytes(1), [3]), (.age(.nanoseconds(1)), [2, 3]),
+            (.everything, [0, 1, 2, 3]),
+        ] as [(SnapshotPolicy.Retention, [UInt64])])
+    func retention(_ retention: SnapshotPolicy.Retention, kept: [UInt64]) async throws {
+        var options = DurableCluster.options
+        options.snapshots.retention = retention
+        try await DurableCluster.with { cluster in
+            for number in 1...3 {
+                let diary = try await cluster.startDiary(on: "a", options: options)[0]
+                #expect(try await diary.add(number) == number)
+                try await diary.group.takeSnapshot()
+                await cluster.crash()
+            }
+            let history = try cluster.history(at: "a")
+            #expect(history.snapshots.map(\.position.version) == kept && history.extents.count == kept.count - 1)
+            #expect(try cluster.files(of: "a").keys.count { $0.lastPathComponent.hasPrefix("snapshot-") } == kept.count)
+        }
+    }
+
+    @Test("A snapshot is taken by the size of the log, or by age", arguments: [true, false])
+    func due(isBySize: Bool) async throws {
+        var options = DurableCluster.options
+        if isBySize { options.snapshots.logBytes = 40_000 } else { options.snapshots.interval = .milliseconds(300) }
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "a", options: options)[0].add(0..<20)
+            while try cluster.history(at: "a").snapshots.last?.position.version == 0 {
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
+    }
+}

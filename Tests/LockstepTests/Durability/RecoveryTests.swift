@@ -1,0 +1,180 @@
+import Distributed
+import Foundation
+import LockstepLog
+import Testing
+
+@testable import Lockstep
+
+@Suite(.timeLimit(.minutes(2)))
+struct RecoveryTests {
+    @Test(
+        "All answered updates are there after each crash of all members",
+        arguments: [GroupOptions.Execution.inline, .dedicatedThread])
+    func allCrash(execution: GroupOptions.Execution) async throws {
+        var options = DurableCluster.options
+        options.execution = execution
+        try await DurableCluster.with { cluster in
+            for round in 0..<3 {
+                let diaries = try await cluster.startDiary(on: "abc", options: options)
+                for diary in diaries { #expect(try await diary.all() == Array(0..<round * 30)) }
+                for number in round * 30..<round * 30 + 30 { try await diaries[number % 3].add(number) }
+                await cluster.crash()
+            }
+        }
+    }
+
+    @Test("Members that leave one after the other come back with the updates of the last")
+    func allLeave() async throws {
+        try await DurableCluster.with { cluster in
+            let nodes = try await cluster.start("abc")
+            var last: Diary.Handle?
+            for node in nodes {
+                last = try await node.host("diary", options: DurableCluster.options) { Diary(actorSystem: $0) }
+            }
+            for (number, node) in nodes.enumerated() {
+                try await last?.add(number)
+                await node.leave()
+            }
+            for diary in try await cluster.startDiary(on: "abc") { #expect(try await diary.all() == [0, 1, 2]) }
+        }
+    }
+
+    @Test("Identifiers of a restarted cluster differ from the earlier ones")
+    func identifiers() async throws {
+        try await DurableCluster.with { cluster in
+            let first = try await cluster.startDiary(on: "a")[0].draw()
+            await cluster.crash()
+            #expect(try await cluster.startDiary(on: "a")[0].draw() != first)
+        }
+    }
+
+    @Test("A member that comes back gets the entries that it missed, and no snapshot")
+    func oneComesBack() async throws {
+        try await DurableCluster.with { cluster in
+            let diaries = try await cluster.startDiary(on: "abc")
+            try await diaries[0].add(0..<100)
+            await cluster.crash("c")
+            let before = try cluster.history(at: "c")
+            try await diaries[0].add(100..<150)
+            #expect(try await cluster.startDiary(on: "c")[0].all() == Array(0..<150))
+            let after = try cluster.history(at: "c")
+            #expect(
+                after.snapshots == before.snapshots && after.extents.first?.segment == before.extents.first?.segment)
+        }
+    }
+
+    @Test("A member that missed more than the others keep gets a snapshot")
+    func behindTheRetention() async throws {
+        var options = DurableCluster.options
+        options.snapshots.retention = .snapshots(1)
+        try await DurableCluster.with { cluster in
+            let diaries = try await cluster.startDiary(on: "abc", options: options)
+            try await diaries[0].add(0)
+            await cluster.crash("c")
+            try await diaries[0].add(1..<50)
+            for diary in diaries.prefix(2) { #expect(try await diary.group.takeSnapshot() == 50) }
+            try await diaries[0].add(50)
+            #expect(try await cluster.startDiary(on: "c", options: options)[0].all() == Array(0...50))
+            #expect(try cluster.history(at: "c").snapshots.map(\.position.version) == [50])
+        }
+    }
+
+    @Test("A majority recovers, and a late member catches up")
+    func lateMember() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "abc")[0].add(0)
+            await cluster.crash()
+            #expect(try await cluster.startDiary(on: "bc")[0].add(1) == 2)
+            #expect(try await cluster.startDiary(on: "a")[0].all() == [0, 1])
+        }
+    }
+
+    @Test("Two members wait for the third if that has gone on alone")
+    func lastOneAlone() async throws {
+        try await DurableCluster.with { cluster in
+            let last = try await cluster.startDiary(on: "abc")[2]
+            try await last.add(0)
+            await cluster.crash("ab")
+            try await last.add(1)
+            await cluster.crash()
+            let early = try await cluster.startDiary(on: "ab")[0]
+            try await cluster.lines.wait(for: "waits for the data directories of c")
+            #expect(await code { try await early.within(.milliseconds(20)).add(2) } == .groupSuspended)
+            _ = try await cluster.startDiary(on: "c")
+            #expect(try await early.all() == [0, 1])
+        }
+    }
+
+    @Test("A group whose only replica dies waits for its directory while the cluster goes on")
+    func onlyReplica() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "abc", placement: .replicas(1))[0].add(0)
+            await cluster.crash("a")
+            try await cluster.lines.wait(for: "waits for the data directories of a")
+            #expect(try await cluster.startDiary(on: "a", placement: .replicas(1))[0].add(1) == 2)
+        }
+    }
+
+    @Test(
+        "Damage to the files of one member is repaired from the others",
+        arguments: ["segment-", "snapshot-", "manifest-a"], [false, true])
+    func damage(files prefix: String, isRemoved: Bool) async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "abc")[0].add(0..<20)
+            await cluster.crash()
+            for (file, var bytes) in try cluster.files(of: "a") where file.lastPathComponent.hasPrefix(prefix) {
+                bytes[bytes.count > 1 << 20 ? 5 * 4096 + 60 : 20] ^= 1
+                if isRemoved { try FileManager.default.removeItem(at: file) } else { try bytes.write(to: file) }
+            }
+            let repaired = try await cluster.startDiary(on: "abc")[0]
+            #expect(try await repaired.add(20) == 21)
+            await cluster.crash()
+            // Two logs recover only if both are intact.
+            #expect(try await cluster.startDiary(on: "ab")[0].all() == Array(0...20))
+        }
+    }
+
+    @Test("A member with a new disk gets the state in a recovery")
+    func lostDisk() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "abc")[0].add(0)
+            await cluster.crash()
+            try FileManager.default.removeItem(atPath: cluster.directory(of: "a"))
+            #expect(try await cluster.startDiary(on: "abc")[0].all() == [0])
+        }
+    }
+
+    @Test("A timer that was set before a crash runs after it, in the state with which the group was created")
+    func timer() async throws {
+        try await DurableCluster.with { cluster in
+            let first = try await cluster.start("a")[0].host("alarm", options: DurableCluster.options) {
+                WakeUpCall(10, actorSystem: $0)
+            }
+            #expect(try await first.count() == 10)
+            try await first.group.setRunsEffects(false)
+            try await first.set()
+            await cluster.crash()
+            let second = try await cluster.start("a")[0].host("alarm", options: DurableCluster.options) {
+                WakeUpCall(0, actorSystem: $0)
+            }
+            try await second.group.wait { $0.count() == 11 }
+        }
+    }
+}
+
+@Replicated
+distributed actor WakeUpCall {
+    private var rings: Int
+
+    init(_ rings: Int, actorSystem: LockstepSystem) {
+        self.actorSystem = actorSystem
+        self.rings = rings
+    }
+
+    distributed func set() throws { try after(.milliseconds(1)).ring() }
+
+    distributed func ring() { rings += 1 }
+
+    @Query
+    distributed func count() -> Int { rings }
+}
