@@ -1,3 +1,4 @@
+import LockstepLog
 import LockstepProtocol
 import Synchronization
 import Testing
@@ -21,6 +22,14 @@ private final class Recorder: MessageRunner {
     }
 
     func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {}
+    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry]) {}
+
+    func captureLogged() -> LoggedState { LoggedState(.init(updates: 0, level: 1, view: nil), StateWriter().finish()) }
+
+    func beginReplay(from state: LoggedState) -> @Sendable () throws -> @Sendable () -> Void { { {} } }
+
+    func endReplay(executed: [UInt64]) {}
+
     func holdResults() {}
     func showResults() {}
     func answer(_ queries: [OutgoingQuery]) {}
