@@ -15,6 +15,8 @@ final class SimulatedThread: Sendable {
         /// The time on the thread's clocks.
         var time: Int64 = 0
         var hasEnded = false
+        /// Released within the last turn, so that no `deinit` runs beside the simulation.
+        var body: (@Sendable () -> Void)?
     }
 
     private struct Word: @unchecked Sendable {
@@ -24,6 +26,7 @@ final class SimulatedThread: Sendable {
 
     init(of process: SimulatedProcess, _ body: @escaping @Sendable () -> Void) {
         self.process = process
+        state.withLock { $0.body = body }
         do {
             _ = try BlockingThread(name: "lockstep-sim") { [self] in
                 beginTurn()
@@ -31,7 +34,7 @@ final class SimulatedThread: Sendable {
                     guard let thread, let word else { return }
                     Unmanaged<SimulatedThread>.fromOpaque(thread).takeUnretainedValue().sleep(word, value)
                 }
-                body()
+                state.withLock { $0.body.take() }?()
                 state.withLock { $0.hasEnded = true }
                 turnEnds.signal()
             }
