@@ -181,7 +181,7 @@ let package = Package(
         .target(
             name: "LockstepSimulation",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepProtocol",
+                "CLockstep", "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepLog", "LockstepProtocol",
                 "LockstepTesting",
                 .product(name: "DequeModule", package: "swift-collections"),
             ],
@@ -235,7 +235,10 @@ let package = Package(
         ),
         .testTarget(
             name: "LockstepProtocolTests",
-            dependencies: ["LockstepFabric", "LockstepProtocol", "LockstepSimulation", "LockstepTesting"],
+            dependencies: [
+                "Lockstep", "LockstepFabric", "LockstepLog", "LockstepProtocol", "LockstepSimulation",
+                "LockstepTesting",
+            ],
             exclude: ["Transcripts"],
             swiftSettings: swiftSettings
         ),
