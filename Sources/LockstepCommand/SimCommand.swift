@@ -17,6 +17,7 @@ struct SimCommand: AsyncParsableCommand {
             clusters change their views; when the faults have ended, whoever is alive must come together.
             With --raw their programs send bytes; with --coordination members and clients use locks, barriers,
             elections and values, and what these are told must be what they promise.
+            With --durable disks fail too, and all nodes crash and restart; no result may be taken back.
 
             Exit status: 0 if all seeds pass, 1 if one fails. With --break it is the other way round: 0 if \
             the checkers notice that the rule is gone, 1 if they do not.
@@ -49,6 +50,9 @@ struct SimCommand: AsyncParsableCommand {
     @Flag(help: "Simulate what is coordinated in such clusters, with all faults unless --faults says which.")
     var coordination = false
 
+    @Flag(help: "Simulate a durable group in such clusters, with restarts of all nodes and faults of their disks.")
+    var durable = false
+
     @Option(
         help: ArgumentHelp(
             """
@@ -69,7 +73,9 @@ struct SimCommand: AsyncParsableCommand {
         guard json == false || replay == nil else {
             throw ValidationError("--replay prints text. Leave out --json.")
         }
-        guard !(raw && coordination) else { throw ValidationError("Choose one of --raw and --coordination.") }
+        guard [raw, coordination, durable].count(where: \.self) <= 1 else {
+            throw ValidationError("Choose one of --raw, --coordination and --durable.")
+        }
         _ = try subject()
     }
 
@@ -84,6 +90,7 @@ struct SimCommand: AsyncParsableCommand {
         case multicast(Rules)
         case cluster(Rules, ClusterFaults)
         case raw(Rules, ClusterFaults)
+        case durable(Rules, ClusterFaults)
         case coordination(CoordinationFlaw?, ClusterFaults)
     }
 
@@ -91,6 +98,7 @@ struct SimCommand: AsyncParsableCommand {
         guard !coordination else { return .coordination(try flaw(), try clusterFaults() ?? .all) }
         let rules = try rules()
         guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
+        if durable || !Rules.durability.isSubset(of: rules) { return .durable(rules, try clusterFaults() ?? .all) }
         let isOfCluster = !Rules.membership.isSubset(of: rules)
         guard let faults = try clusterFaults() ?? (isOfCluster ? .all : nil) else { return .multicast(rules) }
         return .cluster(rules, faults)
@@ -142,6 +150,9 @@ struct SimCommand: AsyncParsableCommand {
         case .raw(let rules, let faults):
             let result = ClusterSimulation(rawSeed: seed, faults: faults, rules: rules, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
+        case .durable(let rules, let faults):
+            let result = DurableSimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
         case .coordination(let flaw, let faults):
             let result = CoordinationSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
@@ -158,6 +169,7 @@ struct SimCommand: AsyncParsableCommand {
             case .multicast(let rules): SimulationCampaign(seeds: range, rules: rules)
             case .cluster(let rules, let faults): SimulationCampaign(seeds: range, faults: faults, rules: rules)
             case .raw(let rules, let faults): SimulationCampaign(seeds: range, rawWith: faults, rules: rules)
+            case .durable(let rules, let faults): SimulationCampaign(seeds: range, durableWith: faults, rules: rules)
             case .coordination(let flaw, let faults):
                 SimulationCampaign(seeds: range, coordinationWith: faults, flaw: flaw)
             }
@@ -197,7 +209,8 @@ struct SimCommand: AsyncParsableCommand {
     }
 
     private func replayCommand(_ seed: UInt64) -> String {
-        "lockstep sim --replay \(seed)" + (raw ? " --raw" : "") + (coordination ? " --coordination" : "")
+        let flag = raw ? " --raw" : coordination ? " --coordination" : durable ? " --durable" : ""
+        return "lockstep sim --replay \(seed)\(flag)"
             + (faults.map { " --faults \($0)" } ?? "")
             + (brokenRule.map { " --break \($0)" } ?? "")
     }

@@ -52,8 +52,12 @@ package final class SimulatedMember: @unchecked Sendable {
     ///   - callTimeout: In nanoseconds, by these clocks.
     ///   - rules: The rules of the multicast that hold.
     ///   - sharesMemory: True if the nodes read each other's memory as it is.
-    /// - Throws: `FabricError` if this process has no memory for it.
-    package init(_ me: MemberRecord, at time: Int64, callTimeout: Int64, rules: Rules, sharesMemory: Bool) throws {
+    ///   - storage: The data directory, if the node has one.
+    /// - Throws: If this process has no memory for it, or the directory cannot be opened.
+    package init(
+        _ me: MemberRecord, at time: Int64, callTimeout: Int64, rules: Rules, sharesMemory: Bool,
+        storage: SimulatedStorage? = nil
+    ) throws {
         host = sharesMemory ? HostIdentity(value: 1) : .unshared
         process = SimulatedProcess(seed: me.incarnation)
         process.enter(at: time)
@@ -63,7 +67,7 @@ package final class SimulatedMember: @unchecked Sendable {
         let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
         let row = try region.allocate(Self.row.size)
         precondition(place == .catalogue && row == Self.row.start, "every region must begin in the same way")
-        pollers = Pollers(region, homes: [PollerHome()])
+        pollers = Pollers(region, homes: [PollerHome()], log: try storage?.open(in: process, rules: rules))
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first,
@@ -79,6 +83,10 @@ package final class SimulatedMember: @unchecked Sendable {
         }
         calls = MemberCalls(pollers: pollers)
         calls.begin(over: port)
+        pollers.log?.onFailure { error in
+            storage?.note("leaves: \(error.message)")
+            port.giveUp(error)
+        }
         (self.port, port.exchange, port.calls) = (port, exchange, calls)
         registry = GroupRegistry(
             pollers: pollers, region: region, catalogueQueue: catalogueQueue, calls: calls, view: { present.view },
@@ -118,6 +126,17 @@ package final class SimulatedMember: @unchecked Sendable {
     package func has(_ group: GroupID) -> Bool {
         guard let loop else { return false }
         return loop.shards.value.engines.contains { $0?.value.group == group && $0?.value.hasState == true }
+    }
+
+    /// Describes a durable group as this node sees it, with the reasons why it waits or the node has left.
+    package func condition(of group: GroupID) -> String {
+        let state = loop?.catalogue.state
+        let parts: [String?] = [
+            has(group) ? "has the state" : "has no state",
+            state?.durable(group).map { "\($0.stage) in term \($0.vote.term)" },
+            state?.suspension(of: group), damage(to: group)?.message, pollers.log?.ending?.message,
+        ]
+        return parts.compactMap(\.self).joined(separator: "; ")
     }
 
     /// True if other threads have queued work for the poller's thread, which wakes it.
@@ -242,6 +261,7 @@ package final class SimulatedMember: @unchecked Sendable {
         registry.leave(because: error)
         calls.end(because: error)
         if let loop { poller.dismiss(loop, because: error) }
+        pollers.log?.end(because: error)
         process.end()
         (loop, clients, port.requests) = (nil, nil, [])
         (port.exchange, port.calls) = (nil, nil)

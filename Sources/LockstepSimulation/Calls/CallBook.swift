@@ -64,6 +64,12 @@ final class CallBook: @unchecked Sendable {
         for (index, call) in calls.enumerated() { try learn(call, at: index + 1, from: name) }
     }
 
+    /// Requires later queries to see so many calls.
+    func noteSeen(_ count: Int) { latest = max(latest, count) }
+
+    /// Requires later queries to see all calls that any caller has seen, also by a local query.
+    func noteRestart() { noteSeen(known.keys.max() ?? 0) }
+
     private func learn(_ call: UInt64, at position: Int, from name: String) throws(Violation) {
         if let other = known[position], other != call {
             throw Violation(

@@ -46,6 +46,10 @@ final class CallProgram: Program, @unchecked Sendable {
     private unowned let engine: ClusterEngine
     private var process: ClusterProcess { engine.process }
     private var callers: [Caller]
+    private let options: GroupOptions
+    /// The number of calls in the last answer to a local query.
+    private(set) var localCount = 0
+    private var isDurable: Bool { options.durability != .inMemory }
     /// When each open call began, and until when the process was stopped, by its clock.
     private var openCalls: [UInt64: Int64] = [:]
     private var callsEver: UInt64 = 0
@@ -66,8 +70,11 @@ final class CallProgram: Program, @unchecked Sendable {
     /// How much later than its deadline a call may end on a slow node.
     private static let lateness: Int64 = 10_000
 
-    init(_ engine: ClusterEngine, _ groups: [(GroupID, ReplicaPlacement, CallBook)]) {
-        self.engine = engine
+    init(
+        _ engine: ClusterEngine, _ groups: [(GroupID, ReplicaPlacement, CallBook)],
+        options: GroupOptions = GroupOptions()
+    ) {
+        (self.engine, self.options) = (engine, options)
         callers = groups.map { Caller(group: $0, placement: $1, book: $2) }
     }
 
@@ -77,7 +84,7 @@ final class CallProgram: Program, @unchecked Sendable {
 
     private func host(_ place: Int) async {
         let caller = callers[place]
-        var options = GroupOptions()
+        var options = options
         options.build = process.world.scenario.mixesBuilds ? NovelCall.build : 0
         options.usesCanary = process.world.scenario.usesCanary
         do {
@@ -93,6 +100,8 @@ final class CallProgram: Program, @unchecked Sendable {
             callers[place].wanted = []
         } catch {
             process.note("does not host the group \(caller.group): \(error)")
+            // A recovery waits for every member, so a program that cannot host the group has to end.
+            if isDurable { process.tell(.leave(true)) }
         }
     }
 
@@ -139,12 +148,13 @@ final class CallProgram: Program, @unchecked Sendable {
 
     /// Asks for all calls that have run, in part another member.
     func query(_ group: Int, _ consistency: Consistency) {
+        let isLocal = consistency == .local
         let consistency = process.world.rules.contains(.query) ? consistency : .local
         let place = process.world.random.oneIn(3) ? process.world.random.pick(0...6) : nil
         want(group) { [self] handle, book in
             let (handle, members) = (handle.reading(consistency), handle.group.members)
-            try await ask(book) {
-                guard let place, !members.isEmpty else { return try await handle.all() }
+            try await ask(book, isLocal: isLocal) {
+                guard let place, !isLocal, !members.isEmpty else { return try await handle.all() }
                 return try await handle.on(members[place % members.count]).all()
             }
         }
@@ -193,13 +203,15 @@ final class CallProgram: Program, @unchecked Sendable {
         }
     }
 
-    private func ask(_ book: CallBook, _ query: () async throws -> [UInt64]) async throws {
-        let least = book.latest
+    private func ask(_ book: CallBook, isLocal: Bool, _ query: () async throws -> [UInt64]) async throws {
+        let least = isLocal ? 0 : book.latest
         let number = beginCall()
         let calls = try? await query()
         guard noteEnd(of: number) else { return }
         process.note("is answered a query from \(calls.map { "\($0.count)" } ?? "no") calls")
-        if let calls { try book.note(calls, least: least, by: process.name) }
+        guard let calls else { return }
+        try book.note(calls, least: least, by: process.name)
+        if isLocal { localCount = calls.count } else if isDurable { book.noteSeen(calls.count) }
     }
 
     private func beginCall() -> UInt64 {

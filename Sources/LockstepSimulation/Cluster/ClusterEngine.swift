@@ -33,7 +33,7 @@ final class ClusterEngine: @unchecked Sendable {
         do {
             return try SimulatedMember(
                 record, at: stamp(world.clock.now), callTimeout: ClusterWorld.stamp(callTimeout),
-                rules: world.rules, sharesMemory: world.sharesMemory)
+                rules: world.rules, sharesMemory: world.sharesMemory, storage: world.disks?.storage(for: record))
         } catch {
             preconditionFailure("a simulation needs a little memory that can be shared: \(error)")
         }
@@ -128,6 +128,7 @@ final class ClusterEngine: @unchecked Sendable {
         hasEnded = true
         if isTurning { lastMemory = Array(memory.bytes(0..<memory.size)) }
         program.end()
+        process.world.disks?.noteEnd(of: process)
     }
 
     /// Ends the program, whose tasks hold all of the simulation, and breaks reference cycles.

@@ -52,7 +52,7 @@ package struct ClusterScenario: Sendable {
     package let breakAfter: Int64
     package let settings: MembershipSettings
     /// When all faults end.
-    package let healTime: Int64
+    package var healTime: Int64
     /// True if the clock of a node stops while it is paused.
     package var clocksStop = false
     /// True if one replica runs each update before the others.
@@ -61,6 +61,8 @@ package struct ClusterScenario: Sendable {
     package var mixesBuilds = false
     /// The nodes that do not vote.
     package var readers: Set<Int> = []
+    /// The incarnation of the first process: above those of all former clusters with the same disks.
+    var firstIncarnation: UInt64 = 1
 
     /// Creates a calm cluster in which every member holds the single shard, and only `events` happen.
     package init(founders: Int, nodes: Int? = nil, events: [Timed]) {

@@ -43,6 +43,35 @@ extension ClusterScenario {
         return scenario
     }
 
+    /// Draws one of the clusters that follow each other on the same disks. Its events lie between `start` and ``healTime``.
+    static func draw(
+        _ random: inout SeededRandom, faults: ClusterFaults, for setup: DurableSetup, founders: Int, start: Int64
+    ) -> ClusterScenario {
+        let (nodes, length) = (0...setup.nodeCount - 1, 40_000)
+        var scenario = ClusterScenario(
+            nodeCount: nodes.count, founderCount: founders, shardSizes: [setup.replicas ?? .max], events: [],
+            delays: drawDelays(nodes.count, faults, &random), isCoherent: setup.isOneHost,
+            paces: nodes.map { _ in faults.contains(.slow) ? random.pick([5, 5, 50]) : 10 },
+            breakAfter: Int64(random.pick([500, 4_000, 1_000_000])),
+            settings: MembershipSettings(timeout: 4_000, heartbeatInterval: 600, backoff: 300), healTime: Int64(length))
+        scenario.drawLoad(&random)
+        scenario.drawFaults(faults, &random)
+        scenario.drawQueries(faults, &random)
+        // The end of the cluster finds updates at every stage: answered, on some disks, and on none.
+        for window in [length, 2_000] {
+            for _ in 0..<12 {
+                let node = random.pick(nodes)
+                for event in [Event.updates(node: node, shard: 0, count: 1), .query(node: node, shard: 0, .local)] {
+                    scenario.events.append(Timed(Int64(length - random.pick(1...window)), event))
+                }
+            }
+        }
+        if scenario.isCoherent { scenario.events.removeAll(where: \.event.isCut) }
+        scenario.events = scenario.events.map { Timed(start + $0.time, $0.event) }
+        scenario.healTime += start
+        return scenario
+    }
+
     /// A member is stopped while messages are on their way, and goes on after the others have changed their view twice: then
     /// they use the memory that it still reads.
     private mutating func drawReuse(_ random: inout SeededRandom) {

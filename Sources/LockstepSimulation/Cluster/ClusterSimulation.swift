@@ -93,62 +93,69 @@ package struct ClusterSimulation: Sendable {
     }
 
     /// The number of timeouts allowed for recovery after the faults have ended.
-    private static let patience: Int64 = 60
+    static let patience: Int64 = 60
 
     private func run(_ world: ClusterWorld) -> Bool {
         let scenario = world.scenario
-        world.found()
-        for timed in scenario.events {
-            world.clock.schedule(at: timed.time) { [unowned world] in world.happen(timed.event) }
-        }
-        tick(world)
-        runTo(scenario.healTime, world) { false }
+        world.begin()
+        world.run(to: scenario.healTime)
         world.heal()
         // A node that has just died may still be taken into a view, which may then have no majority.
         let settled = scenario.healTime + 2 * scenario.settings.timeout
-        runTo(settled, world) { false }
+        world.run(to: settled)
         guard world.violation == nil, world.hasMajority else {
             world.finish(isAtRest: false)
             return false
         }
         let end = settled + Self.patience * scenario.settings.timeout
-        if !runTo(end, world, until: { world.isAtRest }), world.violation == nil {
+        if !world.run(to: end, until: { world.isAtRest }), world.violation == nil {
             // A bad update that has waited for its group may since have ended a member that the cluster needs.
             if world.lastBadUpdate >= settled, !world.hasMajority {
                 world.finish(isAtRest: false)
                 return false
             }
-            world.report(
-                Violation(.progress, "The faults have ended, and the cluster does not go on: \(world.summary)."))
+            world.reportStall()
         }
         world.finish(isAtRest: true)
         return true
     }
+}
 
-    private func tick(_ world: ClusterWorld) {
-        world.clock.schedule(after: ClusterWorld.tickInterval) { [unowned world] in
-            world.tick()
-            self.tick(world)
+extension ClusterWorld {
+    /// Starts the founders, and schedules the events of the scenario.
+    func begin() {
+        found()
+        for timed in scenario.events { clock.schedule(at: timed.time) { [unowned self] in happen(timed.event) } }
+        scheduleTick()
+    }
+
+    private func scheduleTick() {
+        clock.schedule(after: Self.tickInterval) { [unowned self] in
+            tick()
+            scheduleTick()
         }
     }
 
     /// Runs until `end` or until `isDone` holds. Returns true in the latter case.
     @discardableResult
-    private func runTo(_ end: Int64, _ world: ClusterWorld, until isDone: () -> Bool) -> Bool {
-        var nextLook = world.clock.now
-        while world.clock.now < end, world.violation == nil, world.clock.runNext() {
-            guard world.clock.now >= nextLook else { continue }
-            nextLook = world.clock.now + Int64(ClusterWorld.tickInterval)
+    func run(to end: Int64, until isDone: () -> Bool = { false }) -> Bool {
+        var nextLook = clock.now
+        while clock.now < end, violation == nil, clock.runNext() {
+            guard clock.now >= nextLook else { continue }
+            nextLook = clock.now + Int64(Self.tickInterval)
             if isDone() { return true }
         }
         return false
     }
-}
 
-extension ClusterWorld {
+    /// Reports that the cluster has not come to rest.
+    func reportStall() {
+        report(Violation(.progress, "The faults have ended, and the cluster does not go on: \(summary)."))
+    }
+
     /// True if the cluster can continue: the last view that a member knows and the last decided view each have a live
     /// majority, and a live member that holds the state.
-    fileprivate var hasMajority: Bool {
+    var hasMajority: Bool {
         let members = alive.filter(\.isMember)
         let known = members.compactMap(\.view).max { $0.number < $1.number }
         return [known, history.latest].allSatisfy { view in
@@ -175,7 +182,7 @@ extension ClusterWorld {
     }
 
     /// True if all live processes are members of one view, and have no work left.
-    fileprivate var isAtRest: Bool {
+    var isAtRest: Bool {
         let alive = alive
         guard let view = alive.first?.view, view.members.count == alive.count else { return false }
         return alive.allSatisfy { process in
@@ -183,7 +190,7 @@ extension ClusterWorld {
         } && workload.isAtRest
     }
 
-    fileprivate var summary: String {
+    private var summary: String {
         alive.map { process in
             let view = process.view.map { "view \($0.number) of \($0.names)" } ?? "no view"
             let program = process.engine.program.isAtRest ? "at rest" : "at work"

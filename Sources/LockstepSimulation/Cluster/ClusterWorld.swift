@@ -16,6 +16,8 @@ final class ClusterWorld {
     let trace: SimulationTrace
     private(set) lazy var workload = makeWorkload(self)
     private let makeWorkload: (ClusterWorld) -> any Workload
+    /// The data directories of the nodes; nil if they have none.
+    var disks: ClusterDisks?
     var history = ClusterHistory()
     private(set) var violation: Violation?
     private(set) var isHealed = false
@@ -98,10 +100,16 @@ final class ClusterWorld {
 
     @discardableResult
     func start(_ index: Int) -> ClusterProcess {
-        let process = ClusterProcess(index: index, incarnation: UInt64(processes.count + 1), world: self)
+        let process = ClusterProcess(
+            index: index, incarnation: scenario.firstIncarnation + UInt64(processes.count), world: self)
         nodes[index] = process
         processes[process.record.incarnation] = process
         return process
+    }
+
+    /// Starts a node unless it runs, or its directory cannot be used now.
+    func startIfDown(_ index: Int) {
+        if nodes[index]?.isAlive != true, disks?.isAvailable(to: index) != false { start(index) }
     }
 
     func noteCrash(of process: ClusterProcess) {
@@ -129,7 +137,7 @@ final class ClusterWorld {
         guard process.machine?.role != .out(.left) else { return }
         let index = process.index
         clock.schedule(after: random.pick(10...2_000)) { [unowned self] in
-            if nodes[index]?.isAlive == false { start(index) }
+            startIfDown(index)
         }
     }
 
@@ -138,7 +146,7 @@ final class ClusterWorld {
         lastBadUpdate = clock.now
         let index = process.index
         clock.schedule(after: random.pick(100...5_000)) { [unowned self] in
-            if nodes[index]?.isAlive == false { start(index) }
+            startIfDown(index)
         }
     }
 
@@ -205,7 +213,7 @@ final class ClusterWorld {
         switch event {
         case .crash(let node, let pushes, let isKnown): nodes[node]?.crash(after: pushes, isKnown: isKnown)
         case .failInChange(let node, let pushes, let cutOff): nodes[node]?.failInChange(after: pushes, cutOff: cutOff)
-        case .start(let node): if nodes[node]?.isAlive != true { start(node) }
+        case .start(let node): startIfDown(node)
         case .pause(let node, let duration): pause(node, for: min(duration, scenario.healTime - clock.now))
         case .pauseInUpdate(let node, let duration): nodes[node]?.engine.interruptUpdate(for: duration)
         case .starve(let node, let duration): nodes[node]?.starve(until: min(clock.now + duration, scenario.healTime))

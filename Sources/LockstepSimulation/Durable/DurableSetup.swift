@@ -1,0 +1,30 @@
+import Lockstep
+import LockstepTesting
+
+/// The part of a durable simulation that stays the same through all restarts, drawn from the seed.
+struct DurableSetup: CustomStringConvertible {
+    static let group = GroupID("chronicle")
+
+    let nodeCount: Int
+    /// The number of replicas; nil if every member has one.
+    let replicas: Int?
+    let isOneHost: Bool
+    let segmentBytes: Int
+    private(set) var options = GroupOptions(durability: .everyMember)
+
+    init(_ random: inout SeededRandom) {
+        nodeCount = random.pick([1, 2, 3, 3, 3, 3, 4, 5])
+        replicas = nodeCount > 1 && random.oneIn(4) ? random.pick(1...nodeCount - 1) : nil
+        isOneHost = random.oneIn(3)
+        segmentBytes = random.pick([1024, 4096, 16384])
+        options.snapshots.logBytes = random.pick([500, 4_000, 1 << 20])
+        options.snapshots.retention = random.pick([.snapshots(1), .snapshots(2), .bytes(8_000), .everything])
+    }
+
+    var description: String {
+        """
+        \(replicas ?? nodeCount) replicas on \(nodeCount) nodes of \(isOneHost ? "one host" : "several hosts"); segments of \
+        \(segmentBytes) bytes; a snapshot after \(options.snapshots.logBytes) bytes, keeping \(options.snapshots.retention)
+        """
+    }
+}

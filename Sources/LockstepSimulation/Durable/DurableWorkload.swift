@@ -1,0 +1,71 @@
+import Lockstep
+import LockstepProtocol
+
+/// Programs that call a durable ``Chronicle``, and a supervisor that restarts them. The book outlives the cluster.
+final class DurableWorkload: Workload {
+    private unowned let world: ClusterWorld
+    private let setup: DurableSetup
+    private let book: CallBook
+    /// The number of updates that were answered when the faults ended.
+    private var answeredBefore = Int.max
+
+    init(_ world: ClusterWorld, _ setup: DurableSetup, _ book: CallBook) {
+        (self.world, self.setup, self.book) = (world, setup, book)
+    }
+
+    /// None: the end of all replicas does not excuse a durable group from going on.
+    var groups: [GroupID] { [] }
+
+    func begin(in world: ClusterWorld) { supervise() }
+
+    func makeProgram(on engine: ClusterEngine) -> any Program {
+        let placement: ReplicaPlacement = setup.replicas.map { .replicas($0) } ?? .everyone
+        return CallProgram(engine, [(DurableSetup.group, placement, book)], options: setup.options)
+    }
+
+    /// Restarts nodes now and then. After the faults it starts all, and calls until ``isAtRest`` holds.
+    private func supervise() {
+        world.clock.schedule(after: 1_000) { [unowned self] in supervise() }
+        guard world.isHealed else {
+            for node in Set(world.processes.values.map(\.index)).sorted() where world.random.oneIn(10) {
+                world.startIfDown(node)
+            }
+            return
+        }
+        for node in 0..<setup.nodeCount { world.startIfDown(node) }
+        for program in replicas where program.isAtRest {
+            if !hasAnswered {
+                program.call(0, count: 1)
+            } else if program.localCount < book.latest {
+                program.query(0, .local)
+            }
+        }
+    }
+
+    func heal() {
+        world.disks?.heal()
+        answeredBefore = book.answeredCount
+    }
+
+    private var hasAnswered: Bool { book.answeredCount > answeredBefore }
+
+    private var replicas: [CallProgram] {
+        world.alive.filter { $0.engine.member.has(DurableSetup.group) }.compactMap { $0.engine.program as? CallProgram }
+    }
+
+    /// True if all nodes run, an update was answered after the faults, and each replica has shown all calls.
+    var isAtRest: Bool {
+        hasAnswered && world.alive.count == setup.nodeCount && replicas.count >= setup.replicas ?? setup.nodeCount
+            && replicas.allSatisfy { $0.localCount >= book.latest }
+    }
+
+    var summary: String {
+        "\(hasAnswered ? "an" : "no") update was answered since, and the replicas have shown \(replicas.map(\.localCount)) of \(book.latest) calls"
+    }
+
+    func finish(isAtRest: Bool) {}
+
+    var counts: [String: Int] { book.counts }
+
+    func dissolve() {}
+}

@@ -1,0 +1,43 @@
+import LockstepProtocol
+import LockstepSimulation
+import Testing
+
+@Suite("Durable groups in simulation")
+struct DurableSimulationTests {
+    @Test("A simulated durable group loses nothing through restarts and all faults", arguments: 0..<4)
+    func allPromisesKept(part: UInt64) {
+        for seed in 1 + part * 5..<1 + (part + 1) * 5 {
+            let violation = DurableSimulation(seed: seed).run().violation
+            #expect(violation == nil, "seed \(seed): lockstep sim --durable --replay \(seed)")
+        }
+    }
+
+    @Test("The durable simulation finds a violation when a rule is disabled", arguments: Rules.durability.names)
+    func everyRuleIsNeeded(name: String) throws {
+        let rules = try #require(Rules.without(name))
+        let found = (1...500 as ClosedRange<UInt64>).first {
+            DurableSimulation(seed: $0, rules: rules).run().violation != nil
+        }
+        let seed = try #require(found)
+        #expect(DurableSimulation(seed: seed).run().violation == nil, "seed \(seed)")
+    }
+
+    @Test("The same seed gives the same trace of a durable group", arguments: [1, 42] as [UInt64])
+    func tracesRepeat(seed: UInt64) {
+        let simulation = DurableSimulation(seed: seed, isTraced: true)
+        #expect(simulation.run().trace == simulation.run().trace)
+    }
+
+    @Test("The durable simulation covers each fault of a disk, and the repair of a log")
+    func runsAreWorthIt() {
+        var missing = [
+            "loses power", "crashes at an access", "cannot write to", "cannot sync", "disk that hangs", "flipped bit",
+            "has the block of", " is lost", "a log is damaged", "a log has caught up",
+        ]
+        for seed in 1...200 as ClosedRange<UInt64> where !missing.isEmpty {
+            let trace = DurableSimulation(seed: seed, isTraced: true).run().trace
+            missing.removeAll { words in trace.contains { $0.contains(words) } }
+        }
+        #expect(missing == [])
+    }
+}
