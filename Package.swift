@@ -190,7 +190,8 @@ let package = Package(
         .target(
             name: "LockstepFleet",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepTesting", .product(name: "Logging", package: "swift-log"),
+                "CLockstep", "Lockstep", "LockstepLog", "LockstepTesting",
+                .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings
         ),
@@ -206,7 +207,7 @@ let package = Package(
             name: "LockstepBench",
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCoordination", "LockstepFabric",
-                "LockstepFleet", "LockstepNetwork", "LockstepProtocol", "LockstepTesting",
+                "LockstepFleet", "LockstepLog", "LockstepNetwork", "LockstepProtocol", "LockstepTesting",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),

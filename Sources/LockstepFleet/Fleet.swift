@@ -45,12 +45,15 @@ package final class Fleet {
         package var isOverTCP = false
         /// True if one replica of the ledger runs each update before the others.
         package var usesCanary = false
+        /// The folder with a data directory for each member, under its name; nil if the ledger is in memory.
+        package var dataFolder: TemporaryFolder?
 
         package init(
             members: Int, pollers: Int = 1, callers: Int = 2, tolerated: Set<ProcessStatus> = [],
             sharesMore: Bool = false, mixesCalls: Bool = false, clients: Int = 0, stateBytes: Int = 0,
-            isOverTCP: Bool = false, usesCanary: Bool = false
+            isOverTCP: Bool = false, usesCanary: Bool = false, dataFolder: TemporaryFolder? = nil
         ) {
+            self.dataFolder = dataFolder
             (self.members, self.pollers, self.callers, self.tolerated) = (members, pollers, callers, tolerated)
             (self.sharesMore, self.mixesCalls, self.clients) = (sharesMore, mixesCalls, clients)
             (self.stateBytes, self.isOverTCP, self.usesCanary) = (stateBytes, isOverTCP, usesCanary)
@@ -73,15 +76,26 @@ package final class Fleet {
 
     /// Starts one more.
     package func start() throws {
-        let (name, address) = ("m\(startedEver)", address(of: startedEver))
-        // A newcomer asks the members that run, and members of the first view ask each other.
-        let seeds = startedEver < setup.members ? firstAddresses : members.prefix(setup.members).map(\.address)
+        try start(startedEver)
         startedEver += 1
+    }
+
+    /// Starts each member of the first view that does not run, under its former name.
+    package func startMissing() throws {
+        for number in 0..<setup.members where !isRunning(Self.name(of: number)) { try start(number) }
+    }
+
+    package static func name(of member: Int) -> String { "m\(member)" }
+
+    private func start(_ number: Int) throws {
+        let (name, address) = (Self.name(of: number), address(of: number))
+        // A newcomer asks the members that run, and members of the first view ask each other.
+        let seeds = number < setup.members ? firstAddresses : members.prefix(setup.members).map(\.address)
         let words = MemberArguments.words([
             "cluster": cluster, "name": name, "expecting": "\(setup.members)", "parent": "\(getpid())",
             "pollers": "\(setup.pollers)", "callers": "\(setup.callers)", "state": "\(setup.stateBytes)",
             "shares": setup.sharesMore ? "1" : "0", "mixed": setup.mixesCalls ? "1" : "0",
-            "canary": setup.usesCanary ? "1" : "0",
+            "canary": setup.usesCanary ? "1" : "0", "data": setup.dataFolder.map { "\($0.path)/\(name)" } ?? "",
             "listen": setup.isOverTCP ? address : "", "seeds": seeds.joined(separator: ","),
         ])
         let process = try ChildProcess("/proc/self/exe", [FleetWorker.command] + words)
@@ -110,6 +124,15 @@ package final class Fleet {
     /// The names of ``members`` by rank, as far as they know.
     package var namesByRank: [String] {
         members.sorted { ($0.view?.rank ?? .max) < ($1.view?.rank ?? .max) }.map(\.name)
+    }
+
+    /// The names of ``members`` with their processes, as readable text.
+    package var processList: String { members.map { "\($0.name) \($0.process.id)" }.joined(separator: ", ") }
+
+    /// Kills members with -9, all at once, and waits until they have ended.
+    package func kill(_ names: [String]) throws {
+        for process in names.map({ dismiss($0, allowing: [.signal(SIGKILL)]) }) { process.kill() }
+        try waitForEnds()
     }
 
     /// From now on nothing more is expected of a member than that it ends, in one of these ways.
@@ -225,6 +248,14 @@ package final class Fleet {
         for index in members.indices { members[index].allowedEnds = [] }
     }
 
+    /// Starts missing members again, as a supervisor would, until all of the first view get results in one view.
+    package func restore() throws {
+        try wait(for: "The return of all members to their work") { fleet in
+            try fleet.startMissing()
+            return fleet.isSettled
+        }
+    }
+
     private var isSettled: Bool {
         let views = Set(members.map { $0.view?.number })
         return views.count == 1 && members.allSatisfy { $0.view?.members == UInt64(members.count) && $0.isAtWork }
@@ -259,6 +290,9 @@ package final class Fleet {
             told: callers.reduce(into: [:]) { told, caller in told.merge(caller.told) { $1 } },
             wrongAnswers: callers.reduce(0) { $0 + $1.wrongAnswers }, effectFlaw: effects.flaw, history)
     }
+
+    /// The number of updates whose results the callers have so far.
+    package var answered: UInt64 { acknowledged.reduce(0) { $0 + $1.sequence } }
 
     /// All processes that have made updates, also after their end.
     private var callers: [FleetMember] { members + former + clients }

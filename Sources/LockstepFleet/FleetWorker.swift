@@ -9,6 +9,8 @@ import Logging
 package struct FleetWorker {
     /// The first argument of such a process.
     package static let command = "fleet-member"
+    /// The group of the ledger.
+    package static let group: GroupID = "ledger"
     /// The exit status of an excluded member.
     package static let excluded = ProcessStatus.code(EX_TEMPFAIL)
     /// Bytes that one update adds to the state.
@@ -29,6 +31,11 @@ package struct FleetWorker {
         if let address = NodeAddress(try arguments.text("listen")) {
             (configuration.fabric, configuration.listen) = (.tcp(.plaintext), address)
             configuration.seeds = try arguments.addresses("seeds")
+        }
+        if case let directory = try arguments.text("data"), !directory.isEmpty {
+            configuration.dataDirectory = directory
+            // Longer than the parent waits: a member that gave up would be started again, which would hide a hang.
+            (configuration.joinTimeout, configuration.callTimeout) = (.seconds(120), .seconds(120))
         }
         self.configuration = configuration
         callers = try arguments.number("callers")
@@ -66,13 +73,13 @@ package struct FleetWorker {
                 let update = FleetUpdate(caller: effect.caller, sequence: effect.sequence)
                 Terminal.writeLine(FleetMessage.effect(update, version: id.version).line)
             }
-            let ledger = try await node.host("ledger", options: groupOptions, performing: perform) {
+            let ledger = try await node.host(Self.group, options: groupOptions, performing: perform) {
                 [usesCanary] in FleetLedger(refusingGaps: usesCanary, actorSystem: $0)
             }
             try await fill(ledger, node.membership.view)
             let load = try FleetLoad(ledger, callers: callers, isMixed: mixesCalls)
             // On the poller's thread, so that the load needs no other.
-            let calls = Task(executorPreference: node.executor(for: "ledger")) { try await load.run() }
+            let calls = Task(executorPreference: node.executor(for: Self.group)) { try await load.run() }
             let shares = sharesMore ? try await makeMore(node) : nil
             let uses = Task { try await shares?.run() }
             let news = Task { try await shares?.listen() }
@@ -103,7 +110,9 @@ package struct FleetWorker {
     }
 
     private var groupOptions: GroupOptions {
-        var options = GroupOptions()
+        var options = GroupOptions(durability: configuration.dataDirectory == nil ? .inMemory : .everyMember)
+        // Several snapshots a second, so that kills hit them too.
+        options.snapshots.logBytes = 1 << 20
         // Replicas are compared at the end. To hash gigabytes in between would be a pause of its own.
         if state > 0 { options.auditInterval = 0 }
         // The first, if there are several, has the catalogue.
