@@ -27,6 +27,7 @@ extension DemoOptions {
     fileprivate func run() throws {
         Interruption.watch()
         if kill { return try DemoKilling(members: members, seconds: seconds, callers: callers).run() }
+        if durable { return try DemoRestarting(members: members, seconds: seconds, callers: callers).run() }
         let display: any DemoDisplay = Terminal.isLive && !plain ? LiveDisplay(seconds: seconds) : PlainDisplay()
         try DemoRun(members: members, seconds: seconds, callers: callers, display: display).run()
     }

@@ -8,7 +8,7 @@ final class DemoKilling {
     private let count: Int
     private let seconds: Int
     private let fleet: Fleet
-    private let start = ContinuousClock.now
+    private let timeline = DemoTimeline()
     private var kills = 0
 
     private static let pause = Duration.seconds(1)
@@ -24,27 +24,25 @@ final class DemoKilling {
     /// Shows everything up to the verdict, which is the exit code.
     func run() throws {
         try fleet.settle()
-        let list = fleet.members.map { "\($0.name) \($0.process.id)" }
-        tell("Processes: \(list.joined(separator: ", ")). \(view)")
+        timeline.tell("Processes: \(fleet.processList). \(view)")
         repeat {
             try fleet.wait(until: .now + Self.pause)
             // Replace members that only looked dead first, or the survivors of a kill might lack a majority.
             try replace()
             try kill()
             try replace()
-        } while .now < start + .seconds(seconds)
+        } while .now < timeline.start + .seconds(seconds)
         try conclude()
     }
 
     private func kill() throws {
         guard let victim = fleet.members.randomElement() else { return }
         fleet.watchPauses(endingAfter: lockstep_monotonic_ns())
-        fleet.dismiss(victim.name, allowing: [.signal(SIGKILL)]).kill()
-        try fleet.waitForEnds()
+        try fleet.kill([victim.name])
         try fleet.settle()
         kills += 1
         let wait = "The others waited \(fleet.longestPause.asNanoseconds) at most."
-        tell("\(victim.name) (process \(victim.process.id)) is killed. \(view) \(wait)")
+        timeline.tell("\(victim.name) (process \(victim.process.id)) is killed. \(view) \(wait)")
     }
 
     /// Members may be missing that were not killed, but only looked dead.
@@ -53,7 +51,7 @@ final class DemoKilling {
             try fleet.start()
             try fleet.settle()
             guard let newcomer = fleet.members.last else { return }
-            tell("\(newcomer.name) (process \(newcomer.process.id)) comes, and is given the state. \(view)")
+            timeline.tell("\(newcomer.name) (process \(newcomer.process.id)) comes, and is given the state. \(view)")
         }
     }
 
@@ -70,10 +68,5 @@ final class DemoKilling {
     private var view: String {
         guard let view = fleet.members.first?.view else { return "" }
         return "View \(view.number) has \(view.members.spelled) members."
-    }
-
-    private func tell(_ sentence: String) {
-        let time = ((ContinuousClock.now - start) / .seconds(1)).fixed(1).leftPadded(to: 5)
-        Terminal.writeLine("\(time) s  \(sentence)")
     }
 }

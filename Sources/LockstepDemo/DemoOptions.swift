@@ -8,10 +8,11 @@ struct DemoOptions: Equatable {
     var seconds = 5
     var callers = 16
     var kill = false
+    var durable = false
     var plain = false
 
     private static let usage =
-        "USAGE: lockstep-demo [--members N] [--seconds N] [--callers N] [--kill] [--plain]"
+        "USAGE: lockstep-demo [--members N] [--seconds N] [--callers N] [--kill | --durable] [--plain]"
     private static let help = """
         Watch several processes keep one actor equal.
 
@@ -21,14 +22,15 @@ struct DemoOptions: Equatable {
           --seconds N   How long they call (5).
           --callers N   How many tasks call at the same time, in each process (16).
           --kill        Kill a process with -9 each second, and start another in its place.
+          --durable     Keep the actor on disk, kill all processes at once each second, and start them again.
           --plain       Print plain lines instead of a live display.
           -h, --help    Print this.
 
         The processes find each other, share one inventory, and change it from many tasks at once. At the end the copies are
         compared. The exit code is 0 if all are equal and every call was answered.
 
-        To see a failure, end a process with 'kill -9' while it runs: its number is in the output. With --kill, every update
-        whose result anybody has must in the end be on every copy exactly once.
+        To see a failure, end a process with 'kill -9' while it runs: its number is in the output. With --kill or
+        --durable, every update whose result anybody has must in the end be on every copy exactly once.
 
         """
 
@@ -38,11 +40,12 @@ struct DemoOptions: Equatable {
     init(_ words: some Collection<String>) throws(ProgramExit) {
         do {
             try read(words)
+            if kill, durable { throw ProgramFailure("--durable cannot be combined with --kill. Choose one.") }
+            let mode = kill ? " with --kill" : durable ? " with --durable" : ""
             // Without one of three there is still a majority.
-            try Self.check(members, in: kill ? 3...16 : 1...64, named: kill ? "--members with --kill" : "--members")
+            try Self.check(members, in: mode.isEmpty ? 1...64 : 3...16, named: "--members\(mode)")
             try Self.check(seconds, in: 1...86_400, named: "--seconds")
-            try Self.check(
-                callers, in: 1...(kill ? Fleet.callersMax : 1024), named: kill ? "--callers with --kill" : "--callers")
+            try Self.check(callers, in: 1...(mode.isEmpty ? 1024 : Fleet.callersMax), named: "--callers\(mode)")
         } catch let exit as ProgramExit {
             throw exit
         } catch {
@@ -59,6 +62,7 @@ struct DemoOptions: Equatable {
             case "--seconds": seconds = try Self.number(word, rest.popFirst())
             case "--callers": callers = try Self.number(word, rest.popFirst())
             case "--kill": kill = true
+            case "--durable": durable = true
             case "--plain": plain = true
             case "-h", "--help":
                 Terminal.write(Self.help)
