@@ -15,6 +15,10 @@ package struct SoakCommand: ParsableCommand {
             on every replica exactly once, with the result that its caller was told, all replicas must be equal, and every \
             effect outside must have been done.
 
+            With --durable the group is on disk, in $TMPDIR or /var/tmp. One, two and all members are killed and started \
+            again, also during a recovery. Between runs the files of one member are damaged or lost, and one member's disk \
+            is filled where this user may mount a tmpfs in a private namespace.
+
             The events of a cluster follow from its seed, the moments when processes get to run do not. The exit code \
             is 1 if anything was wrong; then the seed and the last events are printed.
             """
@@ -23,8 +27,10 @@ package struct SoakCommand: ParsableCommand {
     @Option(help: "For how long, in minutes.")
     var minutes = 1.0
 
-    @Option(help: "How many members a cluster shall have, 3 to 16.")
-    var members = 5
+    @Option(
+        name: .customLong("members"),
+        help: "How many members a cluster shall have, 3 to 16. Without it 5, or 3 with --durable.")
+    var size: Int?
 
     @Option(help: "The seed of the first cluster; each next one has the next. Without it, one is drawn.")
     var seed: UInt64?
@@ -41,11 +47,19 @@ package struct SoakCommand: ParsableCommand {
     @Flag(help: "Let one replica run each update before the others.")
     var canary = false
 
+    @Flag(help: "Keep the group on disk, kill all members at once too, damage files, and fill a disk.")
+    var durable = false
+
+    @Option(help: "With --durable: end after so many restarts of all members, and not after --minutes.")
+    var restarts: Int?
+
     @Flag(help: "Print the result as one line of JSON.")
     var json = false
 
     /// How long one cluster lasts.
     private static let seconds = 20.0
+
+    private var members: Int { size ?? (durable ? 3 : 5) }
 
     package init() {}
 
@@ -55,13 +69,34 @@ package struct SoakCommand: ParsableCommand {
         }
         try ValidationError.check(members, in: 3...16, named: "--members")
         try ValidationError.check(pollers: pollers)
+        try ValidationError.check(restarts ?? 1, in: 1...1_000_000, named: "--restarts")
+        if restarts != nil, !durable { throw ValidationError("--restarts needs --durable.") }
+        if durable, coordination || tcp || canary {
+            throw ValidationError("--durable cannot be combined with --coordination, --tcp or --canary.")
+        }
     }
 
     package func run() throws {
         Interruption.watch()
-        let report = try soak(from: seed ?? UInt64(UInt32.random(in: .min ... .max)))
+        let seed = seed ?? UInt64(UInt32.random(in: .min ... .max))
+        let report: any SoakResult = durable ? try soakDurable(from: seed) : try soak(from: seed)
         Terminal.write(json ? report.json.line + "\n" : report.text)
         if report.violation != nil { throw ProgramExit.failure }
+    }
+
+    private func soakDurable(from first: UInt64) throws -> DurableSoakReport {
+        let (report, progress) = (DurableSoakReport(seed: first), ProgressLine())
+        defer { progress.clear() }
+        func isOver() -> Bool { restarts.map { report.restarts >= $0 } ?? (report.seconds >= 60 * minutes) }
+        var seed = first
+        repeat {
+            try DurableSoakRun(seed: seed, members: members, pollers: pollers, reportingTo: report).run {
+                progress.show("\(report.seconds.fixed(0)) s: \(report.restarts) restarts of all")
+                return isOver()
+            }
+            seed &+= 1
+        } while !isOver() && report.violation == nil
+        return report
     }
 
     private func soak(from first: UInt64) throws -> SoakReport {
@@ -90,3 +125,13 @@ package struct SoakCommand: ParsableCommand {
         return report
     }
 }
+
+/// The report of either kind of soak.
+private protocol SoakResult {
+    var text: String { get }
+    var json: JSONText { get }
+    var violation: String? { get }
+}
+
+extension SoakReport: SoakResult {}
+extension DurableSoakReport: SoakResult {}

@@ -1,0 +1,126 @@
+import Glibc
+import LockstepFleet
+import LockstepLog
+import LockstepTesting
+
+/// One durable cluster of a soak. Each round has a fault of some members, and then a restart of all.
+final class DurableSoakRun {
+    private let report: DurableSoakReport
+    private let folder: TemporaryFolder
+    private let fleet: Fleet
+    /// The file system of the first member; nil if this user cannot mount one.
+    private let small: SmallFileSystem?
+    private let names: [String]
+    private var random: SeededRandom
+    /// The kinds of damage that come before any is repeated.
+    private var damages: [DirectoryDamage] = []
+
+    /// The ledger and its parent keep a record of every process, so a cluster cannot go on forever.
+    private static let roundsMax = 25
+
+    init(seed: UInt64, members: Int, pollers: Int, reportingTo report: DurableSoakReport) throws {
+        let (folder, names) = (try TemporaryFolder(), (0..<members).map(Fleet.name))
+        var small: SmallFileSystem?
+        do { small = try SmallFileSystem(at: "\(folder.path)/\(names[0])") } catch { report.mountFailure = "\(error)" }
+        (self.report, self.folder, self.names, self.small) = (report, folder, names, small)
+        random = SeededRandom(seed: seed)
+        report.story = ["A cluster begins with --seed \(seed)."]
+        fleet = try Fleet(
+            Fleet.Setup(
+                members: members, pollers: pollers, tolerated: [FleetWorker.excluded], mixesCalls: true,
+                dataFolder: folder))
+    }
+
+    /// Runs at least one round, and adds the verdict to the report.
+    func run(until isOver: () -> Bool) throws {
+        do {
+            try fleet.restore()
+            for round in 0..<Self.roundsMax {
+                try work()
+                if round % 8 == 2, let small { try fill(small) } else { try killSome(1 + round % 2) }
+                try work()
+                try restartAll(damaging: round % 2 == 0, interrupting: round % 3 == 1)
+                if isOver() { break }
+            }
+            report.add(try fleet.conclude())
+        } catch  where !(error is ProgramExit) {
+            report.violation = "\(error)"
+        }
+        report.exclusions += fleet.unexpectedEnds
+        if report.violation != nil {
+            folder.isKept = true
+            report.story.append("The data directories stay in \(folder.path), except one in memory.")
+        }
+        for member in fleet.members { member.process.kill() }
+    }
+
+    private func work() throws {
+        try fleet.wait(until: .now + .milliseconds(Int.random(in: 10...200, using: &random)))
+    }
+
+    // MARK: - Faults
+
+    /// Kills members while the others go on, and starts them again.
+    private func killSome(_ count: Int) throws {
+        try kill(count, "under load")
+        report.partialKills += 1
+        // Without the wait, the new processes meet the others in the middle of a change of holders.
+        if Bool.random(using: &random) { try work() }
+        try fleet.restore()
+    }
+
+    private func restartAll(damaging: Bool, interrupting: Bool) throws {
+        // A process that outlives the others for a moment may become the only holder, unless it is stopped.
+        if damaging { stopAll() }
+        try kill(names.count, "under load")
+        let damage = damaging ? try damageOne() : nil
+        if interrupting {
+            try fleet.startMissing()
+            try fleet.wait(for: "The first view after a restart") { $0.members.contains { $0.view != nil } }
+            try fleet.wait(until: .now + .microseconds(Int.random(in: 0...60_000, using: &random)))
+            // A member that is left alone with an empty directory cannot know that the group has a history.
+            if damage == .lost { stopAll() }
+            try kill(damage == .lost ? names.count : .random(in: 1...names.count, using: &random), "during recovery")
+            report.recoveryKills += 1
+        }
+        try fleet.restore()
+        report.restarts += 1
+    }
+
+    private func stopAll() { for member in fleet.members { member.process.stop() } }
+
+    private func kill(_ count: Int, _ moment: String) throws {
+        let victims = names.shuffled(using: &random).prefix(count).filter(fleet.isRunning)
+        report.story.append("Killed \(moment): \(victims.joined(separator: ", ")).")
+        try fleet.kill(victims)
+    }
+
+    /// Damages one directory, unless a recovery may need it.
+    private func damageOne() throws -> DirectoryDamage? {
+        let paths = names.map { "\(folder.path)/\($0)" }
+        guard try DirectoryDamage.isSurvivable(among: paths) else { return nil }
+        if damages.isEmpty { damages = DirectoryDamage.all.shuffled(using: &random) }
+        let (damage, victim) = (damages.removeLast(), Int.random(in: names.indices, using: &random))
+        guard let text = try damage.apply(to: LocalDisk(paths[victim]), using: &random) else { return nil }
+        report.story.append("In the directory of \(names[victim]), \(text).")
+        report.damages += 1
+        return damage
+    }
+
+    /// Fills the first member's disk. That member must end, the others must go on, and it must come back once there is room.
+    private func fill(_ small: SmallFileSystem) throws {
+        try fleet.restore()
+        report.story.append("The disk of \(names[0]) is filled.")
+        let process = fleet.dismiss(names[0], allowing: [.code(EX_IOERR)])
+        try fleet.wait(for: "The end of \(names[0]) on a full disk") { _ in
+            // Again and again, because the member frees room as it cuts its log.
+            try small.fill()
+            return process.status != nil
+        }
+        try fleet.waitForEnds()
+        try fleet.settle()
+        try small.makeRoom()
+        try fleet.restore()
+        if process.status == .code(EX_IOERR) { report.fullDisks += 1 }
+    }
+}
