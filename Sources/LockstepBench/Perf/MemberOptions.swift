@@ -22,13 +22,16 @@ struct MemberOptions: ParsableArguments {
     @Option var pollers = 1
 
     /// Joins the cluster. The first view waits for all members, unless `expecting` gives a smaller number.
-    func join(regionBytes: Int, logLevel: Logger.Level = .warning, expecting: Int? = nil) async throws -> Node {
+    func join(regionBytes: Int, logLevel: Logger.Level = .warning, expecting: Int? = nil, dataDirectory: String? = nil)
+        async throws -> Node
+    {
         // Without a parent, the output of a member has no reader.
         guard lockstep_die_with_parent(parent) == 0 else { throw ProgramExit.failure }
         var logger = Logger(label: name) { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = logLevel
         var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: expecting ?? self.expecting)
         configuration.joinTimeout = PerfLimits.join
+        configuration.dataDirectory = dataDirectory
         configuration.regionBytes = regionBytes
         configuration.pollers = .count(pollers)
         if let seed {

@@ -1,0 +1,68 @@
+import ArgumentParser
+import LockstepFleet
+
+/// Measures a durable group beside its disk, a group in memory, etcd and ZooKeeper.
+struct DurableCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "durable",
+        abstract: "Measure a durable group beside its disk, etcd and ZooKeeper.",
+        discussion: """
+            Starts three members on one disk, which make updates of 100 bytes: pipelined, in turn with a group in memory, \
+            and one at a time, in turn with synced writes of three processes. Then a member is killed, misses updates and \
+            comes back, and snapshots of a large state are taken under load.
+
+            Three servers of etcd and of ZooKeeper get the same updates on the same disk, where Debian's packages \
+            etcd-server and zookeeper are installed. Their best round counts, and Lockstep's median one.
+
+            The exit code is 0 if the member that came back has every answered update, whatever the figures are.
+            """
+    )
+
+    @Option(help: "How long each round of each part takes, in seconds.")
+    var seconds = 1.0
+
+    @Option(help: "A directory on the disk to measure. Without it, $TMPDIR or /var/tmp.")
+    var directory: String?
+
+    @Option(help: "How many updates a member misses, 1 to 300000.")
+    var missed = 100_000
+
+    @Option(help: "The size of the largest property during snapshots, 1 to 1024 MiB.")
+    var megabytes = 64
+
+    @Flag(help: "Leave out etcd and ZooKeeper.")
+    var noPeers = false
+
+    @Flag(help: "Print the result as one line of JSON.")
+    var json = false
+
+    func validate() throws {
+        try ValidationError.check(seconds: seconds)
+        // More would make a snapshot due, and leave fewer to replay.
+        try ValidationError.check(missed, in: 1...300_000, named: "--missed")
+        try ValidationError.check(megabytes, in: 1...1024, named: "--megabytes")
+    }
+
+    func run() throws {
+        Interruption.watch()
+        let report = try measure()
+        Terminal.write(json ? report.json.line + "\n" : report.text)
+    }
+
+    private func measure() throws -> DurableReport {
+        let progress = ProgressLine()
+        defer { progress.clear() }
+        progress.show("Measuring Lockstep")
+        var report = try DurableMeasurement(self).run()
+        let peers: [any PeerSystem.Type] = noPeers ? [] : [EtcdPeer.self, ZooKeeperPeer.self]
+        for peer in peers {
+            progress.show("Measuring \(peer.name)")
+            do {
+                report.peers.append(try PeerCluster(peer, in: directory).measure(seconds: seconds))
+            } catch let failure as ProgramFailure {
+                report.notes.append("\(peer.name) was not measured. \(failure)")
+            }
+        }
+        return report
+    }
+}
