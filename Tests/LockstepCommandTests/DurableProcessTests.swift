@@ -1,0 +1,73 @@
+import Glibc
+import LockstepFleet
+import LockstepTesting
+import Testing
+
+@testable import LockstepBench
+
+/// The built programs, with real processes and data directories.
+@Suite("The demo, the soak and the measurement of durable groups", .serialized)
+struct DurableProcessTests {
+    @Test("`demo --durable` kills all processes, keeps every answered update and removes its files")
+    func demoKeepsEveryUpdate() async throws {
+        let run = try await CommandRun("demo", "--durable", "--seconds", "1", "--callers", "4")
+        #expect(run.status == .code(0), "\(run.text)")
+        #expect(run.lines.contains { $0.contains(": no process is left. ") }, "\(run.text)")
+        #expect(run.lines.last?.hasSuffix(", and each is on every replica exactly once.") == true)
+        let folder = try #require(run.lines.first?.split(separator: " ").first { $0.hasPrefix("/") })
+        #expect(access(String(folder.dropLast()), F_OK) != 0)
+    }
+
+    @Test("A short durable soak loses no update")
+    func soakLosesNothing() async throws {
+        let run = try await CommandRun("soak", "--durable", "--restarts", "3", "--seed", "1", "--json")
+        #expect(run.status == .code(0), "\(run.text)")
+        for part in [#""restarts":3,"#, #""recoveryKills":1,"#, #""lost":0,"duplicated":0,"wrong":0,"violation":null"#]
+        {
+            #expect(run.text.contains(part), "\(run.text)")
+        }
+        for part in [#""acknowledged":0,"#, #""fullDisks":0,"mountFailure":null"#] {
+            #expect(!run.text.contains(part), "\(run.text)")
+        }
+    }
+
+    @Test("`perf durable` reports every figure")
+    func perfReportsEveryFigure() async throws {
+        let run = try await CommandRun(
+            "perf", "durable", "--seconds", "0.02", "--missed", "1000", "--megabytes", "1", "--no-peers", "--json")
+        #expect(run.status == .code(0), "\(run.text)")
+        #expect(run.text.contains(#""missed":1000,"#) && run.text.contains(#""peers":[]"#), "\(run.text)")
+        #expect(!run.text.contains(":0,"), "\(run.text)")
+    }
+
+    @Test("The durable report compares with the faster peer")
+    func reportTakesTheFasterPeer() {
+        var report = DurableReport()
+        (report.rate, report.memoryRate) = (600, 1200)
+        report.peers = [.init(name: "slow", rate: 10, p50: 1), .init(name: "fast", rate: 20, p50: 1)]
+        #expect(report.json.line.contains(#""ratioToMemory":0.500,"ratioToBestPeer":30.0,"#))
+    }
+
+    @Test("An update that a peer refuses is not counted")
+    func refusedUpdatesAreErrors() throws {
+        var (etcd, zooKeeper) = (EtcdPeer(), ZooKeeperPeer())
+        let trailersOnly: ArraySlice<UInt8> = [0, 0, 0, 1, 5, 0, 0, 0, 1]
+        #expect(throws: ProgramFailure.self) { try etcd.receiveFrame(trailersOnly) }
+        _ = try zooKeeper.receiveFrame([0, 0, 0, 0])
+        let systemError: [UInt8] = [0, 0, 0, 16] + repeatElement(0xFF, count: 16)
+        #expect(throws: ProgramFailure.self) { try zooKeeper.receiveFrame(systemError[...]) }
+    }
+
+    @Test(
+        "Options that do not fit a durable run are rejected",
+        arguments: [
+            (["soak", "--restarts", "2"], "--restarts needs --durable."),
+            (["soak", "--durable", "--canary"], "--durable cannot be combined with"),
+            (["demo", "--durable", "--kill"], "--durable cannot be combined with"),
+            (["perf", "durable", "--missed", "0"], "--missed must be from 1 to 300000, not 0."),
+        ])
+    func rejectsOptions(arguments: [String], sentence: String) async throws {
+        let run = try await CommandRun(arguments)
+        #expect(run.status == .code(64) && run.text.contains(sentence), "\(run.text)")
+    }
+}
