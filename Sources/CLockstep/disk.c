@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/auxv.h>
+#include <sys/vfs.h>
 
 #if defined(__x86_64__)
 #define CRC_TARGET "sse4.2"
@@ -47,3 +48,8 @@ uint32_t lockstep_crc32c(uint32_t crc, const void *bytes, size_t count) {
 }
 
 int lockstep_bypass_cache(int descriptor) { return fcntl(descriptor, F_SETFL, O_DIRECT) == 0 ? 0 : -errno; }
+
+int64_t lockstep_file_system(const char *path) {
+    struct statfs facts;
+    return statfs(path, &facts) == 0 ? (int64_t)facts.f_type : -errno;
+}

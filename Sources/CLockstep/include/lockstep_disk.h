@@ -14,4 +14,7 @@ uint32_t lockstep_crc32c_portable(uint32_t crc, const void *bytes, size_t count)
 /// Lets the reads and writes of a file pass by the page cache. Some file systems refuse that.
 int lockstep_bypass_cache(int descriptor);
 
+/// Returns the number of a path's file system, as in linux/magic.h, or a negated errno.
+int64_t lockstep_file_system(const char *path);
+
 #endif

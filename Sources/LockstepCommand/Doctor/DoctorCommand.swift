@@ -18,9 +18,13 @@ struct DoctorCommand: ParsableCommand {
     @Flag(help: "Print one JSON object.")
     var json = false
 
+    @Option(help: "A node's data directory, whose file system is checked too. It need not exist yet.")
+    var dataDirectory: String?
+
     func run() throws {
         Interruption.watch()
-        let findings = try Finding.ofHost() + Finding.ofRDMA() + Finding.ofTLS() + Finding.ofFabrics()
+        let storage = dataDirectory.map { [Finding.ofDataDirectory($0)] } ?? []
+        let findings = try Finding.ofHost() + storage + Finding.ofRDMA() + Finding.ofTLS() + Finding.ofFabrics()
         let isWell = !findings.contains { $0.grade == .bad }
         if json {
             let list = JSONText.list(findings.map(\.json))

@@ -8,6 +8,16 @@ import Testing
 
 @Suite("The doctor's findings")
 struct FindingTests {
+    @Test("The doctor advises against a data directory on tmpfs or btrfs, also before it exists")
+    func dataDirectory() {
+        let inMemory = Finding.ofDataDirectory("/dev/shm/lockstep-missing/a")
+        #expect(inMemory.grade == .bad && inMemory.fact.contains("tmpfs"))
+        #expect(Finding.ofDataDirectory("/dev/null").fact.contains("cannot be written"))
+        let btrfs = Finding.fileSystem(0x9123_683E, of: "data")
+        #expect(btrfs.grade == .warning && btrfs.fact.contains("btrfs"))
+        #expect(Finding.fileSystem(0xEF53, of: "data").grade == .good)
+    }
+
     @Test("A finding is printed with its remedy, as text and as JSON")
     func output() {
         let finding = Finding.warning("There is \"one\" core.", mend: "Give it two.")
