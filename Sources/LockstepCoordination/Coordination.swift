@@ -25,6 +25,12 @@ public final class Coordination: Sendable {
         /// How this node takes part in the two groups behind all that is shared: a value, an item or a message takes up to a quarter
         /// of `ringBytes`, and with `.dedicatedThread` much of it does not hold up the node's other groups. `usesCanary` has no effect: these
         /// groups run no code of yours, and must not lose an update with a canary.
+        ///
+        /// With `durability` set to `.everyMember`, maps, registers, counters, latches and queues outlive a restart of all nodes, and
+        /// fencing tokens go on growing. The former members count as silent: ``grace`` after the recovery their locks are free, and
+        /// each item that they worked on has one more failed attempt. Tokens can repeat only where updates are given up: after
+        /// `lockstep log recover --accept-loss`, or when a backup is restored. ``grace`` is part of the stored state and must be the
+        /// same at each start: set it, or it changes with `NodeConfiguration.failureTimeout`.
         public var group = {
             var options = GroupOptions()
             options.changesKept = 1 << 16
