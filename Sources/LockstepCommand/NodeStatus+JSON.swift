@@ -122,7 +122,35 @@ extension GroupStatus {
             "stateHash": .text(stateHash.hexadecimal),
             "slow": .list(slow.map(\.json)),
             "divergence": divergence?.json ?? .null,
+            "storage": storage?.json ?? .null,
         ])
+    }
+}
+
+extension GroupStatus.Storage {
+    fileprivate var json: JSONText {
+        .object([
+            "holders": .list(holders.map(JSONText.text)),
+            "awaited": .list(awaited.map(JSONText.text)),
+            "isRecovering": .flag(isRecovering),
+            "version": .integer(version),
+            "timeNanoseconds": time.map { .integer(UInt64(clamping: $0.nanoseconds)) } ?? .null,
+            "snapshotVersion": snapshotVersion.map(JSONText.integer) ?? .null,
+            "bytes": .integer(UInt64(bytes)),
+        ])
+    }
+}
+
+extension JoinProgress {
+    /// Returns the status of a joining node as JSON.
+    func json(of address: StatusAddress) -> JSONText {
+        let joining = JSONText.object([
+            "present": .list(present.map(JSONText.text)),
+            "expected": .integer(UInt64(expected)),
+            "missing": .list(missing.map(JSONText.text)),
+            "awaitedSeed": awaitedSeed.map(JSONText.text) ?? .null,
+        ])
+        return .object(["cluster": .text(address.cluster), "node": .text(address.node), "joining": joining])
     }
 }
 

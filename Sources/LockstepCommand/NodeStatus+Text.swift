@@ -78,6 +78,24 @@ extension ViewChangeReport {
     }
 }
 
+extension GroupStatus.Storage {
+    /// The last update on disk, such as `version 7 of 2025-01-31 12:00:00 UTC`.
+    var lastUpdate: String {
+        "version \(version.grouped)" + (time.map { " of \(utcText(Int($0.nanoseconds / 1_000_000_000)))" } ?? "")
+    }
+
+    fileprivate var text: String {
+        let held = holders.isEmpty ? "no holders yet" : "held by \(holders.joined(separator: ", "))"
+        let snapshot = snapshotVersion.map { "last snapshot at version \($0.grouped)" } ?? "no snapshot"
+        return "durable, \(held); on this disk: \(lastUpdate), \(snapshot), \(bytes.grouped) bytes"
+    }
+}
+
+extension JoinProgress {
+    /// Returns the status of a joining node as readable text.
+    func text(of address: StatusAddress) -> String { "\(address.node) is joining \(address.cluster): \(self)\n" }
+}
+
 extension NodeStatus.Group {
     fileprivate var text: String {
         let lines = ["  \(id): \(summary)"] + notes.map { "    \($0)" } + methods.map { "    \($0)" }
@@ -89,6 +107,8 @@ extension NodeStatus.Group {
         let state =
             if !status.missing.isEmpty {
                 "waits for \(status.missing.joined(separator: ", "))"
+            } else if status.storage?.isRecovering == true {
+                "recovering"
             } else if status.placement.suspension != nil {
                 "suspended"
             } else {
@@ -113,8 +133,11 @@ extension NodeStatus.Group {
             }
         }
         let slow = status.slow.map { "\($0.name) is behind by \($0.positions) places, for \($0.duration)" }
-        return ["placement \(placement.name), \(places)"]
-            + [placement.suspension].compactMap { $0.map { "calls wait: \($0)" } }
+        let head: [String?] = [
+            "placement \(placement.name), \(places)", status.storage?.text,
+            placement.suspension.map { "calls wait: \($0)" },
+        ]
+        return head.compactMap(\.self)
             + transfers + placement.warnings + slow + (status.divergence.map { ["\($0)"] } ?? [])
     }
 

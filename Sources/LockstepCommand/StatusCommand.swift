@@ -8,8 +8,8 @@ struct StatusCommand: ParsableCommand {
         commandName: "status",
         abstract: "Print how the nodes of this host and user stand.",
         discussion: """
-            Each node says what it knows of its view and its groups. The exit code is 1 if there is no node, or if one \
-            does not answer.
+            Each node says what it knows of its view and its groups. A node with a data directory that is still joining \
+            says which nodes it waits for. The exit code is 1 if there is no node, or if one is joining or does not answer.
             """
     )
 
@@ -23,6 +23,11 @@ struct StatusCommand: ParsableCommand {
         let addresses = try StatusAddress.all(in: cluster)
         var isComplete = true
         for address in addresses {
+            if let progress = JoinProgress(at: address) {
+                isComplete = false
+                Terminal.writeLine(json ? progress.json(of: address).line : progress.text(of: address))
+                continue
+            }
             do {
                 let status = try NodeStatus(at: address)
                 Terminal.writeLine(json ? status.json.line : status.text)

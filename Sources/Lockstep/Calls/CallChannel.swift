@@ -170,7 +170,8 @@ final class CallChannel: Sendable {
         let hash = await withUnsafeContinuation { done in
             BlockingThread.run(named: "lockstep-hash") { done.resume(returning: replica.hashState().finalize()) }
         }
-        return try await onPoller { loop, shard in loop.status(shard: shard, replica, stateHash: hash) }
+        let log = registry.pollers.log?[group]
+        return try await onPoller { loop, shard in loop.status(shard: shard, replica, stateHash: hash, log: log) }
     }
 
     /// Returns the outcome of an update of any member or client.

@@ -12,6 +12,9 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// This node's name, which no other node of the cluster has: as many of the same characters.
     public var name: String
     /// How many nodes make the first view: 1 to 64. All of them must expect the same number.
+    ///
+    /// After a restart, a majority of the last holders of each durable group is enough. These nodes wait 3 seconds for the rest,
+    /// or a quarter of the remaining ``joinTimeout`` if that is less. The rule for ``seeds`` holds all the same.
     public var expecting: Int
     /// The key that all nodes of the cluster must know: a node without it is refused.
     public var key = ClusterKey.ofThisUser
@@ -24,7 +27,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// gathers the first view, which more than half of them must be in. Later any of them that is a member lets others in,
     /// so name three.
     public var seeds: [NodeAddress] = []
-    /// How long ``Node/join(_:logger:)`` waits for the others.
+    /// How long ``Node/join(_:logger:progress:)`` waits for the others.
     public var joinTimeout: Duration = .seconds(30)
     /// How long a call waits for its group to be hosted everywhere, for room in the ring, and for its result.
     public var callTimeout: Duration = .seconds(30)
@@ -64,6 +67,9 @@ public struct NodeConfiguration: Sendable, Hashable {
         /// The node comes back by itself, as a new incarnation, and gets the state of its groups from the others.
         /// Handles and references go on working; until it is back, their calls fail with
         /// ``LockstepError/Code/excluded``. The log says so, and ``Node/views`` go on with the view that has it again.
+        ///
+        /// If all members have ended meanwhile, a witness, or a node whose groups are all durable, forms a new cluster with the
+        /// restarted nodes. The numbers of its views begin at 1 again. Any other node does not count for a first view.
         case automatically
     }
 

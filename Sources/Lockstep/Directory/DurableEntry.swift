@@ -199,15 +199,13 @@ struct DurableEntry: Codable, Sendable {
         }
     }
 
+    /// The names of the holders that the group waits for.
+    var awaited: [String] { stage == .recovering ? awaitedLogs : awaitedVoters.values.sorted() }
+
     /// The reason why calls wait, as readable text; nil if they do not.
     var suspension: String? {
-        let awaited: [String]
-        switch stage {
-        case .established: return nil
-        case .catchingUp: return "its replicas catch up after a recovery"
-        case .recovering: awaited = awaitedLogs
-        case .voting: awaited = awaitedVoters.values.sorted()
-        }
+        guard stage != .catchingUp else { return "its replicas catch up after a recovery" }
+        let awaited = awaited
         guard !awaited.isEmpty else { return nil }
         return
             "it waits for the data directories of \(awaited.joined(separator: ", ")); if they are lost for good, see `lockstep log recover`"

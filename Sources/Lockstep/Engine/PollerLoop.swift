@@ -511,7 +511,7 @@ final class PollerLoop {
     }
 
     /// Returns a shard's status on this node, including its replica's.
-    func status(shard: Int, _ replica: ReplicaStatus, stateHash: UInt64) -> GroupStatus? {
+    func status(shard: Int, _ replica: ReplicaStatus, stateHash: UInt64, log: GroupLog?) -> GroupStatus? {
         guard let engine = shards.value[shard],
             let placement = catalogue.state.placement(of: engine.value.group, in: view)
         else { return nil }
@@ -533,7 +533,8 @@ final class PollerLoop {
                     duration: .nanoseconds(lag.nanoseconds)
                 )
             },
-            divergence: replica.divergence
+            divergence: replica.divergence,
+            storage: log.flatMap { catalogue.state.durable($0.group)?.status(of: $0) }
         )
     }
 

@@ -9,11 +9,12 @@ extension Membership {
     /// - Parameter feed: The views of the node's earlier incarnations, if it had any.
     /// - Throws: ``Candidacy/TryAgain`` if it has to be tried again, with new resources.
     static func join(
-        _ configuration: NodeConfiguration, _ resources: NodeResources, feed: ViewFeed? = nil, deadline: Int64,
+        _ configuration: NodeConfiguration, _ resources: NodeResources, feed: ViewFeed? = nil,
+        founding: Founding = Founding(), deadline: Int64,
         logger: Logger
     ) async throws -> Membership {
         let inbox = MeshInbox()
-        let rendezvous = try await meet(configuration, resources.region, inbox, deadline: deadline, logger)
+        let rendezvous = try await meet(configuration, resources.region, inbox, founding, deadline: deadline, logger)
         func start(_ me: MemberRecord, in view: MembershipView) throws -> Membership {
             try Membership(me, in: view, configuration, resources, rendezvous, inbox, feed: feed, logger: logger)
         }
@@ -21,7 +22,6 @@ extension Membership {
             let membership: Membership
             switch rendezvous.outcome {
             case .founded(let rank, let nodes):
-                guard feed == nil else { throw clusterIsGone }
                 let view = MembershipView(number: 1, members: nodes.enumerated().map { MemberRecord(Peer($0), $1) })
                 membership = try start(view.members[rank], in: view)
             case .candidate(_, let members):
@@ -63,16 +63,9 @@ extension Membership {
         end(.left)
     }
 
-    private static let clusterIsGone = LockstepError(
-        .stateLost,
-        """
-        The cluster that had gone on without this node is gone, and the state of its groups with it: end this process, \
-        and restart all nodes.
-        """
-    )
-
     private static func meet(
-        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ inbox: MeshInbox, deadline: Int64,
+        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ inbox: MeshInbox, _ founding: Founding,
+        deadline: Int64,
         _ logger: Logger
     ) async throws -> Rendezvous {
         var request = RendezvousRequest(
@@ -80,14 +73,20 @@ extension Membership {
             incarnation: .random(in: 1 ... .max), region: region, deadline: deadline,
             key: try configuration.key.load(), logger: logger
         )
-        request.traits = configuration.traits
+        (request.traits, request.founding) = (configuration.traits, founding)
         do {
             request.network = try await openNetwork(configuration, region, logger)
             request.traits.pollers = region.pollers
             request.traits.rdma = request.network?.rdma.device?.reach
             return try await Rendezvous.join(
                 request, handler: inbox.note,
-                waiting: { logger.info("waiting for nodes", metadata: ["present": "\($0)"]) }
+                waiting: { progress in
+                    var metadata: Logger.Metadata = ["present": "\(progress.present)"]
+                    if !progress.missing.isEmpty { metadata["missing"] = "\(progress.missing)" }
+                    metadata["seed"] = progress.awaitedSeed.map { .string($0) }
+                    logger.info("waiting for nodes", metadata: metadata)
+                    founding.report(progress)
+                }
             )
         } catch let error as RendezvousError {
             throw LockstepError(error)

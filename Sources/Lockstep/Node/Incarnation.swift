@@ -27,8 +27,13 @@ final class Incarnation: Sendable {
 
     /// Joins the cluster, with everything new.
     ///
-    /// - Parameter feed: Where the views go on if this is not the node's first incarnation.
-    static func join(_ configuration: NodeConfiguration, feed: ViewFeed? = nil, logger: Logger) async throws
+    /// - Parameters:
+    ///   - feed: Where the views go on if this is not the node's first incarnation.
+    ///   - mayFound: See ``Founding/isAllowed``.
+    static func join(
+        _ configuration: NodeConfiguration, feed: ViewFeed? = nil, mayFound: Bool = true, logger: Logger,
+        progress: (@Sendable (JoinProgress) -> Void)? = nil
+    ) async throws
         -> Incarnation
     {
         let deadline = configuration.joinTimeout.deadline
@@ -36,9 +41,15 @@ final class Incarnation: Sendable {
         if let path = configuration.dataDirectory {
             log = try await NodeLog.open(LocalDisk(path), for: configuration, logger: logger)
         }
+        let server = log == nil ? nil : JoinStatusServer(configuration, logger: logger)
+        defer { server?.stop() }
+        let founding = Founding(votes: log.map { VoteSummary.all(in: $0.store.manifest) } ?? [], isAllowed: mayFound) {
+            server?.note($0)
+            progress?($0)
+        }
         while true {
             do {
-                return try await joinOnce(configuration, log, feed, deadline: deadline, logger)
+                return try await joinOnce(configuration, log, feed, founding, deadline: deadline, logger)
             } catch is Candidacy.TryAgain {
                 logger.debug("joining again")
             } catch {
@@ -49,11 +60,12 @@ final class Incarnation: Sendable {
     }
 
     private static func joinOnce(
-        _ configuration: NodeConfiguration, _ log: NodeLog?, _ feed: ViewFeed?, deadline: Int64, _ logger: Logger
+        _ configuration: NodeConfiguration, _ log: NodeLog?, _ feed: ViewFeed?, _ founding: Founding, deadline: Int64,
+        _ logger: Logger
     ) async throws -> Incarnation {
         let resources = try NodeResources(configuration, log: log)
         let membership = try await Membership.join(
-            configuration, resources, feed: feed, deadline: deadline, logger: logger)
+            configuration, resources, feed: feed, founding: founding, deadline: deadline, logger: logger)
         log?.onFailure(membership.giveUp)
         let registry = GroupRegistry(
             pollers: resources.pollers, region: resources.region, catalogueQueue: resources.catalogueQueue,
@@ -100,6 +112,14 @@ final class Incarnation: Sendable {
         try await registry.status(
             ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts,
             link: { membership.inbox.link(to: $0.incarnation) })
+    }
+
+    /// Lets a durable group go on without the holders that it waits for.
+    func acceptLoss(in group: String) async throws {
+        logger.warning("an operator accepts the loss of updates", metadata: ["group": "\(group)"])
+        try await registry.catalogueQueue.call(
+            CatalogueUpdate.durable(group: group, .acceptLoss).encoded(), deadline: (NodeOrder.patience / 2).deadline,
+            returning: Void.self)
     }
 
     /// The reason why the node is out of its cluster, if it was not asked to leave.

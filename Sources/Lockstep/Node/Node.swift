@@ -34,18 +34,21 @@ public final class Node: Sendable {
     /// Finds the other nodes of the cluster and forms the first view with them.
     ///
     /// It returns on all nodes when all have come. If the task is cancelled, the others go on waiting.
+    /// Nodes that restart with durable groups need not all come: see ``NodeConfiguration/expecting``.
     ///
     /// - Parameters:
     ///   - configuration: The cluster's name, this node's, and how many are expected.
     ///   - logger: Receives membership events, at `info` and below. A slow handler does not delay the node.
+    ///   - progress: Called when the nodes that this one waits for change. It runs on the joining thread, and must not block.
     /// - Throws: ``LockstepError``, whose message says how to mend it, or `CancellationError`.
     public static func join(
         _ configuration: NodeConfiguration,
-        logger: Logger = Logger(label: "lockstep", factory: { _ in SwiftLogNoOpLogHandler() })
+        logger: Logger = Logger(label: "lockstep", factory: { _ in SwiftLogNoOpLogHandler() }),
+        progress: (@Sendable (JoinProgress) -> Void)? = nil
     ) async throws -> Node {
         try configuration.check()
         let logger = LogRelay.relaying(to: logger)
-        let incarnation = try await Incarnation.join(configuration, logger: logger)
+        let incarnation = try await Incarnation.join(configuration, logger: logger, progress: progress)
         return Node(NodeLifecycle(configuration, incarnation, logger: logger))
     }
 

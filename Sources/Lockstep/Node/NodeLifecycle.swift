@@ -56,6 +56,7 @@ final class NodeLifecycle: Sendable {
             await NodeOrder.serve(socket) { order in
                 switch order {
                 case .forget(let names): try await incarnation.membership.forget(names)
+                case .acceptLoss(let group): try await incarnation.acceptLoss(in: group)
                 }
             }
         }
@@ -106,11 +107,19 @@ final class NodeLifecycle: Sendable {
         }
     }
 
+    /// True if a new cluster would lose no state of this node: it is a witness, or hosts durable groups and no others.
+    private var mayFound: Bool {
+        let hosted = state.withLock(\.hosted)
+        return hosted.isEmpty
+            ? !configuration.role.hosts : hosted.allSatisfy { $0.channel.options.durability != .inMemory }
+    }
+
     /// Joins again, until that succeeds; nil if the node is to leave.
     private func comeBack() async -> Incarnation? {
         while !Task.isCancelled {
             do {
-                return try await Incarnation.join(configuration, feed: incarnation.membership.feed, logger: logger)
+                return try await Incarnation.join(
+                    configuration, feed: incarnation.membership.feed, mayFound: mayFound, logger: logger)
             } catch is CancellationError {
                 return nil
             } catch {

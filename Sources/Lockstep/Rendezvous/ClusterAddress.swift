@@ -38,6 +38,7 @@ final class ClusterAddress: Sendable {
     func gather() throws(RendezvousError) -> Bool {
         giveUp()
         guard let listener = try listen() else { return false }
+        guard request.founding.isAllowed else { throw .rejected(Founding.refusal) }
         try state.withLock { state throws(RendezvousError) in state = try answer(at: listener) }
         return true
     }

@@ -54,6 +54,7 @@ extension Registrar {
             )
         }
         if case .running(let cluster) = phase { return objection(to: hello, in: cluster) }
+        guard hello.mayFound else { return (.refused, Founding.refusal) }
         if let other = sockets.links.first(where: { $0.node?.name == hello.node.name }) {
             return (
                 .nameTaken,
@@ -100,23 +101,34 @@ extension Registrar {
         sockets.links.lazy.compactMap(\.hello?.expected).first
     }
 
+    private var votes: [VoteSummary] { sockets.links.flatMap { $0.hello?.votes ?? [] } }
+
     /// Sends the names of the waiting nodes to each of them, at most once a turn.
     func announcePresence() {
         guard case .gathering = phase, isPresenceNews, let expected else { return }
         isPresenceNews = false
         let waiting = candidates
-        let names = waiting.compactMap(\.node?.name).sorted(by: precedes).prefix(ControlLimit.membersMax)
-        let message = RendezvousMessage.waiting(present: Array(names), expected: expected)
+        let names = Array(waiting.compactMap(\.node?.name).sorted(by: precedes).prefix(ControlLimit.membersMax))
+        let message = RendezvousMessage.waiting(
+            present: names, expected: expected, missing: votes.missingHolders(among: names))
         for connection in waiting { send(message, on: connection) }
     }
 
     // MARK: - Proposing
 
+    /// The longest time for which nodes that may recover their durable groups wait for the other expected nodes.
+    private static let patienceNanoseconds: Int64 = 3_000_000_000
+
     /// Chooses the members: the registrar's own node, then the seeds, and then the others in order of arrival.
     func proposeIfComplete() {
         let waiting = candidates
-        guard let expected, waiting.count >= expected, let own = waiting.first(where: isHost), hasSeeds(waiting) else {
-            return
+        let formerEnd = patienceEnd.take()
+        guard let expected, let own = waiting.first(where: isHost), hasSeeds(waiting) else { return }
+        if waiting.count < expected {
+            let (nodes, now) = (waiting.compactMap(\.node), lockstep_monotonic_ns())
+            guard nodes.contains(where: \.traits.role.votes), votes.mayRecover(with: nodes.map(\.name)) else { return }
+            let end = formerEnd ?? now + min(Self.patienceNanoseconds, (host.deadline - now) / 4)
+            guard now >= end else { return patienceEnd = end }
         }
         let others = waiting.filter { $0 !== own }
         let chosen = [own] + (others.filter(isSeed) + others.filter { !isSeed($0) }).prefix(expected - 1)

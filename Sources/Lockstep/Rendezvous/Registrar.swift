@@ -34,7 +34,7 @@ final class Registrar: SocketLoop {
     enum Phase {
         /// Some expected nodes are missing.
         case gathering
-        /// All expected nodes are present, and connect to each other.
+        /// The nodes of the first view are present, and connect to each other.
         case proposed([RegistrarConnection])
         case running(RunningCluster)
     }
@@ -45,6 +45,8 @@ final class Registrar: SocketLoop {
     /// The number of the latest proposal.
     var attempt: UInt64 = 0
     var isPresenceNews = false
+    /// The time at which the first view is proposed with fewer nodes than expected; nil unless those present are enough.
+    var patienceEnd: Int64?
     /// The closed connections that the other nodes have not been told of.
     private var departures: [RegistrarConnection] = []
     /// The turns that remain after the order to stop, in which earlier messages are still answered.
@@ -61,7 +63,7 @@ final class Registrar: SocketLoop {
     /// The listening socket, which members hand each other to keep the address taken; nil between hosts.
     var address: Descriptor? { (sockets.listeners.first as? LocalListener)?.descriptor }
 
-    var deadline: Int64? { turnsLeft == nil ? nil : 0 }
+    var deadline: Int64? { turnsLeft == nil ? patienceEnd : 0 }
 
     func accept(_ incoming: IncomingSocket) {
         admit(RegistrarConnection(incoming.socket, to: host), limit: ControlLimit.connectionsMax)
@@ -75,7 +77,7 @@ final class Registrar: SocketLoop {
 
     func follow(_ order: Order) {
         switch order {
-        case .answer(let cluster): phase = .running(cluster)
+        case .answer(let cluster): (phase, patienceEnd) = (.running(cluster), nil)
         case .stop: turnsLeft = 16
         }
     }

@@ -7,6 +7,7 @@ import LockstepFabric
 /// free listens there, as the **registrar**, for all of them. When the expected number has come it proposes the first
 /// view: each node connects its ``Mesh`` to all others, says that it is ready, and when all are, the registrar installs
 /// the view. A node that comes later is told the members, connects to all of them, and is a **candidate**.
+/// After a restart, fewer nodes form the first view if they may recover their durable groups (``VoteSummary``).
 ///
 /// **There are never two first views under one name while a member of the one lives.** To propose a view is to hand
 /// over the listening socket itself: a node holds a copy of it from before it says that it is ready until it leaves,
@@ -57,11 +58,11 @@ package final class Rendezvous: Sendable {
     /// - Parameters:
     ///   - request: The joining node and its cluster.
     ///   - handler: The mesh's event handler; it also receives events while the node joins.
-    ///   - waiting: Called with the names of the nodes present, when they change.
+    ///   - waiting: Called when the nodes that are present or missing change.
     /// - Throws: `RendezvousError`, or `CancellationError` if the task is cancelled. Nothing is left open.
     package static func join(
         _ request: RendezvousRequest, handler: @escaping Mesh.Handler,
-        waiting: @escaping @Sendable ([String]) -> Void
+        waiting: @escaping @Sendable (JoinProgress) -> Void
     ) async throws -> Rendezvous {
         try request.check()
         let control = try RendezvousControl()

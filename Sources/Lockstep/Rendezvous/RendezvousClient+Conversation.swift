@@ -21,8 +21,8 @@ extension RendezvousClient {
 
     private func follow(_ message: RendezvousMessage, _ copy: Descriptor?) throws -> NextStep {
         switch message {
-        case .waiting(let present, _):
-            report(present)
+        case .waiting(let present, let expected, let missing):
+            report(JoinProgress(present: present, expected: expected, missing: missing))
             return .goOn
         case .propose(let attempt, let rank, let members):
             return take(Proposal(attempt: attempt, rank: rank, members: members), copy) ? .goOn : .startOver
@@ -41,10 +41,10 @@ extension RendezvousClient {
         }
     }
 
-    private func report(_ names: [String]) {
-        guard names != present else { return }
-        present = names
-        waiting(names)
+    func report(_ next: JoinProgress) {
+        guard next != progress else { return }
+        progress = next
+        waiting(next)
     }
 }
 
@@ -54,10 +54,10 @@ extension RendezvousClient {
     /// False if the proposal makes no sense.
     private func take(_ offer: Proposal, _ copy: Descriptor?) -> Bool {
         let mine = offer.members[offer.rank]
-        guard proposal == nil, offer.members.count == request.expected, mine.name == request.name,
+        guard proposal == nil, offer.members.count <= request.expected, mine.name == request.name,
             mine.incarnation == request.incarnation, address.hold(copy)
         else { return false }
-        report(offer.members.map(\.name))
+        report(JoinProgress(present: offer.members.map(\.name), expected: request.expected, missing: []))
         control.forgetFailures()
         proposal = offer
         // The others call this node.

@@ -9,7 +9,9 @@ extension RendezvousClient {
         let link = Link(socket, Handshake(as: .caller, at: request.place, key: request.key))
         switch try next(from: link) {
         case .proven:
-            let hello = RendezvousHello(cluster: request.cluster, expected: request.expected, node: mesh.own)
+            let hello = RendezvousHello(
+                cluster: request.cluster, expected: request.expected, node: mesh.own, votes: request.founding.votes,
+                mayFound: request.founding.isAllowed)
             let region = socket.isOnOneHost ? try Descriptor(copying: request.region.descriptor) : nil
             _ = link.send(.hello(hello), with: region)
             return link

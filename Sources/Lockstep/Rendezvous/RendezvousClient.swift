@@ -16,15 +16,15 @@ final class RendezvousClient {
     let control: RendezvousControl
     let mesh: Mesh
     let address: ClusterAddress
-    let waiting: @Sendable ([String]) -> Void
+    let waiting: @Sendable (JoinProgress) -> Void
     var proposal: Proposal?
-    var present: [String] = []
+    var progress: JoinProgress?
     /// A problem that must be fixed before this node can talk to a seed.
     private var flaw: String?
 
     init(
         _ request: RendezvousRequest, _ control: RendezvousControl, _ mesh: Mesh, _ address: ClusterAddress,
-        waiting: @escaping @Sendable ([String]) -> Void
+        waiting: @escaping @Sendable (JoinProgress) -> Void
     ) {
         self.request = request
         self.control = control
@@ -103,6 +103,9 @@ extension RendezvousClient {
         guard try address.gather() else {
             // Only the gathering node goes on despite a flaw: the fault may lie with just some of the other seeds.
             if let found { throw RendezvousError.untrusted(detail: found) }
+            var alone = request.progressAlone
+            alone.awaitedSeed = network.seeds.first.map { "\($0)" }
+            report(alone)
             return nil
         }
         let socket = try network.endpoint.caller.connect(
@@ -123,8 +126,11 @@ extension RendezvousClient {
     func checkOrders() throws {
         if control.isCancelled { throw CancellationError() }
         guard lockstep_monotonic_ns() < request.deadline else {
+            let progress = progress ?? request.progressAlone
+            let advice = progress.advice + [flaw].compactMap(\.self)
             throw RendezvousError.timedOut(
-                present: present.isEmpty ? [request.name] : present, expected: request.expected, flaw: flaw)
+                present: progress.present, expected: request.expected,
+                flaw: advice.isEmpty ? nil : advice.joined(separator: " "))
         }
     }
 

@@ -5,6 +5,9 @@ struct RendezvousHello: Equatable, Sendable, Codable {
     /// The number of nodes in the first view.
     var expected: Int
     var node: MeshNode
+    var votes: [VoteSummary] = []
+    /// False if the node only joins a cluster that runs.
+    var mayFound: Bool = true
 }
 
 /// One message between a node and the registrar.
@@ -14,7 +17,7 @@ enum RendezvousMessage: Equatable, Codable {
     case handshake(HandshakeMessage)
     case hello(RendezvousHello)
     case reject(RejectCode, sentence: String)
-    case waiting(present: [String], expected: Int)
+    case waiting(present: [String], expected: Int, missing: [String])
     /// With the cluster's address itself: a descriptor of the listening socket. The members come in rank order.
     case propose(attempt: UInt64, rank: Int, members: [MeshNode])
     /// The node is connected to all other members.
@@ -36,10 +39,13 @@ extension RendezvousMessage: ControlMessage {
     var isValid: Bool {
         switch self {
         case .handshake(let step): step.isValid
-        case .hello(let hello): hello.cluster.fitsName && Self.viewSizes ~= hello.expected && hello.node.isValid
+        case .hello(let hello):
+            hello.cluster.fitsName && Self.viewSizes ~= hello.expected && hello.node.isValid
+                && hello.votes.allSatisfy(\.isValid)
         case .reject(_, let sentence), .failed(_, let sentence), .abandon(_, let sentence): sentence.fitsSentence
-        case .waiting(let present, let expected):
-            Self.viewSizes ~= expected && Self.viewSizes ~= present.count && present.allSatisfy(\.fitsName)
+        case .waiting(let present, let expected, let missing):
+            Self.viewSizes ~= expected && Self.viewSizes ~= present.count && missing.count <= ControlLimit.membersMax
+                && (present + missing).allSatisfy(\.fitsName)
         case .propose(_, let rank, let members): members.isValid && members.indices.contains(rank)
         case .formed(_, let members): members.isValid
         case .ready, .install: true

@@ -20,6 +20,7 @@ package struct RendezvousRequest: Sendable {
     var logger: Logger
     /// The properties of the node that other members use to decide on views and placements.
     package var traits = NodeTraits()
+    var founding = Founding()
     /// How the nodes of other hosts are reached; nil if all are on this one.
     var network: NodeNetwork?
     /// How long a connection to the registrar here may say nothing; tests shorten it.
@@ -43,6 +44,11 @@ package struct RendezvousRequest: Sendable {
 
     /// Where the registrar is, as the handshake names it.
     var place: String { network == nil ? LocalSocket.address(of: cluster) : "tcp/\(cluster)" }
+
+    /// The progress of this node before it has met any other.
+    var progressAlone: JoinProgress {
+        JoinProgress(present: [name], expected: expected, missing: founding.votes.missingHolders(among: [name]))
+    }
 
     /// Throws if the registrar would reject the request, before any socket is opened.
     func check() throws(RendezvousError) {

@@ -28,6 +28,26 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     /// How the replicas came to differ, nil as long as they are equal. Nothing mends itself then: restart the member
     /// whose replica is wrong, and look for code in the executed methods that behaves differently in two processes.
     public let divergence: Divergence?
+    /// The group's history in this member's data directory; nil for a group in memory.
+    public let storage: Storage?
+
+    /// The holders of a durable group, and its history on one member's disk.
+    public struct Storage: Sendable, Hashable, Codable {
+        /// The names of the nodes whose disks an update must reach, as this member has last recorded them.
+        public let holders: [String]
+        /// The holders that the group waits for, such as `b` or `c (damaged)`.
+        public let awaited: [String]
+        /// True while the members look for the best log, or catch up with it.
+        public let isRecovering: Bool
+        /// The version of the last update on this member's disk.
+        public let version: UInt64
+        /// The time of that update; nil if there is none.
+        public let time: Timestamp?
+        /// The version of the last snapshot; nil if there is none.
+        public let snapshotVersion: UInt64?
+        /// The size of the kept snapshots and entries, in bytes. A batch that is shared with other groups counts whole.
+        public let bytes: Int
+    }
 
     /// Where a group is in a view; members by name, in rank order.
     public struct Placement: Sendable, Hashable, Codable {

@@ -5,9 +5,11 @@ import Glibc
 package enum NodeOrder: Codable, Sendable {
     /// Take members for dead: see ``Membership/forget(_:)``.
     case forget([String])
+    /// Let a durable group go on without the holders that it waits for.
+    case acceptLoss(group: String)
 
     /// The time that both ends have for an order and its answer.
-    private static let patience = Duration.seconds(5)
+    static let patience = Duration.seconds(5)
     /// Between two looks at a connection.
     private static let pause = Duration.milliseconds(5)
 

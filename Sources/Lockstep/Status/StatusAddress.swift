@@ -5,7 +5,7 @@ package struct StatusAddress: Hashable {
     package let cluster: String
     package let node: String
 
-    init(cluster: String, node: String) {
+    package init(cluster: String, node: String) {
         self.cluster = cluster
         self.node = node
     }
@@ -16,6 +16,10 @@ package struct StatusAddress: Hashable {
     /// The address at which the same node takes a ``NodeOrder``.
     var orders: String { "lockstep-orders/\(getuid())/\(cluster)/\(node)" }
 
+    /// The address at which the same node serves its ``JoinProgress``.
+    var joining: String { Self.joiningPrefix + "\(cluster)/\(node)" }
+
+    private static var joiningPrefix: String { "lockstep-joining/\(getuid())/" }
     private static var prefix: String { "lockstep-status/\(getuid())/" }
 
     /// Parses the text after the prefix; nil if it is not an address.
@@ -27,6 +31,7 @@ package struct StatusAddress: Hashable {
 
     /// Returns the addresses of this host and user, sorted by name.
     package static func all() -> [StatusAddress] {
-        abstractSocketNames(after: prefix).compactMap { StatusAddress($0) }.sorted { $0.text < $1.text }
+        Set([prefix, joiningPrefix].flatMap { abstractSocketNames(after: $0) }).compactMap { StatusAddress($0) }.sorted
+        { $0.text < $1.text }
     }
 }

@@ -41,7 +41,7 @@ public enum FabricChoice: Sendable, Hashable {
         /// them.
         ///
         /// All nodes must have the same setting. A node that shows no certificate, one of another authority, cluster or
-        /// node, or one that is not valid now, is turned away: its own ``Node/join(_:logger:)`` throws
+        /// node, or one that is not valid now, is turned away: its own ``Node/join(_:logger:progress:)`` throws
         /// ``LockstepError/Code/invalidConfiguration``, the log of the node that it has called says why, and the
         /// cluster goes on.
         ///

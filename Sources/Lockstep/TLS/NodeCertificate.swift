@@ -6,7 +6,7 @@
 /// ```
 ///
 /// `lockstep certificate` makes such a folder for each node. The files are read when the node joins. If one is missing
-/// or wrong, or does not fit the others, ``Node/join(_:logger:)`` throws ``LockstepError/Code/invalidConfiguration``,
+/// or wrong, or does not fit the others, ``Node/join(_:logger:progress:)`` throws ``LockstepError/Code/invalidConfiguration``,
 /// which says what to do.
 public struct NodeCertificate: Sendable, Hashable {
     private enum Source: Sendable, Hashable {

@@ -23,12 +23,14 @@ struct NetworkDamageTests {
 
     @Test("A damaged rendezvous message never crashes the decoder")
     func ofTheRendezvous() throws {
-        let hello = RendezvousHello(cluster: "shop", expected: 3, node: nodes[1])
+        let hello = RendezvousHello(
+            cluster: "shop", expected: 3, node: nodes[1],
+            votes: [VoteSummary(group: "g", term: 1, view: 2, holderSets: [["a", "c"]], acceptsLoss: false)])
         let messages: [RendezvousMessage] =
             handshakes.map { .handshake($0) } + [
                 .hello(hello),
                 .reject(.nameTaken, sentence: "Another node has this name."),
-                .waiting(present: ["a", "berta"], expected: 3),
+                .waiting(present: ["a", "berta"], expected: 3, missing: ["c"]),
                 .propose(attempt: 2, rank: 1, members: nodes),
                 .ready(attempt: 2),
                 .failed(attempt: 2, sentence: "é"),

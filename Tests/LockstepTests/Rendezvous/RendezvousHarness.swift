@@ -73,7 +73,7 @@ final class RendezvousNode: Sendable {
         try await Rendezvous.join(
             request,
             handler: { [journal] in journal.note($0) },
-            waiting: { [journal] names in journal.write { $0.waiting.append(names) } })
+            waiting: { [journal] progress in journal.write { $0.waiting.append(progress.present) } })
     }
 }
 

@@ -14,7 +14,7 @@ private let samples: [RendezvousMessage] = [
     .handshake(.disagreement),
     RawPeer.hello("raw", in: "cluster", expecting: 3),
     .reject(.nameTaken, sentence: "no"),
-    .waiting(present: ["a", "é"], expected: 3),
+    .waiting(present: ["a", "é"], expected: 3, missing: ["c"]),
     .propose(
         attempt: 1, rank: 0,
         members: [MeshNode(name: "a", incarnation: 2, process: 3, regionSize: 4)]),

@@ -145,7 +145,7 @@
             request.network = NodeNetwork(endpoint: endpoint, seeds: seeds, sharesMemory: false)
             return try await Rendezvous.join(
                 request, handler: { [journal] in journal.note($0) },
-                waiting: { [journal] names in journal.write { $0.waiting.append(names) } })
+                waiting: { [journal] progress in journal.write { $0.waiting.append(progress.present) } })
         }
     }
 

@@ -1,0 +1,35 @@
+import Logging
+import Synchronization
+
+/// Answers `lockstep status` for a node that is not a member yet.
+final class JoinStatusServer: Sendable {
+    private let progress: Mutex<JoinProgress>
+    private let server = Mutex<HostServer?>(nil)
+
+    /// Listens until ``stop()``.
+    init(_ configuration: NodeConfiguration, logger: Logger) {
+        progress = Mutex(JoinProgress(present: [configuration.name], expected: configuration.expecting, missing: []))
+        let address = StatusAddress(cluster: configuration.cluster, node: configuration.name)
+        let service = HostServer.Service(at: address.joining) { [self] socket in
+            await StatusMessage.send(WireWriter.bytes(ofPlain: progress.withLock(\.self)), to: socket)
+        }
+        do {
+            try server.withLock { $0 = try HostServer([service]) }
+        } catch {
+            logger.warning("`lockstep status` cannot ask this node while it joins", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    func note(_ next: JoinProgress) { progress.withLock { $0 = next } }
+
+    func stop() { server.withLock { $0.take() }?.stop() }
+}
+
+extension JoinProgress {
+    /// Asks a node of this host and user; nil unless it has a data directory and is joining. It blocks.
+    package init?(at address: StatusAddress) {
+        let bytes = StatusMessage.ask(at: address.joining)
+        guard !bytes.isEmpty, let progress = try? WireReader.value(in: bytes) as JoinProgress else { return nil }
+        self = progress
+    }
+}
