@@ -1,0 +1,110 @@
+import ArgumentParser
+import Lockstep
+import LockstepFleet
+import LockstepLog
+
+/// `lockstep log recover`: lets durable groups go on without holders that are lost for good.
+struct LogRecoverCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "recover",
+        abstract: "Let durable groups go on without data directories that are lost for good.",
+        discussion: """
+            Without --accept-loss this only says what may be lost. If the directory's node is a member of a running cluster, \
+            the groups that wait go on at once. If the node is stopped, they do at its next start.
+            """)
+
+    @Argument(help: "The data directory of a node that has survived.")
+    var directory: String
+
+    @Option(help: "The group; without it, all groups of the directory.")
+    var group: String?
+
+    @Flag(help: "Go on, though updates that were answered may be lost.")
+    var acceptLoss = false
+
+    private typealias Group = (name: String, storage: GroupStatus.Storage)
+
+    func run() throws {
+        let disk = LocalDisk(directory)
+        // Read first: locking would create a directory that is misspelled.
+        let manifest = try LogStore.open(disk, .read).manifest
+        let names = manifest.groups.keys.sorted()
+        if let group, !names.contains(group) {
+            throw ProgramFailure(
+                "There is no group \"\(group)\" in \"\(disk.path)\". Name one of: \(names.joined(separator: ", ")).")
+        }
+        let chosen = group.map { [$0] } ?? names
+        do {
+            try recover(chosen, in: LogStore.open(disk, .write))
+        } catch LogError.locked {
+            try recover(chosen, at: StatusAddress(cluster: manifest.owner.cluster, node: manifest.owner.node))
+        }
+    }
+
+    /// Marks the directory of a stopped node. Any other holder may be missing at its next start.
+    private func recover(_ names: [String], in store: LogStore) throws {
+        defer { store.close() }
+        let (node, identity) = (store.manifest.owner.node, store.manifest.identity)
+        let groups = try names.map { name -> Group in
+            var reader = store.reader(of: name)
+            _ = try reader.verify()
+            let others = reader.history.stored.vote.sets.flatMap(\.holders).filter { $0.key != identity }.map(\.value)
+            let awaited = Set(others).sorted() + (reader.history.isDamaged ? ["\(node) (damaged)"] : [])
+            return (name, GroupStatus.Storage(reader.history, awaited: awaited, isRecovering: false))
+        }
+        guard let accepted = explain(groups, on: node) else { return }
+        try store.apply(accepted.map { name in (name, { @Sendable in $0.stored.acceptsLoss = true }) })
+        Terminal.writeLine(
+            "The loss is accepted. Start all other surviving nodes, and then \"\(node)\": the log of a node that comes later does not count."
+        )
+    }
+
+    /// Tells a running cluster.
+    private func recover(_ names: [String], at address: StatusAddress) throws {
+        if let progress = JoinProgress(at: address) {
+            Terminal.write(progress.text(of: address))
+            throw ProgramFailure(
+                "Nothing was changed. Stop the node \"\(address.node)\", run this command again, and then start the node."
+            )
+        }
+        let groups = try NodeStatus(at: address).groups.filter { names.contains($0.id.name) }.map { group -> Group in
+            guard let storage = group.status?.storage else {
+                throw ProgramFailure(
+                    "The group \"\(group.id)\" has not reported its log. Try again, or name another with --group.")
+            }
+            return (group.id.name, storage)
+        }
+        for name in explain(groups, on: address.node) ?? [] {
+            try NodeOrder.acceptLoss(group: name).give(to: address)
+            Terminal.writeLine("The loss is accepted: \"\(name)\" goes on.")
+        }
+    }
+
+    /// Prints what may be lost, and returns the groups that are to go on; nil if nothing is to change.
+    private func explain(_ groups: [Group], on node: String) -> [String]? {
+        let waiting = groups.filter { !$0.storage.awaited.isEmpty }
+        guard !waiting.isEmpty else {
+            Terminal.writeLine("No group of \"\(node)\" waits for a data directory. Nothing was changed.")
+            return nil
+        }
+        for (name, storage) in waiting {
+            Terminal.writeLine(
+                """
+                \(name): the log of \(node) ends with \(storage.lastUpdate). The group would no longer wait for \
+                \(storage.awaited.joined(separator: ", ")).
+                """)
+        }
+        Terminal.writeLine(Self.danger)
+        if !acceptLoss { Terminal.writeLine("Nothing was changed. To go on, add --accept-loss.") }
+        return acceptLoss ? waiting.map(\.name) : nil
+    }
+
+    private static let danger = """
+
+        A group goes on with the best log among the nodes that run. Later updates are lost, even if they were answered, and
+        their versions and fencing tokens are given out again.
+        If the missing nodes still run, or come back by themselves and form a cluster, the group has two histories, and one of
+        them will be lost. End those nodes first, keep them from starting, and move their data directories away.
+
+        """
+}
