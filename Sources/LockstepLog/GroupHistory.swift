@@ -10,6 +10,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package var isDamaged = false
     /// Bytes that the node keeps with the group.
     package var metadata: [UInt8] = []
+    package internal(set) var signedHead: SignedHead?
 
     /// The batches of a segment that hold consecutive entries of the group.
     package struct Extent: Sendable, Hashable, Codable {
@@ -50,6 +51,15 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         snapshots = snapshots.filter { $0.position.index < snapshot.position.index } + [snapshot]
     }
 
+    /// Keeps signed notes. The signed head never moves back by this.
+    package mutating func add(_ notes: HistorySigner.Notes?) {
+        guard let head = notes?.head else { return }
+        if head.position.index >= signedHead?.position.index ?? 0 { signedHead = head }
+        if let note = notes?.snapshot, let place = snapshots.lastIndex(where: { $0.position == head.position }) {
+            snapshots[place].note = note
+        }
+    }
+
     /// Forgets a snapshot that cannot be read.
     mutating func removeLastSnapshot() { snapshots.removeLast() }
 
@@ -63,6 +73,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package mutating func truncate(to position: LogPosition) {
         snapshots.removeAll { $0.position.index > position.index }
         outline.truncate(to: position)
+        if signedHead?.position.index ?? 0 > position.index { signedHead = nil }
         guard let last = extents.firstIndex(where: { $0.end >= position.index }) else { return }
         extents.removeSubrange((last + 1)...)
         (extents[last].end, extents[last].isClosed) = (position.index, true)
@@ -70,7 +81,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
 
     /// Begins anew with a snapshot of another log.
     package mutating func replace(with snapshot: Snapshot, of other: LogOutline) {
-        (snapshots, extents, outline) = ([snapshot], [], other)
+        (snapshots, extents, outline, signedHead) = ([snapshot], [], other, nil)
         outline.truncate(to: snapshot.position)
     }
 }

@@ -8,6 +8,9 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
     case newerFormat(_ path: String, format: UInt64)
     case otherOwner(_ path: String, LogOwner)
     case empty(_ path: String)
+    case notEmpty(_ path: String)
+    case unfinished(_ path: String)
+    case backup(_ path: String)
 
     package var description: String {
         switch self {
@@ -31,6 +34,13 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
                 The data directory "\(path)" belongs to the node "\(owner.node)" of the cluster "\(owner.cluster)". Start that \
                 node with it, or name another directory.
                 """
+        case .notEmpty(let path):
+            return "The directory \"\(path)\" is not empty, and is not overwritten. Name a new or an empty one."
+        case .unfinished(let path):
+            return
+                "The backup or restore into \"\(path)\" is unfinished. Unless it still runs, remove the directory and begin again."
+        case .backup(let path):
+            return "The directory \"\(path)\" is a backup. Make a data directory from it with `lockstep log restore`."
         case .empty(let path):
             return "There is no log in \"\(path)\". Name the `dataDirectory` of a node."
         }

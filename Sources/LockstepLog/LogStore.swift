@@ -47,9 +47,11 @@ package final class LogStore: Sendable {
     package init(_ disk: any Disk, _ access: Access, coding: ManifestCoding, segmentBytes: Int) throws(LogError) {
         let lock: (any Sendable)? = if case .read = access { nil } else { try disk.lock() }
         let files = try disk.list()
+        guard !files.contains(DirectoryCopy.marker) else { throw .unfinished(disk.path) }
         var manifests = ManifestFiles(on: disk, coding)
         var manifest = try Self.choose(manifests.read(among: files), access, files, disk)
         if lock != nil {
+            guard manifest.backupTime == nil else { throw .backup(disk.path) }
             // A process that was killed may have left writes that can be read and are not durable.
             for name in files where manifests.names.contains(name) || name == manifest.tail?.segment.file {
                 try disk.open(name, forWriting: true, isDirect: false).sync()
@@ -80,7 +82,7 @@ package final class LogStore: Sendable {
     }
 
     /// Returns the number in the name of a segment or a snapshot; nil for any other file.
-    private static func number(of file: String) -> Int? {
+    static func number(of file: String) -> Int? {
         [segmentPrefix, snapshotPrefix].first(where: file.hasPrefix).flatMap { UInt32(file.dropFirst($0.count)) }.map(
             Int.init)
     }

@@ -19,6 +19,8 @@ package struct Manifest: Sendable, Codable {
     package internal(set) var tail: Tail?
     /// The last segment in which batches were given up behind damage. It is kept for an operator.
     package internal(set) var damagedFile: String?
+    /// The time at which a backup was made, in nanoseconds since 1970; nil in a data directory.
+    package var backupTime: Int64?
 
     package struct Tail: Sendable, Codable {
         package let segment: Segment

@@ -5,6 +5,8 @@ package struct Snapshot: Sendable, Hashable, Codable {
     package fileprivate(set) var bytes = 0
     /// The checksum of the last frame.
     fileprivate var checksum: UInt64 = 0
+    /// The signed note, if the history is signed.
+    var note: String?
 
     fileprivate static let frameHeaderSize = 16
 }

@@ -42,6 +42,8 @@ public struct GroupOptions: Sendable, Hashable {
     public var durability: Durability
     /// The snapshots that this node takes of a durable group, and the history that it keeps.
     public var snapshots = SnapshotPolicy()
+    /// The keys with which this node signs the history of a durable group; nil for none.
+    public var signing: HistorySigning?
 
     /// The identity of the actor's code; nil for that of this program (``BuildID``).
     package var build: UInt64?
@@ -98,6 +100,11 @@ public struct GroupOptions: Sendable, Hashable {
                 .invalidConfiguration,
                 "`usesCanary` is true; a durable group has no canary. Leave it out: `lockstep log skip` passes over an update that traps."
             )
+        }
+        guard durability != .inMemory || signing == nil else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`signing` is set; a group in memory has no history. Host it with `durability: .everyMember`.")
         }
         try snapshots.check()
         guard let ringBytes else { return }

@@ -170,6 +170,7 @@ final class DurableReplica: Replica {
                 }
             }
         }
+        log.applied.store(applied.index, ordering: .relaxed)
         return true
     }
 

@@ -5,6 +5,9 @@ struct KeyFile {
     let path: String
     /// How many bytes it may have.
     let sizes: ClosedRange<Int>
+    /// The key's name in errors, and the next step if it cannot be read.
+    var title = "The cluster's key"
+    var remedy = otherWay
 
     /// The key, all of the file.
     func read() throws(LockstepError) -> [UInt8] {
@@ -69,11 +72,11 @@ struct KeyFile {
 
     /// Returns the error for a failed system call, with the text of `errno`.
     func failed(_ what: String) -> LockstepError {
-        problem("cannot be \(what): \(String(cString: strerror(errno))). \(Self.otherWay)")
+        problem("cannot be \(what): \(String(cString: strerror(errno))). \(remedy)")
     }
 
     func problem(_ sentence: String) -> LockstepError {
-        LockstepError(.invalidConfiguration, "The cluster's key \(path) \(sentence)")
+        LockstepError(.invalidConfiguration, "\(title) \(path) \(sentence)")
     }
 
     static let otherWay =

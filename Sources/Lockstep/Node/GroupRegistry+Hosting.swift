@@ -93,11 +93,13 @@ extension GroupRegistry {
         }
         let state = first.inIsolationOfItsMaker(ActorReplica<Replica>.captureState(of:))
         let log = try await NodeLog.read(within: node.configuration.joinTimeout) {
-            let log = try GroupLog(group, channel.schema, channel.options.snapshots, in: node)
+            let log = try GroupLog(
+                group, channel.schema, channel.options.snapshots, signing: channel.options.signing, in: node)
             try log.begin(with: LoggedState(.init(updates: 0, level: channel.schema.level, view: nil), state))
             return log
         }
         node[group] = log
+        log.startSigning()
         return log
     }
 

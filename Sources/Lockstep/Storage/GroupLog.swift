@@ -8,6 +8,10 @@ final class GroupLog: Sendable {
     let group: GroupID
     let node: NodeLog
     let schema: ActorSchema
+    /// Nil unless the history is signed.
+    let signer: HistorySigner?
+    /// The index up to which the entries of the last session have run.
+    let applied = Atomic<UInt64>(0)
     private let policy: SnapshotPolicy
     private let state: Mutex<State>
 
@@ -22,7 +26,10 @@ final class GroupLog: Sendable {
     }
 
     /// Reads and checks the stored history, and writes nothing. It blocks.
-    init(_ group: GroupID, _ schema: ActorSchema, _ policy: SnapshotPolicy, in node: NodeLog) throws {
+    init(
+        _ group: GroupID, _ schema: ActorSchema, _ policy: SnapshotPolicy, signing: HistorySigning? = nil,
+        in node: NodeLog
+    ) throws {
         (self.group, self.schema, self.policy, self.node) = (group, schema, policy, node)
         var reader = node.store.reader(of: group.name)
         let damage = try reader.verify(for: schema, of: group)
@@ -32,7 +39,9 @@ final class GroupLog: Sendable {
                 "a log is damaged, and is repaired from its intact parts and the other members",
                 metadata: ["group": "\(group)", "reason": "\(reason)"])
         }
-        state = Mutex(State(intact: damage.isEmpty ? nil : reader.history))
+        let verified = reader.history
+        signer = try signing?.signer(of: group, resuming: &reader, in: node.store)
+        state = Mutex(State(intact: damage.isEmpty && reader.history == verified ? nil : reader.history))
     }
 
     /// A reader of the durable, intact history.
@@ -51,7 +60,12 @@ final class GroupLog: Sendable {
         try node.wait(for: (group.name, { _ in }))
         try node.keepingLocked {
             let file = try first.write(at: LogPosition(), to: node.store)
-            try node.wait(for: (group.name, { $0.add(file.snapshot) }))
+            let notes = try signer?.sign(first: file.snapshot, in: reader)
+            let add: @Sendable (inout GroupHistory) -> Void = { history in
+                history.add(file.snapshot)
+                history.add(notes)
+            }
+            try node.wait(for: (group.name, add))
         }
         state.withLock { $0.intact = nil }
     }
@@ -63,6 +77,7 @@ final class GroupLog: Sendable {
     /// Ends the present session, and begins one that goes on from the intact history.
     func beginSession(waking wake: @escaping @Sendable () -> Void) -> LogSession {
         endSession()
+        applied.store(0, ordering: .relaxed)
         let session = LogSession(self, wake)
         let intact = state.withLock { state in
             state.session = session
@@ -134,9 +149,15 @@ final class GroupLog: Sendable {
     ) {
         node.run(named: "lockstep-state") { [self] in
             do {
+                // Taken first: once the signed head has passed the position, the chain must be computed again.
+                var former = signer.map { _ in reader }
                 let file = try captured.write(at: position, to: node.store)
-                try node.wait(
-                    for: (group.name, { [policy] in $0.add(file.snapshot, keeping: policy.retention) }), in: session)
+                let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
+                let add: @Sendable (inout GroupHistory) -> Void = { [policy] history in
+                    history.add(file.snapshot, keeping: policy.retention)
+                    history.add(notes)
+                }
+                try node.wait(for: (group.name, add), in: session)
                 planSnapshot(countingLog: false)
                 done(nil)
             } catch let error as LockstepError where error.code == .encodingFailed {

@@ -63,13 +63,21 @@ extension LogSession {
             }
             try file.finish()
             snapshotBytes = file.snapshot.bytes
+            let notes = try log.signer?.sign(first: file.snapshot, in: log.reader)
             try wait { history in
                 // Entries behind the snapshot may have run, and are missing until the rest has come.
                 if history.end.index > position.index { history.isDamaged = true }
                 history.replace(with: file.snapshot, of: outline)
+                history.add(notes)
             }
         case .record(let position, _, _), .end(let position):
-            try wait { if position.index <= $0.end.index { $0.truncate(to: position) } }
+            // Signed entries become void only if an operator has accepted their loss.
+            let signed = log.reader.history.signedHead?.position.index ?? 0
+            let notes = try log.signer?.sign(upTo: min(signed, position.index), in: log.reader)
+            try wait { history in
+                if position.index <= history.end.index { history.truncate(to: position) }
+                history.add(notes)
+            }
         case .frame: break
         }
         let start = log.reader.history.end

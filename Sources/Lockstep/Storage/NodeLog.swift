@@ -263,6 +263,10 @@ final class NodeLog: Sendable {
 
     /// Writes the queued work and unlocks the directory, unless the disk hangs.
     func close() async {
+        for log in state.withLock(\.groups).values where log.signer != nil {
+            // A task of its own, since a node often leaves because its task was cancelled.
+            await Task { await log.sign(within: configuration.diskTimeout) }.value
+        }
         try? await closed.value(as: Void.self, within: configuration.diskTimeout, or: "") {
             if state.withLock(\.watch) == nil {
                 end(because: .hasLeft)

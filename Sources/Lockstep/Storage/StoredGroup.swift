@@ -21,7 +21,8 @@ package struct HolderSet: Sendable, Hashable, Codable {
 
 /// The promises that a data directory has given for a group. `docs/recovery.md` has the rules.
 package struct Vote: Sendable, Hashable, Codable {
-    /// The term in which the group was created; 0 before that. Logs of different origins have nothing in common.
+    /// The term in which the group was created, or the identity of a restored backup; 0 before that. Logs of different
+    /// origins have nothing in common.
     package var origin: UInt64 = 0
     /// The directory takes part in no earlier term.
     package var term: UInt64 = 0
@@ -56,6 +57,10 @@ extension GroupHistory {
     }
 }
 
+extension ManifestCoding {
+    package static let wire = Self(encode: { WireWriter.bytes(ofPlain: $0) }, decode: { try? WireReader.value(in: $0) })
+}
+
 extension LogStore {
     package static let usualSegmentBytes = 8 << 20
 
@@ -63,9 +68,7 @@ extension LogStore {
     package static func open(_ disk: any Disk, _ access: Access, segmentBytes: Int = usualSegmentBytes) throws(LogError)
         -> LogStore
     {
-        let coding = ManifestCoding(
-            encode: { WireWriter.bytes(ofPlain: $0) }, decode: { try? WireReader.value(in: $0) })
-        return try LogStore(disk, access, coding: coding, segmentBytes: segmentBytes)
+        try LogStore(disk, access, coding: .wire, segmentBytes: segmentBytes)
     }
 }
 
@@ -82,7 +85,7 @@ extension LockstepError {
         let code: Code =
             switch error {
             case .failed, .damaged: .storageFailed
-            case .locked, .otherOwner, .empty: .invalidConfiguration
+            case .locked, .otherOwner, .empty, .notEmpty, .unfinished, .backup: .invalidConfiguration
             case .newerFormat: .incompatible
             }
         self.init(code, error.description, cause: error)

@@ -1,0 +1,87 @@
+import LockstepLog
+
+/// An entry with a version, decoded without the actor's types.
+package struct ExportedUpdate {
+    package let position: LogPosition
+    /// The name of a ``CallHeader/Kind``, or "viewChange".
+    package var kind = "viewChange"
+    package var sender: String?
+    package var method: String?
+    /// Nil if the entry calls no method, or its arguments are malformed.
+    package var arguments: [Value]?
+
+    /// A value of the wire format.
+    package enum Value {
+        case null
+        /// A Bool or a finite number, as Swift prints it.
+        case literal(String)
+        case text(String)
+        case list([Value])
+        case map([(key: Value, value: Value)])
+    }
+}
+
+extension HistoryReader {
+    /// Visits the kept updates among some versions, in order.
+    package func export(_ versions: ClosedRange<UInt64>, _ body: (ExportedUpdate) throws -> Void) throws {
+        let snapshots = history.snapshots
+        guard let first = snapshots.last(where: { $0.position.version < versions.lowerBound }) ?? snapshots.first else {
+            return
+        }
+        let end = snapshots.first { $0.position.version >= versions.upperBound }?.position ?? history.end
+        let names = Dictionary(history.stored.schema?.methods.map { ($0.number, $0.name) } ?? []) { first, _ in first }
+        var senders = try LoggedState(open(first)).header.view?.replicas ?? []
+        try forEachRecord(from: first.position.index, to: end.index) { record in
+            try record.forEach { entry, position in
+                if entry.kind != .update { senders = try (WireReader.value(in: entry.payload) as LoggedView).replicas }
+                guard entry.kind != .view, versions.contains(position.version) else { return }
+                var update = ExportedUpdate(position: position)
+                guard entry.kind == .update else { return try body(update) }
+                let header = CallHeader(entry.payload)
+                (update.kind, update.sender) = (
+                    header.map { "\($0.kind)" } ?? "unknown", senders.dropFirst(entry.sender).first?.name
+                )
+                if let header, header.method != 0 {
+                    var reader = WireReader(header.arguments(in: entry.payload))
+                    update.method = names[header.method] ?? ActorSchema.text(ofNumber: header.method)
+                    update.arguments = try? reader.readAllUntyped()
+                }
+                try body(update)
+            }
+        }
+    }
+}
+
+extension WireReader {
+    fileprivate mutating func readAllUntyped() throws -> [ExportedUpdate.Value] {
+        var values: [ExportedUpdate.Value] = []
+        while left > 0 { values.append(try readUntyped()) }
+        return values
+    }
+
+    private mutating func readUntyped() throws -> ExportedUpdate.Value {
+        func number(_ value: some FloatingPoint) -> ExportedUpdate.Value {
+            value.isFinite ? .literal("\(value)") : .text("\(value)")
+        }
+        return switch try readHead() {
+        case .absent: .null
+        case .some: try readContents { try $0.readUntyped() }
+        case .bool(let value): .literal("\(value)")
+        case .unsigned(let value): .literal("\(value)")
+        case .wideUnsigned(let value): .literal("\(value)")
+        case .negative(let complement): .literal("\(~Int128(complement))")
+        case .wideNegative(let complement): .literal("\(~Int128(clamping: complement))")
+        case .float(let bits): number(Float(bitPattern: bits))
+        case .double(let bits): number(Double(bitPattern: bits))
+        case .string(let count): .text(String(decoding: try readRaw(count), as: UTF8.self))
+        case .bytes(let count): .text(Array(try readRaw(count)).hexDigits)
+        case .array(let count), .set(let count):
+            .list(try readContents { reader in try (0..<count).map { _ in try reader.readUntyped() } })
+        case .map(let count):
+            .map(
+                try readContents { reader in
+                    try (0..<count).map { _ in try (reader.readUntyped(), reader.readUntyped()) }
+                })
+        }
+    }
+}
