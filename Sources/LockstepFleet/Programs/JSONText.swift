@@ -28,6 +28,7 @@ package enum JSONText {
             switch scalar {
             case "\"", "\\": "\\\(scalar)"
             case "\n": "\\n"
+            case ..<" ": "\\u" + String(scalar.value, radix: 16).leftPadded(to: 4, with: "0")
             default: String(scalar)
             }
         }

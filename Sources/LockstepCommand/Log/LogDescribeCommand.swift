@@ -1,0 +1,44 @@
+import ArgumentParser
+import Lockstep
+import LockstepFleet
+import LockstepLog
+
+/// Prints the table of contents of a data directory.
+struct LogDescribeCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "describe", abstract: "Show the groups, snapshots and holders in a data directory or a backup.")
+
+    @Argument(help: "The directory. Its node may be running.")
+    var directory: String
+
+    func run() throws {
+        let manifest = try LogCommand.open(directory).manifest
+        let kind =
+            manifest.backupTime.map { "Backup of \(time($0)), from" }
+            ?? "Data directory \(manifest.identity.hexadecimal) of"
+        Terminal.writeLine("\(kind) node \"\(manifest.owner.node)\" of cluster \"\(manifest.owner.cluster)\"")
+        if let file = manifest.damagedFile { Terminal.writeLine("\(file) was found damaged, and is kept.") }
+        for (name, history) in manifest.sortedGroups {
+            Terminal.writeLine((["\nGroup \"\(name)\""] + lines(of: history)).joined(separator: "\n  "))
+        }
+    }
+
+    private func lines(of history: GroupHistory) -> [String] {
+        let (stored, bytes) = (history.stored, history.snapshots.first.map(history.bytes) ?? 0)
+        var lines = ["history   \(history.versionsText), \(bytes) bytes\(history.isDamaged ? ", damaged" : "")"]
+        if history.end.version > 0 { lines.append("updated   \(time(history.end.time))") }
+        if let schema = stored.schema { lines.append("actor     \(schema.type), level \(stored.vote.level)") }
+        lines.append("term      \(stored.vote.term), origin \(stored.vote.origin)")
+        for (place, set) in stored.vote.sets.enumerated() {
+            lines.append(
+                "\(place == 0 ? "holders " : "proposed")  \(set.holders.values.sorted().joined(separator: ", "))")
+        }
+        lines += history.snapshots.map { "snapshot  version \($0.position.version), \($0.bytes) bytes, \($0.file)" }
+        if let head = history.signedHead {
+            lines.append("signed    up to version \(head.position.version); `verify --keys` checks it")
+        }
+        return lines
+    }
+
+    private func time(_ nanoseconds: Int64) -> String { utcText(Int(nanoseconds / 1_000_000_000)) }
+}

@@ -1,0 +1,30 @@
+import ArgumentParser
+import LockstepCertificates
+import LockstepFleet
+import LockstepLog
+
+/// Makes the keys for a signed history.
+struct LogKeygenCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "keygen", abstract: "Make the Ed25519 key with which a node signs its history.")
+
+    @Option(help: "The name of the key, such as that of its node.")
+    var name: String
+
+    @Option(help: "The folder to write NAME.key and NAME.pub to.")
+    var out: String
+
+    func validate() throws { try ValidationError.check(nodeName: name) }
+
+    func run() throws {
+        let (key, path) = (try SignerKey(name: name), "\(out)/\(name)")
+        try CredentialFile.makeFolder(out)
+        try CredentialFile("\(path).key").write(key.text + "\n", isSecret: true)
+        try CredentialFile("\(path).pub").write(key.verifier.text + "\n")
+        Terminal.writeLine(
+            """
+            \(path).key  the private key, for `GroupOptions.signing`: keep it secret, and outside the data directory
+            \(path).pub  the public key, for `lockstep log verify --keys`
+            """)
+    }
+}

@@ -1,0 +1,55 @@
+import ArgumentParser
+import Lockstep
+import LockstepFleet
+import LockstepLog
+
+/// Makes a data directory from a backup.
+struct LogRestoreCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Make a node's data directory from a backup, to begin a cluster anew.",
+        discussion: """
+            End all nodes first. Give each other node an empty directory, or one restored from the same backup, and start them \
+            together. Directories of the former history are refused.
+
+            A single node that has lost its disk needs no backup: start it with an empty directory.
+            """
+    )
+
+    @Argument(help: "The directory of the backup.")
+    var backup: String
+
+    @Option(help: "The data directory: a new or an empty one.")
+    var to: String
+
+    @Option(help: "The name of the cluster.")
+    var cluster: String
+
+    @Option(help: "The name of the node.")
+    var name: String
+
+    func validate() throws {
+        try ValidationError.check(clusterName: cluster)
+        try ValidationError.check(nodeName: name)
+    }
+
+    func run() throws {
+        let source = try LogCommand.open(backup)
+        guard source.manifest.backupTime != nil else {
+            throw ProgramFailure(
+                "\"\(backup)\" is a data directory. Make a backup of it with `lockstep log backup`, and restore that.")
+        }
+        let manifest = Manifest(owner: LogOwner(cluster: cluster, node: name), identity: randomNumber())
+        try DirectoryCopy(on: LocalDisk(to)).fill(from: source, as: manifest, coding: .wire) { history in
+            var stored = history.stored
+            // The origin is equal in all directories from this backup, and differs from that of any other.
+            (stored.vote.origin, stored.vote.sets, stored.acceptsLoss) = (
+                history.end.index > 0 ? source.manifest.identity : 0, [], false
+            )
+            history.stored = stored
+        }
+        Terminal.write(
+            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)"
+        )
+    }
+}

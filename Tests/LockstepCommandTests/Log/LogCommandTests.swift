@@ -1,0 +1,95 @@
+import Foundation
+import Lockstep
+import Testing
+
+@Suite("The log command")
+struct LogCommandTests {
+    private let logs = LogFixture()
+
+    @Test("A directory is described and verified without a change, and its updates are exported as JSON")
+    func describesAndExports() async throws {
+        try await logs.run("a") { notes in
+            try await notes[0].add("one\t\"two\"")
+            try await notes[0].group.takeSnapshot()
+            try await notes[0].mix(["x": 1.5], [-3: true], [1, 255], nil)
+        }
+        let before = try logs.files(in: "a")
+        try await logs.expect("describe @a", says: "snapshot  version 1,")
+        try await logs.expect("verify @a", says: "versions 0 to 2 are intact")
+        let first = try await logs.expect(
+            "export @a --until 1", says: #""method":"add(_:)","arguments":["one\u0009\"two\""]}"#)
+        let second = try await logs.expect(
+            "export @a --from 2",
+            says: #""sender":"a","method":"mix(_:_:_:_:)","arguments":[{"x":1.5},[[-3,true]],"01ff",null]}"#)
+        #expect(try await logs.expect("export @a") == first + second)
+        for line in first + second { _ = try JSONSerialization.jsonObject(with: Data(line.utf8)) }
+        try await logs.expect("export @a --group other", code: 1, says: "notes")
+        try await logs.expect("verify @missing", code: 1)
+        #expect(try logs.files(in: "a") == before)
+    }
+
+    @Test(
+        "Verifying finds damage in old entries, in a snapshot and in one manifest",
+        arguments: ["segment", "snapshot", "manifest-b"])
+    func findsDamage(file: String) async throws {
+        try await logs.run("a") { notes in
+            try await notes[0].add("first")
+            try await notes[0].group.takeSnapshot()
+            try await notes[0].add("Notebook")
+            try await notes[0].group.takeSnapshot()
+        }
+        try logs.alter("Notebook", in: "a", files: file)
+        try await logs.expect("verify @a", code: 2, says: "/a/\(file)")
+    }
+
+    @Test("Verifying several directories finds chains that differ")
+    func comparesChains() async throws {
+        try await logs.run("a") { try await $0[0].add("first") }
+        try FileManager.default.copyItem(atPath: logs["a"], toPath: logs["a2"])
+        try logs.forgeEntry(in: "a", at: 1)
+        try await logs.expect("verify @a @a2", says: "agree up to version 1")
+        try logs.forgeEntry(in: "a2", at: 2)
+        try await logs.expect("verify @a @a2", code: 3, says: "differ at or before version 2")
+    }
+
+    @Test(
+        "A backup of a busy node is restored on one node or on all, and former directories are refused",
+        arguments: [["b"], ["a", "b"]])
+    func backsUpAndRestores(names: [String]) async throws {
+        try await logs.run("a", "b") { notes in
+            try await notes[0].add("before")
+            let load = Task { while !Task.isCancelled { try await notes[0].mix([:], [:], [], 1) } }
+            defer { load.cancel() }
+            try await logs.expect("backup @a --to @backup")
+            try await logs.expect("verify @a @b @backup", says: "agree")
+            try await notes[0].add("after")
+        }
+        for name in names {
+            try await logs.expect("restore @backup --to @\(name)2 --cluster \(logs.cluster) --name \(name)")
+        }
+        try await logs.run("a2", "b2") { notes in
+            try await notes[0].add("anew")
+            for handle in notes { #expect(try await handle.all() == ["before", "anew"]) }
+        }
+        try await logs.expect("verify @a2 @b2", says: "agree")
+        try await logs.expect("verify @a2 @b", code: 3, says: "different origins")
+        let error = await #expect(throws: LockstepError.self) { try await logs.run("a2", "b") }
+        #expect(error?.message.contains("another history") == true)
+    }
+
+    @Test("A backup overwrites nothing, starts no node, and is refused if it is unfinished")
+    func refusesWrongDirectories() async throws {
+        try await logs.run("a") { notes in
+            try await notes[0].add("first")
+            try await notes[0].group.takeSnapshot()
+        }
+        try await logs.expect("backup @a --to @archive")
+        try await logs.expect("backup @a --to @archive", code: 1, says: "not empty")
+        try await logs.expect("restore @archive --to @a --cluster c --name a", code: 1, says: "not empty")
+        let error = await #expect(throws: LockstepError.self) { try await logs.run("archive") }
+        #expect(error?.message.contains("is a backup") == true)
+        try logs.alter("first", in: "a", files: "segment")
+        try await logs.expect("backup @a --to @broken", code: 1, says: "/a/segment")
+        try await logs.expect("restore @broken --to @a2 --cluster c --name a", code: 1, says: "unfinished")
+    }
+}

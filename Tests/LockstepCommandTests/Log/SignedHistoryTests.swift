@@ -1,0 +1,98 @@
+import Foundation
+import Lockstep
+import LockstepLog
+import Testing
+
+@Suite("Signed history")
+struct SignedHistoryTests {
+    private let logs = LogFixture()
+
+    private func makeKey(_ name: String = "k") async throws -> HistorySigning {
+        try await logs.expect("keygen --name \(name) --out @")
+        return HistorySigning(keyFile: logs["\(name).key"])
+    }
+
+    private func expectRefusal(_ signing: HistorySigning, says text: String) async throws {
+        let before = try logs.files(in: "a")
+        let error = await #expect(throws: LockstepError.self) { try await logs.run("a", signing: signing) }
+        #expect(error?.message.contains(text) == true)
+        #expect(try logs.files(in: "a") == before)
+    }
+
+    @Test("A note has the bytes of the example that golang.org/x/mod/sumdb/note publishes")
+    func matchesTheExample() throws {
+        let key = try SignerKey("PRIVATE+KEY+PeterNeumann+c74f20a3+AYEKFALVFGyNhPJEMzD1QIDr+Y7hfZx09iUvxdXHKDFz")
+        let verifier = try VerifierKey("PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW")
+        let text =
+            "If you think cryptography is the answer to your problem,\nthen you don't know what your problem is.\n"
+        let note =
+            "\(text)\n— PeterNeumann x08go/ZJkuBS9UG/SffcvIAQxVBtiFupLLr8pAcElZInNIuGUgYN1FFYC2pZSNXgKvqfqdngotpRZb6KE6RyyBwJnAM=\n"
+        #expect(try key.sign(text) == note)
+        #expect(verifier.open(note) == text)
+        #expect(verifier.open("i" + note.dropFirst()) == nil)
+        #expect(throws: SignatureError.self) { try VerifierKey(key.text) }
+    }
+
+    @Test("A history stays signed through retention, a restart, catching up by a snapshot, and a backup")
+    func staysSigned() async throws {
+        let signing = try await makeKey()
+        try await logs.run("a", signing: signing) { notes in
+            for text in ["one", "two", "three"] {
+                try await notes[0].add(text)
+                try await notes[0].group.takeSnapshot()
+            }
+            try await notes[0].add("four")
+        }
+        try await logs.expect("verify @a --keys @k.pub", says: "2 to 4 are intact, and signed up to version 4")
+        try await logs.run("a", "b", signing: signing) { notes in
+            try await notes[1].add("five")
+            let deadline = ContinuousClock.now + patience
+            while try await !logs.expect("verify @b --keys @k.pub").joined().contains("signed up to version 5") {
+                try #require(ContinuousClock.now < deadline)
+                try await Task.sleep(for: .milliseconds(200))
+            }
+        }
+        try await logs.expect("backup @b --to @backup")
+        try await logs.expect("verify @a @backup --keys @k.pub", says: "3 to 5 are intact, and signed up to version 5")
+    }
+
+    @Test("Tampering with valid checksums is found, and the node does not sign it", arguments: ["segment", "snapshot"])
+    func findsTampering(file: String) async throws {
+        let signing = try await makeKey()
+        try await logs.run("a", signing: signing) { notes in
+            try await notes[0].add("in a snapshot")
+            try await notes[0].group.takeSnapshot()
+            try await notes[0].add("in a segment")
+        }
+        try logs.alter("in a \(file)", in: "a", files: file, keepingChecksums: true)
+        try await logs.expect("verify @a")
+        try await logs.expect("verify @a --keys @k.pub", code: 4)
+        try await expectRefusal(signing, says: "cannot be trusted")
+    }
+
+    @Test("A node does not vouch for entries that it finds behind its last signature")
+    func marksUnsignedEntries() async throws {
+        let signing = try await makeKey()
+        try await logs.run("a", signing: signing) { try await $0[0].add("first") }
+        try logs.forgeEntry(in: "a", at: 1)
+        try await logs.expect("verify @a --keys @k.pub", says: "0 to 2 are intact, and signed up to version 1")
+        for _ in 0..<2 { try await logs.run("a", signing: signing) }
+        try await logs.expect("verify @a --keys @k.pub", says: "found versions 2 to 2 unsigned")
+    }
+
+    @Test("An unsigned history, or one of another key, is continued only on request")
+    func adoptsAndChangesKeys() async throws {
+        var (first, second) = try await (makeKey(), makeKey("new"))
+        try await logs.expect("keygen --name k --out @", code: 1, says: "is there already")
+        try await logs.run("a") { try await $0[0].add("first") }
+        try await logs.expect("verify @a --keys @k.pub", code: 4, says: "not signed")
+        try await expectRefusal(first, says: "not signed")
+        first.adoptsUnsignedHistory = true
+        try await logs.run("a", signing: first)
+        try await expectRefusal(second, says: "None of the keys")
+        second.formerKeys = [try String(contentsOfFile: logs["k.pub"], encoding: .utf8)]
+        try await logs.run("a", signing: second) { try await $0[0].add("second") }
+        try await logs.expect("verify @a --keys @k.pub", code: 4)
+        try await logs.expect("verify @a --keys @k.pub --keys @new.pub", says: "found versions 0 to 1 unsigned")
+    }
+}
