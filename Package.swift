@@ -272,7 +272,7 @@ let package = Package(
             name: "LockstepCommandTests",
             dependencies: [
                 "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepDemo",
-                "LockstepFleet", "LockstepTesting",
+                "LockstepFleet", "LockstepLog", "LockstepTesting",
             ],
             swiftSettings: swiftSettings
         ),
