@@ -46,6 +46,27 @@ extension Call where Value: Sendable {
         }
     }
 
+    /// The version and the time of a durable group's update. The property waits like ``value``.
+    ///
+    /// ```swift
+    /// let receipt = try await inventory.pipeline.receive(5, of: "bolt").receipt
+    /// let before = try await inventory.at(version: receipt.version - 1).quantity(of: "bolt")
+    /// ```
+    ///
+    /// - Throws: The errors of ``value``, or ``LockstepError/Code/unsupported`` on a client and for a group in memory.
+    public nonisolated(nonsending) var receipt: UpdateReceipt {
+        get async throws {
+            _ = try await value
+            guard case .member(let queue) = way, queue.clock != nil else {
+                throw LockstepError(
+                    .unsupported,
+                    "The update has run, but `receipt` is available only on a node, for a durable group. Let the method return `context.version` and `context.now`."
+                )
+            }
+            return reply.receipt
+        }
+    }
+
     @usableFromInline var isOfMember: Bool {
         if case .member = way { true } else { false }
     }

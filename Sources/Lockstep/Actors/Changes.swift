@@ -66,6 +66,7 @@ extension Group {
             switch way {
             case .member(let channel): channel.current.queue.changes
             case .client(let client): client.watch()
+            case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
             }
         return Changes(feed: feed, start: feed.end)
     }
@@ -79,8 +80,17 @@ extension Group {
             switch way {
             case .member(let channel): channel.current.queue.changes
             case .client(let client): client.watch(after: version)
+            case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
             }
         return Changes(feed: feed, start: .version(version))
+    }
+}
+
+extension ChangeFeed {
+    fileprivate static func ended(because error: LockstepError) -> ChangeFeed {
+        let feed = ChangeFeed(kept: 1)
+        feed.end(because: error)
+        return feed
     }
 }
 

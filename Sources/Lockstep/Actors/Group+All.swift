@@ -25,6 +25,7 @@ extension Group {
             switch way {
             case .member(let channel): try await channel.current.askAll(method, within: timeout, arguments)
             case .client(let client): try await client.askAll(method, within: timeout, arguments)
+            case .past(_, let point): throw point.refusal(in: id)
             }
         return answers.map { Answer($0.member, $0.answer, decode: decode) }
     }

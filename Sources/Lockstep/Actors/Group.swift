@@ -28,6 +28,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         switch way {
         case .member(let channel): .nanoseconds(channel.current.registry.pollers.lease.age)
         case .client(let client): .nanoseconds(client.session.silence)
+        case .past(let present, _): Group(present, consistency).timeSinceLeaseExpired
         }
     }
 
@@ -71,6 +72,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         switch way {
         case .member(let channel): try await channel.current.outcome(of: call, within: timeout)
         case .client(let client): try await client.outcome(of: call, within: timeout)
+        case .past(_, let point): throw point.refusal(in: id)
         }
     }
 
@@ -181,6 +183,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
             return try await channel.queue.outcome(of: try channel.ask(method, consistency, within: timeout, arguments))
         case .client(let client):
             return try WireReader.value(in: try await client.ask(nil, method, consistency, within: timeout, arguments))
+        case .past(let present, let point):
+            return try await query(method, at: point, through: present.channel, arguments)
         }
     }
 
@@ -194,6 +198,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
             let reply = try channel.ask(method, consistency, within: timeout, arguments)
             try await channel.queue.outcome(of: reply, as: Void.self)
         case .client(let client): _ = try await client.ask(nil, method, consistency, within: timeout, arguments)
+        case .past(let present, let point):
+            return try await query(method, at: point, through: present.channel, arguments)
         }
     }
 }
@@ -202,11 +208,14 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
 enum GroupWay: Sendable {
     case member(CallChannel)
     case client(ClientChannel)
+    /// Indirect, so that a way stays one word.
+    indirect case past(GroupWay, PastPoint)
 
     var group: GroupID {
         switch self {
         case .member(let channel): channel.group
         case .client(let client): client.group
+        case .past(let present, _): present.group
         }
     }
 
@@ -215,6 +224,7 @@ enum GroupWay: Sendable {
         get throws(LockstepError) {
             switch self {
             case .member(let channel): return channel.current
+            case .past(_, let point): throw point.refusal(in: group)
             case .client:
                 throw LockstepError(
                     .unsupported,
@@ -223,9 +233,14 @@ enum GroupWay: Sendable {
         }
     }
 
-    /// The way of a client, which this must be.
+    /// The way of an update that no member sends.
     var client: ClientChannel {
-        guard case .client(let client) = self else { preconditionFailure("a member calls as a member") }
-        return client
+        get throws(LockstepError) {
+            switch self {
+            case .client(let client): return client
+            case .past(_, let point): throw point.refusal(in: group)
+            case .member: preconditionFailure("a member calls as a member")
+            }
+        }
     }
 }

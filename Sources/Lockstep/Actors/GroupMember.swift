@@ -43,6 +43,7 @@ extension Group {
         switch way {
         case .member(let channel): channel.current.members
         case .client(let client): client.members
+        case .past(let present, _): Group(present, consistency).members
         }
     }
 
@@ -63,6 +64,7 @@ extension Group {
             return try Answer(member, answer, decode: decode).value
         case .client(let client):
             return try decode(try await client.ask(member, method, consistency, within: timeout, arguments))
+        case .past(_, let point): throw point.refusal(in: id)
         }
     }
 }

@@ -147,6 +147,9 @@ public final class LockstepSystem: DistributedActorSystem {
     /// The number of the last update.
     var version: UInt64 { running.value.context.version }
 
+    /// The version and the time of the last update.
+    var receipt: UpdateReceipt { UpdateReceipt(version: version, time: running.value.context.now) }
+
     /// Gives `body` the effects that updates have left, and the record of calls that others have run here.
     func withEffects<Result>(_ body: (inout Effects) throws -> Result) rethrows -> Result {
         try body(&running.value.effects)

@@ -21,6 +21,8 @@ final class CallChannel: Sendable {
     private let ringSize: Int
     let options: GroupOptions
     let registry: GroupRegistry
+    /// Answers the queries of the past; nil unless the group is durable.
+    let past = Mutex<PastReplicas?>(nil)
     private let isSuperseded = Atomic<Bool>(false)
     private let successor = Mutex<CallChannel?>(nil)
 
@@ -41,7 +43,7 @@ final class CallChannel: Sendable {
         namedMethods = Dictionary(grouping: schema.methods, by: \.name).compactMapValues { $0.count == 1 ? $0[0] : nil }
         let poller = registry.pollers.place(group, shard: shard, on: partition)
         queue = registry.makeQueue(
-            group, shard: shard, on: poller, ringSize: ringSize, changesKept: options.changesKept)
+            group, shard: shard, on: poller, ringSize: ringSize, options: options)
     }
 
     /// The replicas of the present view, in rank order; before the group is active, all members of the view.
@@ -120,6 +122,17 @@ final class CallChannel: Sendable {
         _ method: UInt32, _ consistency: Consistency, within timeout: Int64 = .max,
         _ arguments: (inout CallArguments) throws -> Void
     ) throws -> PendingReply {
+        let query = try query(method, consistency, within: timeout, arguments)
+        queue.ask(query)
+        return query.reply
+    }
+
+    /// Encodes a query.
+    @inline(__always)
+    func query(
+        _ method: UInt32, _ consistency: Consistency, within timeout: Int64,
+        _ arguments: (inout CallArguments) throws -> Void
+    ) throws -> OutgoingQuery {
         guard methods[method]?.isQuery == true else {
             throw LockstepError(
                 .unsupported, "The method \(ActorSchema.text(ofNumber: method)) is not a query: call it as an update."
@@ -130,8 +143,7 @@ final class CallChannel: Sendable {
         try queue.checkSize(call.byteCount)
         let reply = PendingReply(onCancel: .ends)
         let deadline = deadline(within: timeout)
-        queue.ask(OutgoingQuery(content: .call(call.bytes), way: consistency.way, deadline: deadline, reply: reply))
-        return reply
+        return OutgoingQuery(content: .call(call.bytes), way: consistency.way, deadline: deadline, reply: reply)
     }
 
     /// Lets a waiter check the state, and returns after its first check.

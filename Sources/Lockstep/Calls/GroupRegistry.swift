@@ -15,6 +15,7 @@ final class GroupRegistry: Sendable {
     private let ringSize: Int
     private let region: SharedMemoryRegion
     let logger: Logger
+    private let clock = HybridClock()
     private let state = Mutex(State())
 
     private struct State {
@@ -70,11 +71,11 @@ final class GroupRegistry: Sendable {
     }
 
     func makeQueue(
-        _ group: GroupID, shard: Int, on poller: Poller, ringSize: Int, changesKept: Int
+        _ group: GroupID, shard: Int, on poller: Poller, ringSize: Int, options: GroupOptions
     ) -> SendQueue {
         SendQueue(
             group: group, shard: shard, ringSize: ringSize, poller: poller, region: region, catalogue: catalogueQueue,
-            changesKept: changesKept
+            changesKept: options.changesKept, clock: options.durability == .inMemory ? nil : clock
         )
     }
 

@@ -27,7 +27,7 @@ final class ArgumentScreen: Sendable {
         guard let header = CallHeader(payload) else { return nil }
         switch header.kind {
         case .call, .askedUpdate, .forwarded, .clientCall, .timer: break
-        case .askedQuery, .answer, .report, .done, .session: return nil
+        case .askedQuery, .answer, .report, .done, .session, .tick: return nil
         }
         guard let method = methods[header.method] else {
             return "has no method \(ActorSchema.text(ofNumber: header.method))"

@@ -159,10 +159,12 @@ final class DurableReplica: Replica {
         if case .loaded(let executed) = stage {
             runner.command { $0?.endReplay(executed: executed) }
             stage = .live
+            queue.clock?.note(applied.time)
         }
         while mayRunNext {
             let step = steps.removeFirst()
             if case .record(let record, _) = step { applied = record.end }
+            queue.clock?.note(applied.time)
             runner.command { runner in
                 if let runner, !session.hasEnded { step.run(on: runner) }
                 if session.heldBytes.subtract(step.bytes, ordering: .relaxed).oldValue >= Self.heldBytesMax {

@@ -20,7 +20,9 @@ final class SendQueue: Sendable {
     /// The tasks of this node that wait for a state of the replica, and the changes that the replica publishes.
     let waiters = StateWaiters()
     let changes: ChangeFeed
-    private let group: GroupID
+    /// Stamps the updates of a durable group; nil for a group in memory.
+    let clock: HybridClock?
+    let group: GroupID
     private let shard: Int
     let poller: Poller
     /// The queue of this node's catalogue; nil in that queue itself.
@@ -159,10 +161,11 @@ final class SendQueue: Sendable {
 
     init(
         group: GroupID, shard: Int, ringSize: Int, poller: Poller, region: SharedMemoryRegion,
-        catalogue: SendQueue? = nil, changesKept: Int = 0
+        catalogue: SendQueue? = nil, changesKept: Int = 0, clock: HybridClock? = nil
     ) {
         changes = ChangeFeed(kept: changesKept)
         self.catalogue = catalogue
+        self.clock = clock
         self.group = group
         self.shard = shard
         self.poller = poller
@@ -200,6 +203,7 @@ final class SendQueue: Sendable {
             if !state.unavailableMethods.isEmpty { try message.withBytes(state.unavailableMethods.check) }
             guard let claim = state.ring?.claims.claim(payloadSize: message.byteCount) else { return nil }
             message.withBytes { region.region.bytes(claim.payload(0, in: ring)).copyMemory(from: $0) }
+            clock?.stamp(region.region.bytes(claim.payload(0, in: ring)))
             reply = state.reply(for: caller)
             state.ring?.commit(claim, reply)
             return noteCommit()
@@ -234,6 +238,7 @@ final class SendQueue: Sendable {
             throw error
         }
         message.withBytes { space.bytes(0).copyMemory(from: $0) }
+        clock?.stamp(space.bytes(0))
         return try commit(space, for: caller) ?? .unawaited
     }
 

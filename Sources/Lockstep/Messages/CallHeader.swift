@@ -47,6 +47,8 @@ struct CallHeader {
         case clientCall = 8
         /// A client's session begins, goes on or ends: ``SessionRecord``.
         case session = 9
+        /// An update that only advances the time of a durable group.
+        case tick = 10
 
         /// True if the message may change the state, and so has a version.
         @inline(__always) var isUpdate: Bool { self != .report && self != .askedQuery && self != .answer }
@@ -122,6 +124,13 @@ struct CallHeader {
         writer.writeFixed(UInt64(baggageSize) << 48 | layout << 32 | UInt64(method))
         writer.writeFixed(stampOrQuestion)
     }
+
+    /// Changes the stamp of an encoded update, unless it is later than `time` already.
+    static func stamp(_ message: UnsafeMutableRawBufferPointer, after time: Int64) {
+        guard let header = CallHeader(UnsafeRawBufferPointer(message)), header.kind.isUpdate, header.stamp <= time
+        else { return }
+        message.storeBytes(of: (min(time, .max - 1) + 1).littleEndian, toByteOffset: 8, as: Int64.self)
+    }
 }
 
 extension CallArguments {
@@ -129,6 +138,13 @@ extension CallArguments {
     mutating func begin(_ header: CallHeader) {
         removeAll()
         withWriter { header.write(to: &$0) }
+    }
+
+    /// Returns the message that advances the time of a group.
+    static func ofTick(to time: Timestamp) -> CallArguments {
+        var message = CallArguments()
+        message.begin(CallHeader(.tick, stamp: time.nanoseconds))
+        return message
     }
 
     /// Begins a call of a method.

@@ -1,6 +1,7 @@
 import LockstepLog
 import LockstepProtocol
 import Logging
+import Synchronization
 
 // How a node comes to have a replica of a group.
 extension GroupRegistry {
@@ -16,7 +17,7 @@ extension GroupRegistry {
             options.execution == .dedicatedThread
             ? DedicatedThread(backlogMax: options.backlogBytes) { channel.mark() } : nil
         try await publish(channel) {
-            let first = try self.make(channel, thread, make)
+            let first = try self.make(channel.queue, thread, make)
             let log = try await openLog(of: channel, first)
             var logger = logger
             logger[metadataKey: "group"] = "\(group)"
@@ -35,9 +36,10 @@ extension GroupRegistry {
                 return ActorReplica(
                     first, channel.queue, driver, options: options, progress: progress, logger: logger
                 ) {
-                    try self.make(channel, thread, make)
+                    try self.make(channel.queue, thread, make)
                 }
             }
+            if let log { channel.past.withLock { $0 = PastReplicas(log, replayedActor(of: channel, make)) } }
             try await open(channel, thread, log, replica)
         }
         return channel
@@ -101,13 +103,28 @@ extension GroupRegistry {
         return log
     }
 
+    /// Returns the means to make replicas of an actor that run only logs.
+    func replayedActor<Replica: ReplicatedActor>(
+        of channel: CallChannel, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) -> ReplayedActor {
+        ReplayedActor(group: channel.group, schema: channel.schema) { [self, queue = channel.queue] thread in
+            let worker = EffectWorker(
+                group: queue.group, queue: queue, registry: self, attemptsMax: nil, logger: logger
+            ) { _, _ in }
+            let driver = EffectDriver(queue: queue, worker: worker, tasks: pollers.executor(of: queue.poller))
+            let instance: @Sendable () throws -> Replica = { try self.make(queue, thread, make) }
+            return ActorReplica(
+                try instance(), queue, driver, options: GroupOptions(), progress: PollerProgress(), logger: logger,
+                make: instance)
+        }
+    }
+
     /// Makes an instance with an actor system of its own.
     private func make<Replica: ReplicatedActor>(
-        _ channel: CallChannel, _ thread: DedicatedThread?, _ make: (LockstepSystem) throws -> Replica
+        _ queue: SendQueue, _ thread: DedicatedThread?, _ make: (LockstepSystem) throws -> Replica
     ) throws -> Replica {
-        let group = channel.group
-        let system = LockstepSystem(
-            self, hosting: group, on: channel.queue.poller, in: thread, publishingTo: channel.queue.changes)
+        let group = queue.group
+        let system = LockstepSystem(self, hosting: group, on: queue.poller, in: thread, publishingTo: queue.changes)
         let replica = try make(system)
         guard replica.actorSystem === system, system.hasHosted else { throw Self.madeElsewhere(group) }
         return replica

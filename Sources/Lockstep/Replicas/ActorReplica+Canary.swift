@@ -49,7 +49,7 @@ extension ActorReplica {
     ) {
         let system = actor.actorSystem
         switch header.kind {
-        case .call, .askedUpdate, .askedQuery, .answer, .report: break
+        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick: break
         case .timer:
             if let timer: EffectID.Place = try? header.origin(of: payload) {
                 _ = system.withEffects { $0.timers.take(timer) }

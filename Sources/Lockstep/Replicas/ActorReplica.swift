@@ -133,7 +133,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         actor.inIsolation { actor in
             for query in queries { replica.answer(query, on: actor) }
         }
-        metrics.noteBatch(updates: 0, queries: queries.count)
+        if !system.isReplaying { metrics.noteBatch(updates: 0, queries: queries.count) }
     }
 
     private func run(_ batch: UnsafeBufferPointer<OrderedMulticast.Message>, own: inout OwnMessages) {
@@ -264,7 +264,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
             var delivery = Delivery(header.method, header.arguments(in: message.payload), pending)
             actor.deliver(&delivery)
             return noteUpdate(header.method, on: actor)
-        case .call, .askedUpdate, .forwarded, .timer, .done, .clientCall, .session: break
+        case .call, .askedUpdate, .forwarded, .timer, .done, .clientCall, .session, .tick: break
         case .report: return compare(message, on: actor)
         case .askedQuery: return answerAsked(header, message, on: actor)
         case .answer: return noteAnswer(header, message, on: actor)
@@ -273,6 +273,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         switch header.kind {
         case .forwarded, .timer, .done: executeEffect(header, message.payload, pending, on: actor)
         case .clientCall, .session: executeOfClient(header, message.payload, pending, on: actor)
+        case .tick: pending?.succeed(())
         default:
             let answer = execute(header, message.payload, pending, on: actor)
             if answer != nil { send(answer, to: header, message, on: actor) }
@@ -366,8 +367,9 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     // MARK: - Watching
 
     func reportSlow(_ method: UInt32) {
-        metrics.noteSlow()
         pace.value.forget(method)
+        guard !system.isReplaying else { return }
+        metrics.noteSlow()
         guard let duration = watch.value.takeSlow() else { return }
         let who = execution == .dedicatedThread ? "the group" : "the node"
         let what =

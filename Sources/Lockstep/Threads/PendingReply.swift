@@ -18,6 +18,8 @@ final class PendingReply: @unchecked Sendable {
     @exclusivity(unchecked) var deadline: Int64
     @exclusivity(unchecked) @usableFromInline private(set) var error: (any Error)?
     @exclusivity(unchecked) @usableFromInline private(set) var result = ReplySlot()
+    /// Written before an update of a durable group runs, and valid only if that has succeeded.
+    @exclusivity(unchecked) var receipt = UpdateReceipt(version: 0, time: Timestamp(nanoseconds: 0))
 
     /// The reply of the messages that no caller waits for.
     static let unawaited = PendingReply()

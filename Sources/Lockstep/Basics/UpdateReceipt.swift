@@ -1,0 +1,12 @@
+/// The place of an update in the history of its group, equal on all members.
+public struct UpdateReceipt: Sendable, Hashable, Codable {
+    /// The update's ``UpdateContext/version``.
+    public let version: UInt64
+    /// The update's ``UpdateContext/now``. Several updates may have one time.
+    public let time: Timestamp
+
+    /// Returns the receipt of the update that follows.
+    func next(stamp: Int64) -> UpdateReceipt {
+        UpdateReceipt(version: version + 1, time: max(time, Timestamp(nanoseconds: stamp)))
+    }
+}

@@ -1,0 +1,62 @@
+import LockstepLog
+
+/// The actor of a group, as a replay needs it.
+struct ReplayedActor: Sendable {
+    let group: GroupID
+    let schema: ActorSchema
+    /// Makes a replica on the thread that it is given.
+    let makeRunner: @Sendable (DedicatedThread) throws -> any MessageRunner
+}
+
+/// A replica apart from the live one, which runs a log. Its replay never ends, so it has no effects and publishes nothing.
+/// It stays on one dedicated thread.
+final class ReplayedReplica {
+    let runner: any MessageRunner
+    /// The end of the entries that have run.
+    private(set) var position: LogPosition
+    private let group: GroupID
+    private let methods: Set<UInt32>
+
+    /// Loads a snapshot.
+    init(_ actor: ReplayedActor, from snapshot: Snapshot, in reader: HistoryReader, on thread: DedicatedThread) throws {
+        (group, methods, position) = (actor.group, Set(actor.schema.methods.map(\.number)), snapshot.position)
+        runner = try actor.makeRunner(thread)
+        let decode = try runner.beginReplay(from: LoggedState(reader.open(snapshot)))
+        let adopt = try decode()
+        adopt()
+    }
+
+    /// Runs the next entries; none of them if one calls a method that this release lacks.
+    func run(_ record: LogRecord) throws {
+        try record.forEach { entry, position in
+            guard let method = entry.calledMethod, !methods.contains(method) else { return }
+            throw LockstepError(
+                .schemaMismatch,
+                """
+                Version \(position.version) of "\(group)" calls the method \(ActorSchema.text(ofNumber: method)), which this release \
+                lacks. Use a release that has it, or a version behind a later snapshot.
+                """)
+        }
+        runner.run(record, [])
+        position = record.end
+    }
+
+    func hash() -> StateHasher { runner.captureHash()() }
+}
+
+extension LogEntry {
+    /// The number of the actor's method; nil if the entry calls none.
+    var calledMethod: UInt32? {
+        guard kind == .update, let method = CallHeader(payload)?.method, method != 0 else { return nil }
+        return method
+    }
+}
+
+extension DedicatedThread {
+    /// Starts a thread for replayed replicas, which get no messages.
+    static func startForReplay() throws(LockstepError) -> DedicatedThread {
+        let thread = DedicatedThread(backlogMax: 1) {}
+        try thread.start()
+        return thread
+    }
+}
