@@ -44,6 +44,7 @@ public final class Node: Sendable {
         logger: Logger = Logger(label: "lockstep", factory: { _ in SwiftLogNoOpLogHandler() })
     ) async throws -> Node {
         try configuration.check()
+        let configuration = try LogReplay.requested.get() == nil ? configuration : .alone(named: configuration.name)
         let logger = LogRelay.relaying(to: logger)
         let incarnation = try await Incarnation.join(configuration, logger: logger)
         return Node(NodeLifecycle(configuration, incarnation, logger: logger))
@@ -92,6 +93,7 @@ public final class Node: Sendable {
     ) async throws -> Replica.Handle {
         try group.check()
         try check(options, placement)
+        if let replay = try LogReplay.requested.get() { return try await replay.host(group, on: self, options, make) }
         return Replica.Handle(
             Group(try await lifecycle.host { try await $0.registry.host(group, options, placement, perform, make) })
         )
