@@ -217,7 +217,7 @@ let package = Package(
             name: "LockstepCommand",
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepBench", "LockstepCertificates", "LockstepFabric", "LockstepFleet",
-                "LockstepNetwork", "LockstepProtocol", "LockstepSimulation", "LockstepTesting",
+                "LockstepLog", "LockstepNetwork", "LockstepProtocol", "LockstepSimulation", "LockstepTesting",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: swiftSettings

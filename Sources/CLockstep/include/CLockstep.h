@@ -9,6 +9,7 @@
 
 #include "lockstep_certificate.h"
 #include "lockstep_core.h"
+#include "lockstep_crash.h"
 #include "lockstep_disk.h"
 #include "lockstep_enum.h"
 #include "lockstep_futex.h"

@@ -102,6 +102,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let stateLost = Code("stateLost")
         /// The data directory cannot be read or written, is full, or hangs. A node that had joined leaves its cluster.
         public static let storageFailed = Code("storageFailed")
+        /// An update in the log of a durable group has crashed this node, and would run again. The group is not hosted.
+        public static let poisoned = Code("poisoned")
         /// This node has left its cluster. The call was not executed.
         public static let notMember = Code("notMember")
         /// A peer's memory holds data that no correct peer writes. The group has stopped on this node.

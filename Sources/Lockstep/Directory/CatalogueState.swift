@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepLog
 import LockstepProtocol
 
 /// The groups of a cluster: which members host each, with which methods, where its counter row and ring lie, and which
@@ -193,7 +194,8 @@ struct CatalogueState: Codable, Sendable {
             change: hosts.allSatisfy(\.schema.isViewAware)
                 ? GroupView(view, members, former: entry.former, changes: changes) : nil,
             canary: entry.canary(among: members), mixesBuilds: hosts.contains { $0.build != hosts[me].build },
-            term: entry.durable?.vote.term ?? 0, isViewAware: hosts.allSatisfy(\.schema.isViewAware)
+            term: entry.durable?.vote.term ?? 0, isViewAware: hosts.allSatisfy(\.schema.isViewAware),
+            skipped: entry.durable?.skipped ?? []
         )
     }
 
@@ -240,6 +242,8 @@ struct GroupPart {
     var term: UInt64 = 0
     /// True if the actor of every replica hears of views.
     var isViewAware = false
+    /// The entries that a durable group passes over.
+    var skipped: Set<LogEntryID> = []
 
     /// The place of a member among the replicas.
     func place(ofRank rank: Int) -> Int? { members.firstIndex { $0.rank == rank } }

@@ -7,6 +7,7 @@ struct DataDirectory: Codable, Sendable {
     let origin: UInt64
     /// The last term that the directory has promised, or has entries of.
     let term: UInt64
+    var skips = LogSkips()
 }
 
 /// A member's answer in a recovery, given after it has promised the new term.
@@ -15,6 +16,7 @@ struct LogOffer: Codable, Sendable {
     let end: LogPosition
     let isDamaged: Bool
     let acceptsLoss: Bool
+    var skips = LogSkips()
 }
 
 extension DataDirectory {
@@ -23,7 +25,7 @@ extension DataDirectory {
         let vote = history.stored.vote
         self.init(
             identity: log.node.identity, path: log.node.store.disk.path, origin: vote.origin,
-            term: max(vote.term, history.end.term))
+            term: max(vote.term, history.end.term), skips: history.skips)
     }
 }
 
@@ -58,6 +60,8 @@ struct DurableEntry: Codable, Sendable {
     private(set) var stage = Stage.recovering
     /// The vote that every host has to record.
     private(set) var vote = Vote()
+    /// The entries that every replica passes over in this term.
+    private(set) var skipped: Set<LogEntryID> = []
     /// The hosts, by the identities of their directories.
     private(set) var hosts: [UInt64: Host] = [:]
     /// The offers of the present members, and the votes for the last holder set, by directory.
@@ -156,7 +160,8 @@ struct DurableEntry: Codable, Sendable {
         acceptsLoss = acceptsLoss || offers.values.contains(where: \.acceptsLoss)
         if vote.origin == 0 { vote.origin = vote.term }
         let end = offers.values.map(\.end).max()
-        let best = offers.filter { $1.end == end && $1.end.index > 0 }.keys
+        skipped = Self.chooseSkipped(among: offers.sorted { $0.key < $1.key }.map(\.value))
+        let best = offers.filter { $1.end == end && $1.end.index > 0 && $1.skips.agrees(with: skipped) }.keys
         let former = offers.keys.filter { vote.sets.last?.holders[$0] != nil }
         return (Set(best.compactMap { hosts[$0]?.incarnation }), Set(former.compactMap { hosts[$0]?.incarnation }))
     }

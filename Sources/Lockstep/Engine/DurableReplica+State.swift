@@ -6,13 +6,17 @@ extension DurableReplica {
     var hasState: Bool { true }
 
     /// Loads the log that this member has offered in a recovery. New entries are logged meanwhile.
-    func loadOwnLog() {
+    func loadOwnLog(skipping skipped: Set<LogEntryID>) {
         let reader = log.reader
         let loader = beginSession()
         open = LogRecord(after: reader.history.end)
+        if skipped != reader.history.stored.skipped {
+            // Queued before the first entry of the term.
+            log.node.apply((log.group.name, { [log] in log.adopt(&$0, skipping: skipped) }), in: loader.session)
+        }
         log.node.run(named: "lockstep-load") {
             do {
-                try loader.load(reader, executed: [])
+                try loader.load(reader, skipping: skipped, executed: [])
             } catch {
                 if !loader.session.hasEnded { throw error }
             }
@@ -34,7 +38,7 @@ extension DurableReplica {
                     (replica.open, replica.ordered) = (LogRecord(after: reader.history.end), snapshot.executed)
                     done(nil)
                 }
-                try loader.load(reader, executed: snapshot.executed)
+                try loader.load(reader, skipping: reader.history.stored.skipped, executed: snapshot.executed)
             }
             if case .failure(let error as LogError) = result { throw error }
             done(result)
@@ -128,7 +132,7 @@ private struct Loader: Sendable {
     }
 
     /// Restores the last snapshot, and runs the entries behind it. The poller serves other groups between two records.
-    func load(_ reader: HistoryReader, executed: [UInt64]) throws {
+    func load(_ reader: HistoryReader, skipping skipped: Set<LogEntryID>, executed: [UInt64]) throws {
         let (log, end, began) = (session.log, reader.history.end, now())
         guard let snapshot = reader.history.snapshots.last else {
             throw LogError.damaged(
@@ -139,13 +143,17 @@ private struct Loader: Sendable {
         let decode = try onRunner { try $0.beginReplay(from: state) }
         do {
             let adopt = try decode()
-            try onRunner { _ in adopt() }
+            try onRunner { runner in
+                adopt()
+                runner.skippedEntries = skipped
+            }
         } catch StateInterruption.cannotBeGiven(let reason) {
             // No other member has interrupted this, so asking one again would not help.
             throw LogError.damaged(
                 "\(log.node.store.disk.path)/\(snapshot.file)", "it has changed since the start. \(reason) Start again")
         }
         try reader.forEachJoinedRecord(from: snapshot.position.index) { record in try onRunner { $0.run(record, []) } }
+        log.crashNote?.remove()
         log.planSnapshot(countingLog: true)
         try onPoller { replica, done in
             (replica.stage, replica.applied) = (.loaded(executed: executed), end)

@@ -213,7 +213,7 @@ final class DurableReplica: Replica {
 
     /// Logs the beginning of a view. A member without a replica so far has the best log of a recovery.
     func begin(_ view: View, _ part: GroupPart) {
-        if session == nil { loadOwnLog() }
+        if session == nil { loadOwnLog(skipping: part.skipped) }
         flush()
         (takesAll, ordered) = (false, part.members.map { _ in 0 })
         open = LogRecord(after: open.end, term: part.term)

@@ -48,7 +48,8 @@ final class DurableVoter {
             announce(
                 .offer(
                     LogOffer(
-                        vote: stored.vote, end: history.end, isDamaged: isDamaged, acceptsLoss: stored.acceptsLoss),
+                        vote: stored.vote, end: history.end, isDamaged: isDamaged, acceptsLoss: stored.acceptsLoss,
+                        skips: history.skips),
                     term: vote.term))
         }
     }

@@ -138,6 +138,9 @@ protocol MessageRunner: ReplicaState, EffectRunner {
 
     func showResults()
 
+    /// The entries of a durable group whose methods do not run.
+    var skippedEntries: Set<LogEntryID> { get set }
+
     /// Runs the entries of a durable group's record, and answers the callers that wait for them, by their indices.
     func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry])
 

@@ -1,3 +1,4 @@
+import CLockstep
 import LockstepLog
 import LockstepProtocol
 import Logging
@@ -17,7 +18,7 @@ extension GroupRegistry {
             ? DedicatedThread(backlogMax: options.backlogBytes) { channel.mark() } : nil
         try await publish(channel) {
             let first = try self.make(channel, thread, make)
-            let log = try await openLog(of: channel, first)
+            let log = try await openLog(of: channel, first) { try self.make(channel, thread, make) }
             var logger = logger
             logger[metadataKey: "group"] = "\(group)"
             let worker = EffectWorker(
@@ -32,11 +33,13 @@ extension GroupRegistry {
                     queue: channel.queue, worker: worker, tasks: pollers.executor(of: poller))
                 // The progress of a dedicated thread is not watched.
                 let progress = thread == nil ? poller.progress : PollerProgress()
-                return ActorReplica(
+                let replica = ActorReplica(
                     first, channel.queue, driver, options: options, progress: progress, logger: logger
                 ) {
                     try self.make(channel, thread, make)
                 }
+                replica.crashNote = log?.crashNote
+                return replica
             }
             try await open(channel, thread, log, replica)
         }
@@ -75,8 +78,9 @@ extension GroupRegistry {
     }
 
     /// Checks the stored history of a group, and returns its log; nil for a group in memory.
-    private func openLog<Replica: ReplicatedActor>(of channel: CallChannel, _ first: Replica) async throws -> GroupLog?
-    {
+    private func openLog<Replica: ReplicatedActor>(
+        of channel: CallChannel, _ first: Replica, makeAnother: @escaping @Sendable () throws -> Replica
+    ) async throws -> GroupLog? {
         let group = channel.group
         guard channel.options.durability != .inMemory else {
             guard pollers.log?.store.manifest.groups[group.name]?.end.index ?? 0 > 0 else { return nil }
@@ -93,10 +97,16 @@ extension GroupRegistry {
         }
         let state = first.inIsolationOfItsMaker(ActorReplica<Replica>.captureState(of:))
         let log = try await NodeLog.read(within: node.configuration.joinTimeout) {
-            let log = try GroupLog(group, channel.schema, channel.options.snapshots, in: node)
+            let log = try GroupLog(
+                group, channel.schema, build: channel.options.build ?? lockstep_build_id(), channel.options.snapshots,
+                in: node
+            ) {
+                try ActorReplica<Replica>.read($0.snapshot, into: makeAnother())
+            }
             try log.begin(with: LoggedState(.init(updates: 0, level: channel.schema.level, view: nil), state))
             return log
         }
+        try await checkPoison(in: log)
         node[group] = log
         return log
     }

@@ -43,7 +43,7 @@ extension ActorReplica {
 
     /// Removes the state that would cause the message to be sent again. Answers a call whose outcome the state keeps:
     /// an earlier attempt at it may have run.
-    private func settle(
+    func settle(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ error: LockstepError, _ reply: PendingReply?,
         on actor: isolated Actor
     ) {
@@ -80,7 +80,7 @@ extension ActorReplica {
         LockstepError(.notExecuted, "A replica was lost while it ran a message of the client's session.")
     }
 
-    private static func skipped(_ method: String) -> LockstepError {
+    static func skipped(_ method: String) -> LockstepError {
         LockstepError(
             .replicaCrashed,
             """

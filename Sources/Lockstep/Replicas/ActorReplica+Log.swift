@@ -10,21 +10,33 @@ extension ActorReplica: RunnerHost {
         let before = updates
         watch.value.begin()
         nonisolated(unsafe) let replica = self
-        actor.inIsolation { actor in
-            record.bytes.withUnsafeBytes { replica.run($0, after: record.start.index, callers, on: actor) }
+        func runEntries() {
+            actor.inIsolation { actor in
+                record.bytes.withUnsafeBytes {
+                    replica.run($0, of: record.end.term, after: record.start.index, callers, on: actor)
+                }
+            }
         }
+        if let crashNote { crashNote.watch(term: record.end.term, runEntries) } else { runEntries() }
         if !system.isReplaying { metrics.noteBatch(updates: updates - before, queries: 0) }
     }
 
     private func run(
-        _ entries: UnsafeRawBufferPointer, after start: UInt64, _ callers: [WaitingCallers.Entry],
+        _ entries: UnsafeRawBufferPointer, of term: UInt64, after start: UInt64, _ callers: [WaitingCallers.Entry],
         on actor: isolated Actor
     ) {
         var (index, offset, next) = (start, 0, 0)
+        let (note, skipped) = (crashNote, skippedEntries.filter { $0.term == term }.map(\.index))
         while let entry = LogEntry(in: entries, at: offset) {
             (index, offset) = (index + 1, offset + entry.size)
+            note?.mark(index)
+            let isSkipped = skipped.contains(index)
             guard entry.kind == .update else {
-                enter(entry)
+                enter(entry, isSkipped: isSkipped)
+                continue
+            }
+            guard !isSkipped else {
+                skip(entry, at: index, on: actor)
                 continue
             }
             let isAwaited = next < callers.count && callers[next].number == index
@@ -36,13 +48,26 @@ extension ActorReplica: RunnerHost {
         }
     }
 
-    private func enter(_ entry: LogEntry) {
+    /// Gives an update its version and its time, without running its method. No caller waits: the entry is of an earlier term.
+    private func skip(_ entry: LogEntry, at index: UInt64, on actor: isolated Actor) {
+        guard let header = CallHeader(entry.payload) else { return }
+        system.begin(header, position: index, from: entry.sender)
+        // The error becomes part of the state, so it omits the method's name, which may differ between releases.
+        settle(header, entry.payload, Self.skipped("Version \(system.version)"), nil, on: actor)
+        system.end()
+        counts.value.updates += 1
+    }
+
+    private func enter(_ entry: LogEntry, isSkipped: Bool) {
         guard let view: LoggedView = try? WireReader.value(in: entry.payload) else {
             preconditionFailure("a view with a valid checksum must be readable")
         }
         let change = loggedView.flatMap { view.change(from: $0, at: Timestamp(nanoseconds: entry.time)) }
         enter(view)
-        if entry.kind == .notifiedView, let change { note(change) }
+        guard entry.kind == .notifiedView, let change else { return }
+        guard isSkipped else { return note(change) }
+        system.begin(change)
+        system.end()
     }
 
     private func enter(_ view: LoggedView) {

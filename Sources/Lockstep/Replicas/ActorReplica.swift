@@ -1,5 +1,6 @@
 import Distributed
 import LockstepFabric
+import LockstepLog
 import LockstepProtocol
 import Logging
 
@@ -23,6 +24,9 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     var epoch: (view: View, replicas: [View.Member], level: Int)?
     /// The last view in the log of a durable group.
     var loggedView: LoggedView?
+    var skippedEntries: Set<LogEntryID> = []
+    /// Nil unless this is the hosted replica of a durable group.
+    var crashNote: CrashNote?
     let history = ThreadBound(CallHistory())
     /// The answers of a canary to its own node's calls of all members, until they may be shown.
     let heldAnswers = ThreadBound([(answer: EncodedAnswer, question: UInt64)]())
@@ -331,6 +335,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
 
     private func lookAgain(on actor: isolated Actor) {
         guard !system.isReplaying else { return }
+        // A crash in the condition of a task is no fault of the update.
+        crashNote?.mark(nil)
         system.beginQuery(from: system.place)
         queue.waiters.look(at: actor)
         system.end()

@@ -5,6 +5,9 @@ struct LogRequest: Codable, Sendable {
     let outline: LogOutline
     /// The index of its oldest snapshot: entries before that are of no use to it.
     let firstSnapshot: UInt64
+    var skips = LogSkips()
+    /// The entry in which the member has crashed.
+    var poison: LogEntryID?
 }
 
 /// Everything that another replica needs to go on from where this one is.

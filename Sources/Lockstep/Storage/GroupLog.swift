@@ -8,6 +8,12 @@ final class GroupLog: Sendable {
     let group: GroupID
     let node: NodeLog
     let schema: ActorSchema
+    let build: UInt64
+    /// True if another release has hosted the group in this directory last.
+    let isNewRelease: Bool
+    let crashNote: CrashNote?
+    /// The entry in which this build has crashed, if loading the log at the start would run it again.
+    let poison: Poison?
     private let policy: SnapshotPolicy
     private let state: Mutex<State>
 
@@ -22,10 +28,26 @@ final class GroupLog: Sendable {
     }
 
     /// Reads and checks the stored history, and writes nothing. It blocks.
-    init(_ group: GroupID, _ schema: ActorSchema, _ policy: SnapshotPolicy, in node: NodeLog) throws {
+    ///
+    /// - Parameter decode: Reads a snapshot of another release on trial.
+    init(
+        _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: SnapshotPolicy, in node: NodeLog,
+        decode: (LoggedState) throws -> Void
+    ) throws {
         (self.group, self.schema, self.policy, self.node) = (group, schema, policy, node)
         var reader = node.store.reader(of: group.name)
-        let damage = try reader.verify(for: schema, of: group)
+        let stored = reader.history.stored
+        self.build = build
+        isNewRelease = stored.schema != nil && (stored.schema, stored.build) != (schema, build)
+        let damage =
+            try isNewRelease
+            ? ReleaseCheck(schema, of: group, against: stored).verify(&reader, decode: decode) : reader.verify()
+        crashNote = CrashNote(of: group.name, on: node.store.disk, build: build)
+        if let crash = crashNote?.read(), crash.isOfThisBuild, !reader.history.skips.avoids(crash.entry) {
+            poison = try Poison(in: reader) { LogEntryID(before: $0) == crash.entry }
+        } else {
+            poison = nil
+        }
         if !damage.isEmpty || reader.history.isDamaged {
             let reason = damage.first?.description ?? "Batches are missing at the end of the log."
             node.logger.warning(
@@ -76,17 +98,29 @@ final class GroupLog: Sendable {
 
     func endSession() { state.withLock { $0.session.take() }?.end() }
 
+    /// Makes a history that of this release, and of a group that skips exactly these entries. Its snapshots must agree with them.
+    func adopt(_ history: inout GroupHistory, skipping skipped: Set<LogEntryID>) {
+        var stored = history.stored
+        if !stored.skipped.isSubset(of: skipped) {
+            node.logger.warning(
+                "a skip is dropped, because other members have run the update", metadata: ["group": "\(group)"])
+        }
+        (stored.schema, stored.build) = (schema, build)
+        stored.skip(only: skipped)
+        history.stored = stored
+    }
+
     // MARK: - Votes
 
     /// Records a vote behind all queued entries, and calls `done` when both are durable.
     ///
     /// - Parameter isHolder: True if the log has all entries of the group, whatever it lacked before.
     func record(_ vote: Vote, isHolder: Bool, then done: @escaping @Sendable () -> Void) {
-        let apply: @Sendable (inout GroupHistory) -> Void = { [schema] history in
+        let apply: @Sendable (inout GroupHistory) -> Void = { [schema, build] history in
             var stored = history.stored
             stored.vote.merge(vote)
             if vote.sets.count == 1, vote.sets.last?.id.term == vote.term { stored.acceptsLoss = false }
-            if isHolder { (history.isDamaged, stored.schema) = (false, schema) }
+            if isHolder { (history.isDamaged, stored.schema, stored.build) = (false, schema, build) }
             history.stored = stored
         }
         node.apply((group.name, apply)) { if $0 == nil { done() } }

@@ -12,11 +12,19 @@ private enum LogTransfer: Codable {
     case end(LogPosition)
 }
 
+/// The beginning of a transfer.
+private struct LogSender: Codable {
+    let build: UInt64
+    let skipped: Set<LogEntryID>
+}
+
 extension GroupLog {
     /// The part of a request for the state that tells which entries this node has.
     var request: LogRequest {
         let history = reader.history
-        return LogRequest(outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max)
+        return LogRequest(
+            outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
+            skips: history.skips, poison: poison?.entry)
     }
 
     /// Sends another member the history up to a position that is durable here. It blocks.
@@ -29,10 +37,18 @@ extension GroupLog {
         let common =
             node.rules.contains(.voidBeyondTrim)
             ? history.outline.commonPrefix(with: request.outline) : request.outline.end.index
-        let isEnough = common > 0 && common >= max(request.firstSnapshot, (isSuspect ? last : first).position.index)
+        let skips = history.skips
+        // The receiver has run an entry that the group skips, or has crashed in one that a snapshot spares it.
+        let needsSnapshot =
+            !request.skips.agrees(with: skips.entries)
+            || request.poison.map { skips.hasRun($0) && !request.skips.avoids($0) } == true
+        let isEnough =
+            !needsSnapshot && common > 0
+            && common >= max(request.firstSnapshot, (isSuspect ? last : first).position.index)
         let start = isEnough ? min(common, end.index) : last.position.index
         let weight = history.extents.filter { $0.end > start }.reduce(isEnough ? 0 : last.bytes) { $0 + $1.bytes.count }
         var chunks = try StateChunkWriter(to: open(weight), weight: weight)
+        try chunks.write { try $0.write(LogSender(build: build, skipped: skips.entries)) }
         if !isEnough {
             try chunks.write(.snapshot(last.position, history.outline))
             var frames = try reader.open(last)
@@ -51,6 +67,7 @@ extension LogSession {
     func receive(_ incoming: IncomingState) throws {
         var chunks = StateChunkReader(incoming)
         defer { chunks.finish() }
+        let sender: LogSender = try chunks.read { try $0.read() }
         var part: LogTransfer = try chunks.read { try $0.read() }
         var snapshotBytes = 0
         switch part {
@@ -63,19 +80,28 @@ extension LogSession {
             }
             try file.finish()
             snapshotBytes = file.snapshot.bytes
-            try wait { history in
+            try wait { [log] history in
                 // Entries behind the snapshot may have run, and are missing until the rest has come.
                 if history.end.index > position.index { history.isDamaged = true }
                 history.replace(with: file.snapshot, of: outline)
+                log.adopt(&history, skipping: sender.skipped)
             }
         case .record(let position, _, _), .end(let position):
-            try wait { if position.index <= $0.end.index { $0.truncate(to: position) } }
+            try wait { [log] history in
+                if position.index <= history.end.index { history.truncate(to: position) }
+                log.adopt(&history, skipping: sender.skipped)
+            }
         case .frame: break
         }
         let start = log.reader.history.end
+        let release =
+            log.isNewRelease || sender.build != log.build
+            ? ReleaseCheck(log.schema, of: log.group, against: log.reader.history.stored) : nil
         var (end, queued) = (start, 0)
         while case .record(end, let next, let count) = part {
-            append(LogRecord(start: end, end: next, bytes: try chunks.readBytes(count)))
+            let record = LogRecord(start: end, end: next, bytes: try chunks.readBytes(count))
+            try release?.check(received: record)
+            append(record)
             if (queued + count) >> 22 > queued >> 22 { try wait() }
             (end, queued, part) = (next, queued + count, try chunks.read { try $0.read() })
         }

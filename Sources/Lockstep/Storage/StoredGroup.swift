@@ -45,14 +45,27 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     package var vote = Vote()
     /// The actor that hosted the group last.
     package var schema: ActorSchema?
+    /// The build ID of the program that hosted the group last.
+    var build: UInt64 = 0
     /// True if an operator lets the next recovery go on without the missing holders.
     package var acceptsLoss = false
+    /// The entries that the replica passes over, and that all its snapshots have passed over.
+    package private(set) var skipped: Set<LogEntryID> = []
+    /// The promised term at the last change of ``skipped``.
+    private(set) var skipTerm: UInt64 = 0
+
+    mutating func skip(only entries: Set<LogEntryID>) { (skipped, skipTerm) = (entries, vote.term) }
 }
 
 extension GroupHistory {
     package var stored: StoredGroup {
         get { (try? WireReader.value(in: metadata)) ?? StoredGroup() }
         set { metadata = WireWriter.bytes(ofPlain: newValue) }
+    }
+
+    var skips: LogSkips {
+        let stored = stored
+        return LogSkips(stored.skipped, term: stored.skipTerm, snapshot: snapshots.last?.position.index ?? 0)
     }
 }
 

@@ -1,0 +1,90 @@
+import LockstepLog
+
+/// Checks that this release can load a history that another one has written.
+struct ReleaseCheck {
+    private let group: GroupID
+    private let schema: ActorSchema
+    private let stored: StoredGroup
+    private let methods: [UInt32: ActorSchema.Method]
+
+    init(_ schema: ActorSchema, of group: GroupID, against stored: StoredGroup) {
+        (self.schema, self.group, self.stored) = (schema, group, stored)
+        methods = Dictionary(schema.methods.map { ($0.number, $0) }) { first, _ in first }
+    }
+
+    /// Verifies a history, and returns its damage. It blocks.
+    ///
+    /// - Parameter decode: Reads a snapshot into an instance that is dropped. A migration that failed only after the recovery had raised
+    ///   the group's level would lock both releases out.
+    func verify(_ reader: inout HistoryReader, decode: (LoggedState) throws -> Void) throws -> [LogError] {
+        if let former = stored.schema,
+            let difference = schema.difference(from: former, here: "this release", there: "the disk")
+        {
+            throw refusal(difference)
+        }
+        try check(level: stored.vote.level)
+        let damage = try reader.verify { record in
+            guard let flaw = flaw(of: record) else { return }
+            throw refusal(
+                "\(flaw), behind the last snapshot; `group.takeSnapshot()` in the former release writes a later one")
+        }
+        guard let snapshot = reader.history.snapshots.last else { return damage }
+        let state = try LoggedState(reader.open(snapshot))
+        try check(level: state.header.level)
+        do {
+            try decode(state)
+        } catch let error as LockstepError where error.code == .decodingFailed {
+            throw refusal("it cannot decode the snapshot of version \(snapshot.position.version) (\(error.message))")
+        }
+        return damage
+    }
+
+    /// Throws if this release cannot run the entries that another member sends.
+    func check(received record: LogRecord) throws {
+        guard let flaw = flaw(of: record) else { return }
+        throw LockstepError(
+            .schemaMismatch,
+            """
+            This release cannot catch up on "\(group)": \(flaw). Catch up with the release of the other members, and call \
+            `group.takeSnapshot()` on all members before the upgrade.
+            """)
+    }
+
+    private func check(level: Int) throws {
+        guard level > schema.level else { return }
+        throw refusal("the log is of level \(level), and \(schema.type) is of level \(schema.level)")
+    }
+
+    private func flaw(of record: LogRecord) -> String? {
+        var first: String?
+        record.forEach { entry, position in
+            guard first == nil, !stored.skipped.contains(LogEntryID(before: position)), let flaw = flaw(of: entry)
+            else { return }
+            first = "\(flaw), which version \(position.version) calls"
+        }
+        return first
+    }
+
+    private func flaw(of entry: LogEntry) -> String? {
+        var name: String { entry.method(in: stored.schema) }
+        if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(name)" }
+        guard entry.kind == .update, let header = CallHeader(entry.payload), header.method != 0 else { return nil }
+        guard let method = methods[header.method] else { return "it lacks the method \(name)" }
+        let arguments = header.arguments(in: entry.payload)
+        // The message of a timer omits arguments that exceed its size.
+        if header.kind == .timer, arguments.isEmpty { return nil }
+        do {
+            try method.parameters.check(arguments)
+            return nil
+        } catch {
+            return "it cannot decode the arguments (\(error)) of \(name)"
+        }
+    }
+
+    private func refusal(_ reason: String) -> LockstepError {
+        LockstepError(
+            .schemaMismatch,
+            "This release cannot read the log of \"\(group)\": \(reason). Nothing was changed. Run a release that can, or give the group another name."
+        )
+    }
+}

@@ -1,0 +1,33 @@
+/// The identity of an entry. An index alone is none: a later term uses that of a void entry again.
+package struct LogEntryID: Sendable, Hashable, Codable {
+    package let term: UInt64
+    package let index: UInt64
+
+    package init(term: UInt64, index: UInt64) { (self.term, self.index) = (term, index) }
+
+    package init(before position: LogPosition) { self.init(term: position.term, index: position.index) }
+}
+
+/// The entries that one data directory skips, as it tells the other members.
+package struct LogSkips: Sendable, Codable {
+    package let entries: Set<LogEntryID>
+    /// The term that the directory had promised when the entries last changed.
+    package let term: UInt64
+    /// The index of the last snapshot. Up to it, the directory cannot change which entries it skips.
+    package let snapshot: UInt64
+
+    package init(_ entries: Set<LogEntryID> = [], term: UInt64 = 0, snapshot: UInt64 = 0) {
+        (self.entries, self.term, self.snapshot) = (entries, term, snapshot)
+    }
+
+    /// Returns true if the last snapshot holds the effect of an entry.
+    package func hasRun(_ entry: LogEntryID) -> Bool { entry.index <= snapshot && !entries.contains(entry) }
+
+    /// Returns true if the directory can load its replica without running an entry.
+    package func avoids(_ entry: LogEntryID) -> Bool { entry.index <= snapshot || entries.contains(entry) }
+
+    /// Returns true if the directory's snapshots are valid in a group that skips exactly these entries.
+    package func agrees(with skipped: Set<LogEntryID>) -> Bool {
+        entries.symmetricDifference(skipped).allSatisfy { $0.index > snapshot }
+    }
+}
