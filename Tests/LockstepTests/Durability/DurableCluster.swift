@@ -32,11 +32,13 @@ extension Diary.Handle {
 
 /// Nodes in this process with data directories, which a test starts, crashes and starts again.
 final class DurableCluster: Sendable {
-    let name = "test-\(UInt64.random(in: .min ... .max))"
+    let name: String
     let lines = LogLines()
     private let running = Mutex<[String: Node]>([:])
 
     static let options = GroupOptions(durability: .everyMember)
+
+    init(name: String = "test-\(UInt64.random(in: .min ... .max))") { self.name = name }
 
     /// Runs a test, and then ends the nodes and removes their directories.
     static func with(_ body: (DurableCluster) async throws -> Void) async throws {
