@@ -1,0 +1,1 @@
+../Journal1/Member.swift
