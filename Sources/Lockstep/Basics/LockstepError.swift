@@ -104,6 +104,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let storageFailed = Code("storageFailed")
         /// A query asks for a version or a time that the log no longer has, or that is still to come.
         public static let historyUnavailable = Code("historyUnavailable")
+        /// An update in the log of a durable group has crashed this node, and would run again. The group is not hosted.
+        public static let poisoned = Code("poisoned")
         /// This node has left its cluster. The call was not executed.
         public static let notMember = Code("notMember")
         /// A peer's memory holds data that no correct peer writes. The group has stopped on this node.
