@@ -76,5 +76,8 @@ extension ActorReplica: RunnerHost {
         (system.isReplaying, history.value) = (false, CallHistory())
         if executed.count == counts.value.executed.count { counts.value.executed = executed }
         queue.changes.begin(at: system.version)
+        // A caller that has waited through a recovery may wait for an update that was replayed.
+        nonisolated(unsafe) let replica = self
+        actor.inIsolation { replica.noteChange(on: $0) }
     }
 }
