@@ -189,6 +189,8 @@ extension ShardEngine {
         backlog.replay(to: replica)
         self.backlog = nil
         isRestored = true
+        // A loaded log goes live in a turn, and a member without a ring has no other reason to take one.
+        if durable != nil { queue.mark() }
         begin()
     }
 }
