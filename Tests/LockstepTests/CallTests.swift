@@ -32,10 +32,13 @@ struct CallTests {
             #expect(try await ledgers[0].group.outcome(of: id) == .executed)
             #expect(try await ledgers[1].balance(of: "x") == 6)
             #expect(try await ledgers[1].group.outcome(of: id) == .executed)
-            let later = CallID(view: 1, rank: 0, number: 100)
+            let sender = try ledgers[0].group.channel.members[0].incarnation
+            let later = CallID(view: 1, rank: 0, sender: sender, number: 100)
             #expect(try await ledgers[1].group.outcome(of: later) == .pending)
-            #expect(try await ledgers[1].group.outcome(of: CallID(view: 2, rank: 0, number: 0)) == .unknown)
-            #expect(try await ledgers[1].group.outcome(of: CallID(view: 1, rank: 9, number: 0)) == .unknown)
+            #expect(
+                try await ledgers[1].group.outcome(of: CallID(view: 2, rank: 0, sender: sender, number: 0)) == .unknown)
+            #expect(
+                try await ledgers[1].group.outcome(of: CallID(view: 1, rank: 9, sender: sender, number: 0)) == .unknown)
         }
     }
 
@@ -252,7 +255,7 @@ struct ReplySlotTests {
 
 extension CallID {
     /// The identity of a member's call.
-    init(view: UInt64, rank: Int, number: UInt64) {
-        self.init(.member(MessageID(view: view, rank: rank, number: number)))
+    init(view: UInt64, rank: Int, sender: UInt64 = 1, number: UInt64) {
+        self.init(.member(MessageID(view: view, rank: rank, sender: sender, number: number)))
     }
 }

@@ -25,6 +25,8 @@ struct MessageID: Sendable, Hashable, Codable {
     let view: UInt64
     /// The rank of the sender.
     let rank: Int
+    /// The incarnation of the sender. Views and ranks begin anew in each cluster, and a durable group outlives its cluster.
+    let sender: UInt64
     /// The number among the sender's messages in the group and view, from 0.
     let number: UInt64
 }

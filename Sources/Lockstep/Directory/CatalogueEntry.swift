@@ -78,7 +78,9 @@ struct CatalogueEntry: Codable, Sendable {
     mutating func add(_ registration: Registration, of member: View.Member, in view: View) -> ShardPlace {
         let node = member.incarnation
         let known = hosts[node]
-        if let directory = registration.directory { durable?.add(directory, of: member, at: registration.time) }
+        if let directory = registration.directory {
+            durable?.add(directory, of: member, in: view, at: registration.time)
+        }
         let place = known?.place ?? registration.place
         hosts[node] = Host(
             place: place, schema: registration.schema, usesCanary: registration.usesCanary,
@@ -197,8 +199,8 @@ struct CatalogueEntry: Codable, Sendable {
         }
         guard stage == .active else { return }
         layOut(in: view)
-        let (whole, isRestoring) = (whole(in: view), isRestoring)
-        durable?.enter(view, with: whole, isRestoring: isRestoring, at: level)
+        let (holders, isRestoring) = (durableHolders(in: view), isRestoring)
+        durable?.enter(view, with: holders, isRestoring: isRestoring, at: level)
     }
 
     private func mayRecover(in view: View) -> Bool {
@@ -206,8 +208,11 @@ struct CatalogueEntry: Codable, Sendable {
         return missing(in: view).isEmpty && hosts.keys.allSatisfy(durable.hasOffered) && durable.awaitedLogs.isEmpty
     }
 
-    private func whole(in view: View) -> [View.Member] {
-        view.members.filter { hosts[$0.incarnation]?.status == .whole }
+    /// The replicas with the state, without readers and members that leave as far as the placement can spare them; none if they are too few.
+    private func durableHolders(in view: View) -> [View.Member] {
+        let whole = view.members.filter { hosts[$0.incarnation]?.status == .whole }
+        let voting = whole.filter(\.role.votes)
+        return [voting.filter { !isLeaving($0.incarnation) }, voting, whole].first { $0.count >= plan.least } ?? []
     }
 
     private var isRestoring: Bool { hosts.values.contains { $0.status == .restoring && !$0.hasRefused } }
@@ -336,7 +341,7 @@ struct CatalogueEntry: Codable, Sendable {
     func wantsView(in view: View) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }
         guard stage == .active else { return mayRecover(in: view) }
-        if durable?.wantsHolders(whole(in: view), isRestoring: isRestoring) == true { return true }
+        if durable?.wants(durableHolders(in: view), isRestoring: isRestoring) == true { return true }
         if rings?.wantsView == true || refused?.view == view.number { return true }
         if plan.isCustom { return poll.planned != nil }
         guard hosts.values.contains(where: { $0.status == .spare }) else { return false }
@@ -367,6 +372,13 @@ struct CatalogueEntry: Codable, Sendable {
     /// does not host the group yet may be about to. If the state has to be given to others, the member must be known to
     /// be leaving: of two that leave at once, each would rely on the other.
     func mayLeave(_ node: UInt64, in view: View) -> Bool {
+        if stage == .active, durable?.needsVote(of: node, in: view) == true {
+            // Without its vote, the members that stay may be no majority of the former holders.
+            let heirs = durableHolders(in: view).filter {
+                $0.incarnation != node && $0.role.votes && !isLeaving($0.incarnation)
+            }
+            if heirs.count >= plan.least { return false }
+        }
         if stage == .searching { return hosts[node].map { $0.status == .spare } ?? true }
         guard keepsState, stage == .active, let host = hosts[node], host.status == .whole else { return true }
         let others = view.members.filter { $0.incarnation != node && $0.role.hosts }.map { hosts[$0.incarnation] }
@@ -374,7 +386,7 @@ struct CatalogueEntry: Codable, Sendable {
         guard host.isLeaving else { return false }
         let heirs = others.filter { $0?.isLeaving != true }
         if heirs.isEmpty { return true }
-        return !wantsView(in: view) && durable?.stage != .voting && heirs.contains { $0?.status == .whole }
+        return !wantsView(in: view) && heirs.contains { $0?.status == .whole }
             && !heirs.contains { $0?.status == .restoring }
     }
 }

@@ -129,7 +129,7 @@ struct CatalogueState: Codable, Sendable {
 
     /// Why the calls of an active group wait, as readable text; nil if they do not.
     func suspension(of group: GroupID) -> String? {
-        groups[group.name].flatMap { $0.durable?.suspension ?? $0.suspension }
+        groups[group.name].flatMap { $0.suspension ?? $0.durable?.suspension }
     }
 
     /// Returns the record of a durable group; nil for any other.

@@ -7,6 +7,8 @@ struct DataDirectory: Codable, Sendable {
     let origin: UInt64
     /// The last term that the directory has promised, or has entries of.
     let term: UInt64
+    /// The number of nodes with which the member expects its cluster to begin.
+    let expected: Int
     var skips = LogSkips()
 }
 
@@ -25,7 +27,7 @@ extension DataDirectory {
         let vote = history.stored.vote
         self.init(
             identity: log.node.identity, path: log.node.store.disk.path, origin: vote.origin,
-            term: max(vote.term, history.end.term), skips: history.skips)
+            term: max(vote.term, history.end.term), expected: log.node.configuration.expecting, skips: history.skips)
     }
 }
 
@@ -34,7 +36,7 @@ struct DurableEntry: Codable, Sendable {
     enum Stage: Codable {
         /// No replica has the state. The hosts promise a new term, and offer their logs.
         case recovering
-        /// The hosts with the best log give it to the other replicas.
+        /// The hosts with the best log give it to the other replicas, or too few replicas have it for the placement.
         case catchingUp
         /// The hosts record a new holder set.
         case voting
@@ -68,6 +70,9 @@ struct DurableEntry: Codable, Sendable {
     private var offers: [UInt64: LogOffer] = [:]
     private(set) var voters: Set<UInt64> = []
     private var acceptsLoss = false
+    /// A member that has hosted the group with a history, even if it is gone.
+    private var memberWithHistory: String?
+    private var memberCount = 0
 
     // MARK: - Hosts
 
@@ -86,7 +91,9 @@ struct DurableEntry: Codable, Sendable {
     }
 
     /// Adds a host. The clock only keeps a failed recovery from outbidding a later one.
-    mutating func add(_ directory: DataDirectory, of member: View.Member, at time: Timestamp?) {
+    mutating func add(_ directory: DataDirectory, of member: View.Member, in view: View, at time: Timestamp?) {
+        memberCount = view.members.count
+        if directory.origin != 0 { memberWithHistory = member.name }
         hosts[directory.identity] = Host(
             incarnation: member.incarnation, host: member.traits.host, directory: directory)
         if stage == .recovering, directory.term >= vote.term { recover(after: directory.term, at: time) }
@@ -94,6 +101,7 @@ struct DurableEntry: Codable, Sendable {
 
     /// Forgets the offers of members that are gone, and the hosts that no holder set names.
     mutating func keep(only members: Set<UInt64>) {
+        memberCount = members.count
         offers = offers.filter { hosts[$0.key].map { members.contains($0.incarnation) } == true }
         hosts = hosts.filter { identity, host in
             members.contains(host.incarnation) || vote.sets.contains { $0.holders[identity] != nil }
@@ -133,12 +141,24 @@ struct DurableEntry: Codable, Sendable {
 
     func hasOffered(_ node: UInt64) -> Bool { directory(of: node).flatMap { offers[$0] } != nil }
 
+    /// Returns true if other hosts have recorded the present vote, and the group waits for this one.
+    func waits(for node: UInt64) -> Bool {
+        guard stage != .recovering else { return !offers.isEmpty && !hasOffered(node) }
+        return !voters.isEmpty && directory(of: node).flatMap { awaitedVoters[$0] } != nil
+    }
+
     /// The newest vote among the offers.
     private var offeredVote: Vote { offers.sorted { $0.key < $1.key }.reduce(into: vote) { $0.merge($1.value.vote) } }
 
     /// The holders without whose logs a recovery could lose an entry that has run.
     var awaitedLogs: [String] {
         guard !acceptsLoss, !offers.values.contains(where: \.acceptsLoss) else { return [] }
+        guard offeredVote.origin != 0 else {
+            // Empty directories that are left alone must not create the group anew.
+            if let memberWithHistory { return [memberWithHistory] }
+            let needed = (hosts.values.map(\.directory.expected).max() ?? 0) / 2 + 1
+            return memberCount < needed ? ["\(needed - memberCount) more of the expected nodes"] : []
+        }
         let (present, intact) = (Set(offers.keys), Set(offers.filter { !$1.isDamaged }.keys))
         let lacking = offeredVote.sets.filter { set in
             // Damage to the last batch of a log looks like a torn write, so one log is trusted only if no other can come.
@@ -168,26 +188,32 @@ struct DurableEntry: Codable, Sendable {
 
     // MARK: - Holders
 
-    /// Returns the holders among the replicas with the state: those that vote, unless none does.
-    private func holders(among whole: [View.Member]) -> [UInt64: String] {
-        let holders = whole.contains(where: \.role.votes) ? whole.filter(\.role.votes) : whole
-        return holders.reduce(into: [:]) { names, member in
+    /// Returns true if a view with these holders would change the stage. There are none if they would be too few.
+    func wants(_ holders: [View.Member], isRestoring: Bool) -> Bool {
+        stage == .catchingUp ? !isRestoring && !holders.isEmpty : names(of: holders) != vote.sets.last?.holders
+    }
+
+    private func names(of members: [View.Member]) -> [UInt64: String] {
+        members.reduce(into: [:]) { names, member in
             if let directory = directory(of: member.incarnation) { names[directory] = member.name }
         }
     }
 
-    /// Returns true if the next view would begin with another holder set.
-    func wantsHolders(_ whole: [View.Member], isRestoring: Bool) -> Bool {
-        stage == .catchingUp ? !isRestoring : holders(among: whole) != vote.sets.last?.holders
+    /// Returns true if a member's vote may still be needed, and the present members can establish the next holder set.
+    func needsVote(of node: UInt64, in view: View) -> Bool {
+        guard let own = directory(of: node), vote.sets.contains(where: { $0.holders[own] != nil }) else { return false }
+        return stage == .established
+            || view.members.contains { directory(of: $0.incarnation).flatMap { awaitedVoters[$0] } != nil }
     }
 
     /// Begins a view in which some replicas have the state.
-    mutating func enter(_ view: View, with whole: [View.Member], isRestoring: Bool, at level: Int) {
+    mutating func enter(_ view: View, with holders: [View.Member], isRestoring: Bool, at level: Int) {
         vote.level = level
-        guard wantsHolders(whole, isRestoring: isRestoring) else { return }
+        guard wants(holders, isRestoring: isRestoring) else { return }
+        guard !holders.isEmpty else { return stage = .catchingUp }
         // An earlier set counts by its holders alone, so repeated failures do not lengthen the list.
         var seen: Set<[UInt64: String]> = []
-        let next = HolderSet(id: .init(term: vote.term, view: view.number), holders: holders(among: whole))
+        let next = HolderSet(id: .init(term: vote.term, view: view.number), holders: names(of: holders))
         (stage, vote.sets, voters) = (.voting, vote.sets.filter { seen.insert($0.holders).inserted } + [next], [])
     }
 
@@ -209,7 +235,7 @@ struct DurableEntry: Codable, Sendable {
 
     /// The reason why calls wait, as readable text; nil if they do not.
     var suspension: String? {
-        guard stage != .catchingUp else { return "its replicas catch up after a recovery" }
+        guard stage != .catchingUp else { return "its replicas catch up" }
         let awaited = awaited
         guard !awaited.isEmpty else { return nil }
         return

@@ -55,11 +55,13 @@ extension DurableReplica {
     func takeSnapshot(_ body: @escaping @Sendable (Result<ReplicaSnapshot, any Error>) -> Void) {
         guard let session else { return body(.failure(StateInterruption.isNotReady)) }
         flush()
-        let state = ReplicaSnapshot.State.logged { [log, end = open.end] request, open in
+        let state = ReplicaSnapshot.State.logged { [log, isLive, end = open.end] request, open in
             guard (try? session.wait()) != nil else { throw StateInterruption.isNotReady }
             do {
                 try log.send(upTo: end, for: request, to: open)
             } catch let error as LogError {
+                // Only a live replica can replace its last snapshot. The next start offers the log as damaged.
+                if log.isSuspect, !isLive { log.node.fail(LockstepError(error)) }
                 log.noteDamage(error)
                 throw StateInterruption.isNotReady
             }
@@ -160,7 +162,9 @@ private struct Loader: Sendable {
             session.wake()
             done(nil)
         }
-        guard end.index > 0 else { return }
+        guard end.index > 0 else {
+            return log.node.logger.info("a durable group begins empty", metadata: ["group": "\(log.group)"])
+        }
         log.node.logger.info(
             "a durable group is loaded",
             metadata: [

@@ -26,8 +26,6 @@ final class DurableReplica: Replica {
     private var committed: UInt64 = 0
     /// One bit for the place of each holder; nil until the holder set is established.
     private var holders: UInt64?
-    /// True if another holder has voted, and this one has not.
-    private var owesVote = false
     /// True if messages are taken beyond the limit, because the view ends.
     private var takesAll = false
     /// The callers that wait for the next snapshot, and those of the one that is being written.
@@ -113,7 +111,7 @@ final class DurableReplica: Replica {
         let persisted = session.persisted
         let hasPersisted = core.notePersisted(persisted)
         let most = core.persisted(by: .max).upperBound
-        session.isBehind = owesVote || most > persisted && (most >= open.end.index || !hasRoom)
+        session.isBehind = most > persisted && (most >= open.end.index || !hasRoom)
         if let holders {
             committed = max(
                 committed,
@@ -237,11 +235,10 @@ final class DurableReplica: Replica {
     /// Follows the catalogue's record of the group.
     func follow(_ entry: DurableEntry, in view: View, among replicas: [View.Member]) {
         voter.follow(entry, in: view)
-        let former = (holders, owesVote)
+        let former = holders
         let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }
         holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil
-        owesVote = !entry.voters.isEmpty && entry.awaitedVoters[log.node.identity] != nil
-        if former != (holders, owesVote) { queue.mark() }
+        if former != holders { queue.mark() }
     }
 
     // MARK: - The end

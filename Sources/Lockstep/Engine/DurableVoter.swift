@@ -1,6 +1,7 @@
 import LockstepLog
 import LockstepProtocol
 import Logging
+import Synchronization
 
 /// A host's part in the recovery of a durable group and in the changes of its holders: it records the catalogue's vote on disk,
 /// and then says so. It lives on the poller's thread.
@@ -21,6 +22,7 @@ final class DurableVoter {
     func follow(_ entry: DurableEntry, in view: View) {
         guard entry.directory(of: view.me.incarnation) != nil else { return }
         warn(of: entry.suspension)
+        log.owesVote.store(entry.waits(for: view.me.incarnation), ordering: .relaxed)
         let vote = entry.stage == .recovering ? Vote(term: entry.vote.term) : entry.vote
         guard vote != recorded else { return }
         recorded = vote

@@ -116,12 +116,13 @@ final class SendQueue: Sendable {
         let range: Range<Int>
         let view: UInt64
         let rank: Int
+        let sender: UInt64
         var claims: RingClaims
         /// The callers of the commits in `claims`, which the poller takes with them.
         var callers: Deque<WaitingCallers.Entry> = []
 
         init(range: Range<Int>, in view: View) {
-            (self.range, self.view, rank) = (range, view.number, view.rank)
+            (self.range, self.view, rank, sender) = (range, view.number, view.rank, view.me.incarnation)
             claims = RingClaims(ringSize: range.count)
         }
 
@@ -133,7 +134,7 @@ final class SendQueue: Sendable {
         mutating func commit(_ claim: Claim, _ reply: PendingReply?) {
             let last = claims.commit(claim) + UInt64(claim.count - 1)
             guard let reply else { return }
-            reply.id = MessageID(view: view, rank: rank, number: last)
+            reply.id = MessageID(view: view, rank: rank, sender: sender, number: last)
             callers.append((last, .reply(reply)))
         }
 
@@ -145,7 +146,9 @@ final class SendQueue: Sendable {
 
         /// Adds the callers of message `number`, which is the next in order.
         mutating func add(_ waiting: InFlight, of number: UInt64) {
-            if case .reply(let reply) = waiting { reply.id = MessageID(view: view, rank: rank, number: number) }
+            if case .reply(let reply) = waiting {
+                reply.id = MessageID(view: view, rank: rank, sender: sender, number: number)
+            }
             callers.append((number, waiting))
         }
     }

@@ -24,12 +24,15 @@ final class ReplayedReplica {
         let decode = try runner.beginReplay(from: LoggedState(reader.open(snapshot)))
         let adopt = try decode()
         adopt()
+        runner.skippedEntries = reader.history.stored.skipped
     }
 
     /// Runs the next entries; none of them if one calls a method that this release lacks.
     func run(_ record: LogRecord) throws {
         try record.forEach { entry, position in
-            guard let method = entry.calledMethod, !methods.contains(method) else { return }
+            guard let method = entry.calledMethod, !methods.contains(method),
+                !runner.skippedEntries.contains(LogEntryID(before: position))
+            else { return }
             throw LockstepError(
                 .schemaMismatch,
                 """

@@ -31,7 +31,7 @@ extension ActorReplica {
             return outcome
         case .goesOn(let call):
             guard let epoch, call.view == epoch.view.number,
-                let place = epoch.replicas.firstIndex(where: { $0.rank == call.rank })
+                let place = epoch.replicas.firstIndex(where: { $0.rank == call.rank && $0.incarnation == call.sender })
             else { return .unknown }
             if counts.value.skipped.contains(where: { $0 == (place, call.number) }) { return .notExecuted }
             let executed = counts.value.isHeld ? counts.value.shown : counts.value.executed

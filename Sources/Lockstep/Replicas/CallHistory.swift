@@ -52,12 +52,15 @@ struct CallHistory {
         var call = call
         if let first = views.first, call.view < first.view { return .ended(.unknown) }
         for ended in views where ended.view == call.view {
-            guard let member = ended.members[call.rank] else { return .ended(.unknown) }
+            guard let member = ended.members[call.rank], member.incarnation == call.sender else {
+                return .ended(.unknown)
+            }
             if call.number < member.delivered {
                 return .ended(member.skipped.contains(call.number) ? .notExecuted : .executed)
             }
             guard let rank = member.rankAfter else { return .ended(.notExecuted) }
-            call = MessageID(view: ended.view + 1, rank: rank, number: call.number - member.delivered)
+            call = MessageID(
+                view: ended.view + 1, rank: rank, sender: call.sender, number: call.number - member.delivered)
         }
         return .goesOn(call)
     }

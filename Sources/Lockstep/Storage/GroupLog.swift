@@ -12,6 +12,8 @@ final class GroupLog: Sendable {
     let signer: HistorySigner?
     /// The index up to which the entries of the last session have run.
     let applied = Atomic<UInt64>(0)
+    /// True if other hosts have recorded a vote, and wait for this one.
+    let owesVote = Atomic<Bool>(false)
     let build: UInt64
     /// True if another release has hosted the group in this directory last.
     let isNewRelease: Bool
@@ -35,7 +37,8 @@ final class GroupLog: Sendable {
     ///
     /// - Parameter decode: Reads a snapshot of another release on trial.
     init(
-        _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: SnapshotPolicy, signing: HistorySigning? = nil, in node: NodeLog,
+        _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: SnapshotPolicy,
+        signing: HistorySigning? = nil, in node: NodeLog,
         decode: (LoggedState) throws -> Void
     ) throws {
         (self.group, self.schema, self.policy, self.node) = (group, schema, policy, node)

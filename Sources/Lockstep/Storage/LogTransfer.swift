@@ -86,7 +86,7 @@ extension LogSession {
                 if history.end.index > position.index { history.isDamaged = true }
                 history.replace(with: file.snapshot, of: outline)
                 history.add(notes)
-log.adopt(&history, skipping: sender.skipped)
+                log.adopt(&history, skipping: sender.skipped)
             }
         case .record(let position, _, _), .end(let position):
             // Signed entries become void only if an operator has accepted their loss.
@@ -95,7 +95,7 @@ log.adopt(&history, skipping: sender.skipped)
             try wait { [log] history in
                 if position.index <= history.end.index { history.truncate(to: position) }
                 history.add(notes)
-log.adopt(&history, skipping: sender.skipped)
+                log.adopt(&history, skipping: sender.skipped)
             }
         case .frame: break
         }

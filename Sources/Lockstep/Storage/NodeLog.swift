@@ -226,7 +226,9 @@ final class NodeLog: Sendable {
             let sessions = groups.sorted { $0.key.name < $1.key.name }.compactMap(\.value.session)
             for session in sessions where session.log.isSnapshotDue(at: session.persisted) { session.wake() }
             (lastTurn, looks) = (turn, turn == lastTurn && !isAsleep ? looks + 1 : 0)
-            guard looks >= 4, sessions.contains(where: \.isBehind) else { continue }
+            let isAwaited =
+                sessions.contains(where: \.isBehind) || groups.values.contains { $0.owesVote.load(ordering: .relaxed) }
+            guard looks >= 4, isAwaited else { continue }
             fail(
                 LockstepError(
                     .storageFailed,

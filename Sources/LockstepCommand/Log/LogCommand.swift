@@ -10,7 +10,8 @@ struct LogCommand: ParsableCommand {
         abstract: "Inspect, verify, back up and restore the data directories of durable groups.",
         subcommands: [
             LogDescribeCommand.self, LogVerifyCommand.self, LogExportCommand.self, LogBackupCommand.self,
-            LogRestoreCommand.self, LogKeygenCommand.self,
+            LogRestoreCommand.self, LogReplayCommand.self, LogRecoverCommand.self, LogSkipCommand.self,
+            LogKeygenCommand.self,
         ]
     )
 

@@ -10,6 +10,7 @@ private final class Recorder: MessageRunner {
     private let latch: Latch
     private let positions: Positions
     let updates: UInt64 = 0
+    var skippedEntries: Set<LogEntryID> = []
 
     init(_ latch: Latch, _ positions: Positions) {
         self.latch = latch

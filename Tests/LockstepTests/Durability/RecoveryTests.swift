@@ -1,6 +1,7 @@
 import Distributed
 import Foundation
 import LockstepLog
+import LockstepTesting
 import Testing
 
 @testable import Lockstep
@@ -131,6 +132,60 @@ struct RecoveryTests {
             await cluster.crash()
             // Two logs recover only if both are intact.
             #expect(try await cluster.startDiary(on: "ab")[0].all() == Array(0...20))
+        }
+    }
+
+    @Test("A member that is left alone with an empty directory does not create the group anew")
+    func emptyAndAlone() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "abc")[0].add(0)
+            await cluster.crash()
+            try FileManager.default.removeItem(atPath: cluster.directory(of: "c"))
+            let node = try await cluster.start("abc")[2]
+            await cluster.crash("ab")
+            let diary = try await node.host("diary", options: DurableCluster.options) { Diary(actorSystem: $0) }
+            try await cluster.lines.wait(for: "1 more of the expected nodes")
+            _ = try await cluster.startDiary(on: "ab")
+            #expect(try await diary.all() == [0])
+        }
+    }
+
+    @Test("Members that leave together give their votes first, so the last goes on without their directories")
+    func leaveTogether() async throws {
+        try await DurableCluster.with { cluster in
+            let nodes = try await cluster.start("abc")
+            let last = try await hostEverywhere("diary", on: nodes, options: DurableCluster.options) {
+                Diary(actorSystem: $0)
+            }[2]
+            try await last.add(0)
+            await withDiscardingTaskGroup { tasks in
+                for node in nodes.prefix(2) { tasks.addTask { await node.membership.handOver() } }
+            }
+            #expect(try await last.add(1) == 2)
+            #expect(try await last.group.status().storage?.holders == ["c"])
+        }
+    }
+
+    @Test("A group that needs two replicas survives the loss of the last member's disk")
+    func atLeastTwo() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "abc", placement: .everyone(atLeast: 2))[0].add(0)
+            await cluster.crash("ab")
+            try await cluster.lines.wait(for: "a durable group is suspended")
+            await cluster.crash()
+            #expect(try await cluster.startDiary(on: "ab", placement: .everyone(atLeast: 2))[0].all() == [0])
+        }
+    }
+
+    @Test("A call of the former cluster is not taken for one of the present")
+    func formerCall() async throws {
+        try await DurableCluster.with { cluster in
+            let call = try await cluster.startDiary(on: "a")[0].pipeline.add(0)
+            _ = try await call.value
+            await cluster.crash()
+            let diary = try await cluster.startDiary(on: "a")[0]
+            try await diary.add(1)
+            #expect(try await diary.group.outcome(of: #require(call.id)) == .unknown)
         }
     }
 

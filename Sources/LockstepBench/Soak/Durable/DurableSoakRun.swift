@@ -78,9 +78,7 @@ final class DurableSoakRun {
             try fleet.startMissing()
             try fleet.wait(for: "The first view after a restart") { $0.members.contains { $0.view != nil } }
             try fleet.wait(until: .now + .microseconds(Int.random(in: 0...60_000, using: &random)))
-            // A member that is left alone with an empty directory cannot know that the group has a history.
-            if damage == .lost { stopAll() }
-            try kill(damage == .lost ? names.count : .random(in: 1...names.count, using: &random), "during recovery")
+            try kill(.random(in: 1...names.count, using: &random), "during recovery")
             report.recoveryKills += 1
         }
         try fleet.restore()
