@@ -101,7 +101,7 @@ extension Membership {
         noteInstalled(next, hasCatalogue: isFirst)
         publish(view)
         logger.info("joined", metadata: ["view": "\(view)"])
-        if isFirst { logger.info("the cluster begins, and no group has any state") }
+        if isFirst { logger.info("the cluster begins, and no group in memory has any state") }
         joined.succeed(())
     }
 

@@ -136,8 +136,10 @@ public actor Membership {
         noteStarved()
         exchangeStalls()
         machine.hostTime = UInt64(lockstep_realtime_ns())
+        let isGreeting = machine.hastenFirstEcho()
         let effects = machine.step(now: now())
         for effect in effects { perform(effect) }
+        if isGreeting { fabric.notify(PeerSet(places.keys), of: Doorbell.all) { true } }
         if resources.pollers.lease.set(until: machine.leaseEnd) { resources.pollers.run { $0.noteLease() } }
         if let report = machine.takeReport().flatMap({ ViewChangeReport($0) }) {
             changes = (changes + [report]).suffix(16)

@@ -128,6 +128,8 @@ struct FailureDetector {
         peers[peer.index] = state
     }
 
+    mutating func makeBeatDue() { nextBeat = awake }
+
     /// True once each interval: then a heartbeat is due.
     mutating func isBeatDue() -> Bool {
         guard awake >= nextBeat else { return false }

@@ -209,6 +209,15 @@ package struct MembershipMachine: ~Copyable {
         return takeEffects()
     }
 
+    /// Lets the next step send a heartbeat if a peer waits for its first echo, without which it cannot join. Returns true if one does.
+    package mutating func hastenFirstEcho() -> Bool {
+        let isOwed = detector.connected.contains {
+            detector.row(at: $0)?.heartbeat ?? 0 > 0 && own.reader.echo(of: $0).beat == 0
+        }
+        if isOwed { detector.makeBeatDue() }
+        return isOwed
+    }
+
     /// Returns the trace of the latest view change, once: after every member has installed the view, or it has ended.
     package mutating func takeReport() -> ViewChangeTrace? { report.take() }
 
