@@ -138,10 +138,15 @@ extension WireReader {
     @inlinable @inline(__always)
     public mutating func read<T: WireReadable>(_ type: T.Type = T.self) throws -> T { try T(wire: &self) }
 
+    /// Reads bytes with code that is specialized in this module: a caller's would look up the array's type each time.
+    @usableFromInline
+    mutating func readByteArray() throws -> [UInt8] { try [UInt8](wire: &self) }
+
     /// Reads an array of elements with the fast path.
     @inlinable
     public mutating func read<T: WireReadable>(_ type: [T].Type = [T].self) throws -> [T] {
-        guard T.self != UInt8.self, peekByte() == WireTag.array.rawValue else { return try [T](wire: &self) }
+        if T.self == UInt8.self { return unsafeBitCast(try readByteArray(), to: [T].self) }
+        guard peekByte() == WireTag.array.rawValue else { return try [T](wire: &self) }
         offset += 1
         let count = try readCount()
         return try readContents { reader in

@@ -9,6 +9,7 @@ final class DurableReplica: Replica {
     let runner: any RunnerHost
     let log: GroupLog
     let queue: SendQueue
+    private let messages = MessageBuffer()
     private let voter: DurableVoter
     /// Nil while this node has no replica.
     var session: LogSession?
@@ -103,9 +104,9 @@ final class DurableReplica: Replica {
         guard let session else { return (false, false) }
         var hasRoom: Bool { session.heldBytes.load(ordering: .relaxed) < Self.heldBytesMax }
         var hasTaken = false
-        while takesAll || hasRoom, let message = try core.next() {
+        while takesAll || hasRoom, case let batch = try messages.take(from: &core), !batch.isEmpty {
             hasTaken = true
-            order(message, own.take(message))
+            for message in batch { order(message, own.take(message)) }
         }
         flush()
         let persisted = session.persisted

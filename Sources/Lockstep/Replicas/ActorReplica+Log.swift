@@ -30,7 +30,7 @@ extension ActorReplica: RunnerHost {
         while let entry = LogEntry(in: entries, at: offset) {
             (index, offset) = (index + 1, offset + entry.size)
             note?.mark(index)
-            let isSkipped = skipped.contains(index)
+            let isSkipped = !skipped.isEmpty && skipped.contains(index)
             guard entry.kind == .update else {
                 enter(entry, isSkipped: isSkipped)
                 continue
