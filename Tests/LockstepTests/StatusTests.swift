@@ -151,7 +151,7 @@ struct StatusTests {
     func aNewClusterLogsThatItIsEmpty() async throws {
         let cluster = TestCluster(size: 1)
         let nodes = try await cluster.found()
-        try await cluster.log.wait(for: "the cluster begins, and no group has any state")
+        try await cluster.log.wait(for: "the cluster begins, and no group in memory has any state")
         await leave(nodes)
     }
 }
