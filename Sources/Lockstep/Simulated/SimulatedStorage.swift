@@ -12,9 +12,11 @@ package struct SimulatedStorage: Sendable {
 
     /// Creates the storage on a disk, which must be unlocked and answer at once until the node is created.
     package init(
-        _ disk: any Disk, segmentBytes: Int, failureTimeout: Duration, note: @escaping @Sendable (String) -> Void
+        _ disk: any Disk, among nodeCount: Int, segmentBytes: Int, failureTimeout: Duration,
+        note: @escaping @Sendable (String) -> Void
     ) {
         (self.disk, self.segmentBytes, self.note) = (disk, segmentBytes, note)
+        configuration.expecting = nodeCount
         (configuration.failureTimeout, configuration.diskTimeout) = (failureTimeout, failureTimeout * 2)
     }
 

@@ -62,7 +62,7 @@ final class ClusterDisks: @unchecked Sendable {
         }
         return SimulatedStorage(
             SimulatedDisk(directory, siblings: setup.isOneHost ? directories : [], in: user.process),
-            segmentBytes: setup.segmentBytes,
+            among: setup.nodeCount, segmentBytes: setup.segmentBytes,
             failureTimeout: .nanoseconds(ClusterWorld.stamp(world.scenario.settings.timeout))
         ) { [unowned self, process = user.process] text in
             if process.isAlive { world.processes[record.incarnation]?.note(text) }

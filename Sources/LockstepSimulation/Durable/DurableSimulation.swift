@@ -101,9 +101,10 @@ private final class DurableRun {
     }
 
     private func makeWorld(_ faults: ClusterFaults) -> ClusterWorld {
-        // Members that all have blank directories rightly create a new group, so they are never left among themselves.
+        // A majority of blank directories rightly creates a new group, so it is never left to itself.
         let blanks = directories.count { DirectoryContents($0).isBlank }
-        let (faults, majority) = (blanks == 0 ? faults : [], setup.nodeCount / 2 + 1)
+        let majority = setup.nodeCount / 2 + 1
+        let faults = blanks < majority ? faults : []
         let founders = blanks < majority && random.oneIn(2) ? majority : setup.nodeCount
         var scenario = random.draw {
             ClusterScenario.draw(&$0, faults: faults, for: setup, founders: founders, start: time)

@@ -73,7 +73,7 @@ final class DurableSoakRun {
         // A process that outlives the others for a moment may become the only holder, unless it is stopped.
         if damaging { stopAll() }
         try kill(names.count, "under load")
-        let damage = damaging ? try damageOne() : nil
+        if damaging { try damageOne() }
         if interrupting {
             try fleet.startMissing()
             try fleet.wait(for: "The first view after a restart") { $0.members.contains { $0.view != nil } }
@@ -94,15 +94,14 @@ final class DurableSoakRun {
     }
 
     /// Damages one directory, unless a recovery may need it.
-    private func damageOne() throws -> DirectoryDamage? {
+    private func damageOne() throws {
         let paths = names.map { "\(folder.path)/\($0)" }
-        guard try DirectoryDamage.isSurvivable(among: paths) else { return nil }
+        guard try DirectoryDamage.isSurvivable(among: paths) else { return }
         if damages.isEmpty { damages = DirectoryDamage.all.shuffled(using: &random) }
         let (damage, victim) = (damages.removeLast(), Int.random(in: names.indices, using: &random))
-        guard let text = try damage.apply(to: LocalDisk(paths[victim]), using: &random) else { return nil }
+        guard let text = try damage.apply(to: LocalDisk(paths[victim]), using: &random) else { return }
         report.story.append("In the directory of \(names[victim]), \(text).")
         report.damages += 1
-        return damage
     }
 
     /// Fills the first member's disk. That member must end, the others must go on, and it must come back once there is room.
