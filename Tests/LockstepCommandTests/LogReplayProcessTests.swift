@@ -32,7 +32,7 @@ struct LogReplayProcessTests {
         let member =
             #"exec "$0" demo-member --cluster \#(cluster) --name a --expecting 3 --seconds 1 --callers 1 --parent $PPID"#
         let run = try await CommandRun(
-            "log", "replay", directory, "--group", "inventory", "--until", "1", "--", "sh", "-c", member,
+            "log", "replay", directory, "--group", "inventory", "--until", "1", "--program", "sh", "-c", member,
             ExecutableFolder.path(of: "lockstep-demo"))
         #expect(run.lines == ["\(directory): version 1, state \(hash.hexadecimal)", "No difference was found."])
         #expect(run.status == .code(0))
@@ -40,7 +40,7 @@ struct LogReplayProcessTests {
 
     @Test("A replay fails if the program never hosts the group")
     func neverHosted() async throws {
-        let run = try await CommandRun("log", "replay", "data", "--group", "inventory", "--", "true")
+        let run = try await CommandRun("log", "replay", "data", "--group", "inventory", "--program", "true")
         #expect(run.text.contains("did not host \"inventory\""))
         #expect(run.status == .code(70))
     }

@@ -76,7 +76,9 @@ struct CanaryTests {
 
     @Test("A forwarded call keeps its outcome if the canary is lost during its retry")
     func repeatedCall() {
-        let ids = [1, 2, 3].map { EffectID(group: "source", place: EffectID.Place(version: $0, index: 0)) }
+        let ids = [1, 2, 3].map {
+            ForwardedCalls.Origin(id: EffectID(group: "source", place: EffectID.Place(version: $0, index: 0)))
+        }
         var calls = ForwardedCalls()
         calls.note(ids[1], failure: nil)
         #expect(ids.map { calls.skip($0, because: "lost") } == [nil, nil, "lost"])

@@ -28,8 +28,12 @@ public struct Outlet: Sendable {
                 try effects.timers.set(Timers.Timer(due: due, call: call.bytes), at: id.place, present: now)
             }
         case .group(let system, let target):
+            system.checkIsolated()
+            let incarnation = system.member(0).incarnation
             return try system.leave { id, now, effects in
-                try call.begin(.forwarded, method, origin: id, stamp: now.nanoseconds)
+                try call.begin(
+                    .forwarded, method, origin: ForwardedCalls.Origin(id: id, incarnation: incarnation),
+                    stamp: now.nanoseconds)
                 try call.addAll(arguments)
                 try effects.outbox.add(Outbox.Entry(target: target, bytes: call.bytes), at: id.place)
             }

@@ -18,6 +18,15 @@ struct ClientRequestHandler: Sendable {
                 guard let described = channel.method(method), described.kind == .update else {
                     throw ClientRequestHandler.noUpdate(method)
                 }
+                // In a log, a call that cannot be decoded would keep every later build from loading it.
+                if channel.options.durability != .inMemory,
+                    (try? arguments.withUnsafeBytes(described.parameters.check)) == nil
+                {
+                    throw LockstepError(
+                        .decodingFailed,
+                        "The member cannot decode the arguments of \"\(described.name)\", which did not run. Use a client of the members' release."
+                    )
+                }
                 try await order(
                     .ofClient(method, id, baggage: baggage, arguments: arguments), channel, patience: patience, number,
                     reply

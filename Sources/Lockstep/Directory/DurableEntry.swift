@@ -155,7 +155,9 @@ struct DurableEntry: Codable, Sendable {
         guard !acceptsLoss, !offers.values.contains(where: \.acceptsLoss) else { return [] }
         guard offeredVote.origin != 0 else {
             // Empty directories that are left alone must not create the group anew.
-            if let memberWithHistory { return [memberWithHistory] }
+            if let memberWithHistory {
+                return hosts.values.contains { $0.directory.origin != 0 } ? [] : [memberWithHistory]
+            }
             let needed = (hosts.values.map(\.directory.expected).max() ?? 0) / 2 + 1
             return memberCount < needed ? ["\(needed - memberCount) more of the expected nodes"] : []
         }

@@ -48,7 +48,7 @@ extension CallHeader {
         try WireReader.value(in: arguments(in: payload))
     }
 
-    /// Returns the ``EffectID`` of a forwarded call, or the place of a timer.
+    /// Returns the origin of a forwarded call, or the place of a timer.
     func origin<Origin: Codable & Sendable>(of payload: UnsafeRawBufferPointer) throws -> Origin {
         try WireReader.value(in: baggage(in: payload))
     }

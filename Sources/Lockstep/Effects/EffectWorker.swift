@@ -72,7 +72,8 @@ extension LockstepError {
     /// True if a call was not executed, or perhaps was, for a reason that passes.
     fileprivate var mayGoWellLater: Bool {
         let passing: [Code] = [
-            .groupNotHosted, .groupNotActive, .notExecuted, .methodUnavailable, .outcomeUnknown, .notMember,
+            .groupNotHosted, .groupNotActive, .groupSuspended, .storageFailed, .notExecuted, .methodUnavailable,
+            .outcomeUnknown, .notMember,
         ]
         return passing.contains(code)
     }

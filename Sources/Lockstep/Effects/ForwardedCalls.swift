@@ -3,8 +3,17 @@
 /// The calls of one group come in the order of their places, the next one when the one before is done. So the last
 /// one tells a call that comes again from a new one.
 struct ForwardedCalls {
+    /// The identity of a call from another group.
+    struct Origin: Codable, Sendable {
+        let id: EffectID
+        /// The incarnation of that group's first replica when the call was left. Places are compared only under one incarnation: a
+        /// group in memory counts from 1 again in each cluster, and a durable target remembers the earlier ones.
+        var incarnation: UInt64 = 0
+    }
+
     /// The outcome of a call from another group.
     struct Outcome: Codable, Sendable {
+        let incarnation: UInt64
         let place: EffectID.Place
         /// Why it failed. The words of an error may differ from replica to replica.
         let failure: String?
@@ -12,23 +21,29 @@ struct ForwardedCalls {
 
     private static let name = "lockstep.forwarded"
 
-    private var last: [String: Outcome]
+    private static let incarnationsMax = 64
+
+    /// For each group, the last call under each of its latest incarnations, oldest first.
+    private var last: [String: [Outcome]]
 
     init() { last = [:] }
 
     /// Returns a call's outcome, or nil if it has not run. If a later call has run, returns that one's outcome: the
     /// source group then knows about this call and no longer waits for it.
-    func outcome(of call: EffectID) -> Outcome? {
-        guard let last = last[call.group.name], last.place >= call.place else { return nil }
-        return last
+    func outcome(of call: Origin) -> Outcome? {
+        last[call.id.group.name]?.last { $0.incarnation == call.incarnation && $0.place >= call.id.place }
     }
 
-    mutating func note(_ call: EffectID, failure: String?) {
-        last[call.group.name] = Outcome(place: call.place, failure: failure)
+    mutating func note(_ call: Origin, failure: String?) {
+        let earlier = last[call.id.group.name, default: []].filter { $0.incarnation != call.incarnation }
+        last[call.id.group.name] =
+            earlier.suffix(Self.incarnationsMax - 1) + [
+                Outcome(incarnation: call.incarnation, place: call.id.place, failure: failure)
+            ]
     }
 
     /// Passes over an attempt at a call, because a canary was lost at it. Returns the call's failure; nil if it has run before.
-    mutating func skip(_ call: EffectID, because reason: String) -> String? {
+    mutating func skip(_ call: Origin, because reason: String) -> String? {
         if let known = outcome(of: call) { return known.failure }
         note(call, failure: reason)
         return reason
@@ -37,7 +52,7 @@ struct ForwardedCalls {
     // MARK: - As state of the replica
 
     func hash(into hasher: inout StateHasher) {
-        if !last.isEmpty { hasher.combine(last.mapValues(\.place), named: Self.name) }
+        if !last.isEmpty { hasher.combine(last.mapValues { $0.map(\.place) }, named: Self.name) }
     }
 
     func write(to writer: inout StateWriter) { writer.write(last, named: Self.name) }

@@ -95,7 +95,12 @@ struct Timers {
 
     init(from reader: StateReader) throws {
         pending = try PendingEffects(from: reader, as: Self.name)
-        // The delays began on another node, so only the wall clock gives the remaining time.
+        measureByWallClock()
+    }
+
+    /// Plans timers whose delays began on another node or before a replay: only the wall clock gives the remaining time.
+    mutating func measureByWallClock() {
+        alarms = Heap()
         let (start, present) = (now(), Timestamp(nanoseconds: lockstep_realtime_ns()))
         for (place, timer) in pending.values { noteDue(place, timer, since: start, present: present) }
     }

@@ -32,7 +32,7 @@ extension DurableReplica {
         log.node.run(named: "lockstep-load") { [log] in
             let result = Result {
                 try loader.session.receive(incoming)
-                try loader.session.wait()
+                try loader.session.wait { $0.isDamaged = false }
                 let reader = log.reader
                 try loader.onPoller { replica, done in
                     (replica.open, replica.ordered) = (LogRecord(after: reader.history.end), snapshot.executed)

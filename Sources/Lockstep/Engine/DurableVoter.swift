@@ -28,6 +28,7 @@ final class DurableVoter {
         recorded = vote
         task?.cancel()
         guard entry.stage != .recovering else { return offer(promising: vote, in: view) }
+        if entry.stage == .established { log.node.acceptedLosses.withLock { _ = $0.remove(log.group.name) } }
         let proposed = entry.stage == .voting ? vote.sets.last?.id : nil
         log.record(vote, isHolder: entry.isHolder(view.me.incarnation)) { [announce, identity = log.node.identity] in
             if let proposed { announce(.voted(proposed, directory: identity)) }
@@ -50,7 +51,8 @@ final class DurableVoter {
             announce(
                 .offer(
                     LogOffer(
-                        vote: stored.vote, end: history.end, isDamaged: isDamaged, acceptsLoss: stored.acceptsLoss,
+                        vote: stored.vote, end: history.end, isDamaged: isDamaged,
+                        acceptsLoss: log.node.acceptedLosses.withLock { $0.contains(log.group.name) },
                         skips: history.skips),
                     term: vote.term))
         }

@@ -11,7 +11,7 @@ import LockstepProtocol
 /// | 6–7 | the size of the baggage, which follows the header |
 /// | 8–15 | the sender's clock, in nanoseconds since the beginning of 1970; in an answer, the number of the question |
 ///
-/// Numbers are little-endian. The baggage follows: of a call a map of strings, of a forwarded call its ``EffectID``, of a timer its place, of a
+/// Numbers are little-endian. The baggage follows: of a call a map of strings, of a forwarded call its origin, of a timer its place, of a
 /// client's its ``ClientCallID``, and behind it such a map if there is one.
 /// Then, if all members are asked, comes the number of the question in 8 bytes; and then the arguments. All are in the
 /// format of ``WireWriter``.

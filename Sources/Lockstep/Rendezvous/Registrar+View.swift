@@ -127,6 +127,10 @@ extension Registrar {
         if waiting.count < expected {
             let (nodes, now) = (waiting.compactMap(\.node), lockstep_monotonic_ns())
             guard nodes.contains(where: \.traits.role.votes), votes.mayRecover(with: nodes.map(\.name)) else { return }
+            // Between hosts the rest may still run, and no vote protects their groups in memory.
+            guard host.network == nil || nodes.count > expected / 2 || votes.contains(where: \.acceptsLoss) else {
+                return
+            }
             let end = formerEnd ?? now + min(Self.patienceNanoseconds, (host.deadline - now) / 4)
             guard now >= end else { return patienceEnd = end }
         }

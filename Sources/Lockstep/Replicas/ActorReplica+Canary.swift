@@ -59,7 +59,7 @@ extension ActorReplica {
             driver.noteDone(done.place)
             _ = system.withEffects { $0.outbox.remove(done.place) }
         case .forwarded:
-            guard let id: EffectID = try? header.origin(of: payload) else { break }
+            guard let id: ForwardedCalls.Origin = try? header.origin(of: payload) else { break }
             let failure = system.withEffects { $0.forwarded.skip(id, because: error.message) }
             if let failure { reply?.fail(ForwardedFailure(description: failure)) } else { reply?.succeed(()) }
         case .session:

@@ -23,7 +23,7 @@ extension ActorReplica {
 
     /// Runs a call of another group unless it has run before: then it reports the earlier outcome.
     private func executeForwarded(
-        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ id: EffectID, _ pending: PendingReply?,
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ id: ForwardedCalls.Origin, _ pending: PendingReply?,
         on actor: isolated Actor
     ) {
         let system = actor.actorSystem

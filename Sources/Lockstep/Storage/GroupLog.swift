@@ -134,7 +134,6 @@ final class GroupLog: Sendable {
         let apply: @Sendable (inout GroupHistory) -> Void = { [schema, build] history in
             var stored = history.stored
             stored.vote.merge(vote)
-            if vote.sets.count == 1, vote.sets.last?.id.term == vote.term { stored.acceptsLoss = false }
             if isHolder { (history.isDamaged, stored.schema, stored.build) = (false, schema, build) }
             history.stored = stored
         }

@@ -13,6 +13,8 @@ final class NodeLog: Sendable {
     let logger: Logger
     /// The time by which the leases have ended that the directory's former process has granted.
     let formerLeasesEnd: Int64
+    /// The groups whose next recovery may lose updates. An operator's word counts for one start only.
+    let acceptedLosses: Mutex<Set<String>>
     /// The bytes written since the start, with padding.
     let bytesWritten = Atomic<Int>(0)
     private let state = Mutex(State())
@@ -46,6 +48,7 @@ final class NodeLog: Sendable {
 
     private init(_ store: LogStore, _ configuration: NodeConfiguration, _ rules: Rules, _ logger: Logger) {
         (self.store, self.configuration, self.rules, self.logger) = (store, configuration, rules, logger)
+        acceptedLosses = Mutex(Set(store.manifest.groups.filter(\.value.stored.acceptsLoss).keys))
         formerLeasesEnd = configuration.failureTimeout.deadline
     }
 
@@ -106,7 +109,12 @@ final class NodeLog: Sendable {
             state.watch = Task { try await watch() }
             return true
         }
-        if isFirst { run(named: "lockstep-log") { try self.write() } }
+        if isFirst {
+            for group in acceptedLosses.withLock(\.self) {
+                apply((group, { @Sendable in $0.stored.acceptsLoss = false }))
+            }
+            run(named: "lockstep-log") { try self.write() }
+        }
         if let ending { throw ending }
     }
 

@@ -37,14 +37,16 @@ struct LogReplayCommand: AsyncParsableCommand {
     @Option(help: "The seconds that the program may take until it hosts the group.")
     var startTimeout: UInt32 = 60
 
-    @Argument(parsing: .postTerminator, help: "The program that hosts the group, and its arguments.")
+    @Option(parsing: .remaining, help: "The program that hosts the group, and its arguments. It comes last.")
     var program: [String] = []
 
     /// `EX_SOFTWARE`
     private static let programFailed = ProgramExit(code: 70)
 
     func validate() throws {
-        guard !program.isEmpty else { throw ValidationError("Name the program that hosts \"\(group)\" behind '--'.") }
+        guard !program.isEmpty else {
+            throw ValidationError("Name the program that hosts \"\(group)\" with --program.")
+        }
         guard every > 0 else { throw ValidationError("--every is 0; it must be 1 or more.") }
     }
 

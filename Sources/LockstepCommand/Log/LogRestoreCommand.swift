@@ -9,7 +9,7 @@ struct LogRestoreCommand: ParsableCommand {
         commandName: "restore",
         abstract: "Make a node's data directory from a backup, to begin a cluster anew.",
         discussion: """
-            End all nodes first. Give each other node an empty directory, or one restored from the same backup, and start them \
+            End all nodes first. Give each other node an empty directory, or one restored from the same backup with the same --id, and start them \
             together. Directories of the former history are refused.
 
             A single node that has lost its disk needs no backup: start it with an empty directory.
@@ -28,7 +28,13 @@ struct LogRestoreCommand: ParsableCommand {
     @Option(help: "The name of the node.")
     var name: String
 
+    @Option(help: "The number that the first restore has printed, for each further node.")
+    var id: UInt64?
+
     func validate() throws {
+        guard id != 0 else {
+            throw ValidationError("--id is 0; it must be the number that the first restore has printed.")
+        }
         try ValidationError.check(clusterName: cluster)
         try ValidationError.check(nodeName: name)
     }
@@ -39,17 +45,17 @@ struct LogRestoreCommand: ParsableCommand {
             throw ProgramFailure(
                 "\"\(backup)\" is a data directory. Make a backup of it with `lockstep log backup`, and restore that.")
         }
+        let origin = id ?? .random(in: 1 ... .max)
         let manifest = Manifest(owner: LogOwner(cluster: cluster, node: name), identity: randomNumber())
         try DirectoryCopy(on: LocalDisk(to)).fill(from: source, as: manifest, coding: .wire) { history in
             var stored = history.stored
-            // The origin is equal in all directories from this backup, and differs from that of any other.
             (stored.vote.origin, stored.vote.sets, stored.acceptsLoss) = (
-                history.end.index > 0 ? source.manifest.identity : 0, [], false
+                history.end.index > 0 ? origin : 0, [], false
             )
             history.stored = stored
         }
         Terminal.write(
-            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)"
+            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)Start the other nodes empty, or restore them with --id \(origin).\n"
         )
     }
 }

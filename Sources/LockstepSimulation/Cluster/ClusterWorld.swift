@@ -64,7 +64,7 @@ final class ClusterWorld {
         clock.stop()
         lockstep_simulate_time(0)
         workload.dissolve()
-        for process in processes.values { process.engine.dissolve() }
+        for (_, process) in processes.sorted(by: { $0.key < $1.key }) { process.engine.dissolve() }
         for process in processes.values { process.dissolve() }
         // The ends of connections leave messages behind.
         clock.stop()

@@ -65,7 +65,7 @@ struct LogCommandTests {
             try await notes[0].add("after")
         }
         for name in names {
-            try await logs.expect("restore @backup --to @\(name)2 --cluster \(logs.cluster) --name \(name)")
+            try await logs.expect("restore @backup --to @\(name)2 --cluster \(logs.cluster) --name \(name) --id 7")
         }
         try await logs.run("a2", "b2") { notes in
             try await notes[0].add("anew")

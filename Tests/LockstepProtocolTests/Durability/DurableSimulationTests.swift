@@ -12,13 +12,14 @@ struct DurableSimulationTests {
         }
     }
 
-    @Test("The durable simulation finds a violation when a rule is disabled", arguments: Rules.durability.names)
-    func everyRuleIsNeeded(name: String) throws {
+    @Test(
+        "The durable simulation finds a violation when a rule is disabled",
+        arguments: [
+            ("write-ahead", 1), ("persisted-before-published", 1), ("torn-or-damaged", 4), ("void-beyond-trim", 11),
+        ] as [(String, UInt64)])
+    func everyRuleIsNeeded(name: String, seed: UInt64) throws {
         let rules = try #require(Rules.without(name))
-        let found = (1...500 as ClosedRange<UInt64>).first {
-            DurableSimulation(seed: $0, rules: rules).run().violation != nil
-        }
-        let seed = try #require(found)
+        #expect(DurableSimulation(seed: seed, rules: rules).run().violation != nil)
         #expect(DurableSimulation(seed: seed).run().violation == nil, "seed \(seed)")
     }
 

@@ -177,6 +177,31 @@ struct RecoveryTests {
         }
     }
 
+    @Test("Calls from a group in memory run in each cluster, though that group counts from 1 again")
+    func forwardedFromMemory() async throws {
+        try await DurableCluster.with { cluster in
+            for round in 0..<2 {
+                let node = try await cluster.start("a")[0]
+                let diary = try await node.host("diary", options: DurableCluster.options) { Diary(actorSystem: $0) }
+                let source = try await node.host("source") { WakeUpCall(round, actorSystem: $0) }
+                try await source.tellDiary()
+                while try await source.group.status().outbox > 0 { try await Task.sleep(for: .milliseconds(1)) }
+                #expect(try await diary.all() == Array(0...round))
+                await cluster.crash()
+            }
+        }
+    }
+
+    @Test("A timer that is replayed does not begin its delay again")
+    func replayedTimer() throws {
+        var timers = Timers()
+        let then = Timestamp(nanoseconds: 0)
+        try timers.set(.init(due: then + .seconds(3600), call: []), at: .init(version: 1, index: 0), present: then)
+        timers.measureByWallClock()
+        let due = timers.nextDue()
+        #expect(try #require(due) <= now())
+    }
+
     @Test("A call of the former cluster is not taken for one of the present")
     func formerCall() async throws {
         try await DurableCluster.with { cluster in
@@ -227,6 +252,8 @@ distributed actor WakeUpCall {
     }
 
     distributed func set() throws { try after(.milliseconds(1)).ring() }
+
+    distributed func tellDiary() throws { try call(GroupReference<Diary>("diary")).add(rings) }
 
     distributed func ring() { rings += 1 }
 

@@ -27,7 +27,7 @@ struct EffectStateTests {
             let target = number % 3 == 0 ? nil : Outbox.Target(group: GroupID("\(number % 3)"), type: "A")
             try effects.outbox.add(Outbox.Entry(target: target, bytes: [1]), at: place(timers + number))
         }
-        effects.forwarded.note(EffectID(group: "other", place: place(4)), failure: "no")
+        effects.forwarded.note(ForwardedCalls.Origin(id: EffectID(group: "other", place: place(4))), failure: "no")
         return effects
     }
 
@@ -66,8 +66,11 @@ struct EffectStateTests {
         #expect(due[0].count == 100 && due[0] == due[1])
         let ready = [before.outbox.takeReady { _ in false }, after.outbox.takeReady { _ in false }]
         #expect(ready[0].count == 18 && Set(ready[0].map(\.0)) == Set(ready[1].map(\.0)))
-        #expect(after.forwarded.outcome(of: EffectID(group: "other", place: place(4)))?.failure == "no")
-        #expect(after.forwarded.outcome(of: EffectID(group: "other", place: place(5))) == nil)
+        #expect(
+            after.forwarded.outcome(of: ForwardedCalls.Origin(id: EffectID(group: "other", place: place(4))))?.failure
+                == "no")
+        #expect(
+            after.forwarded.outcome(of: ForwardedCalls.Origin(id: EffectID(group: "other", place: place(5)))) == nil)
     }
 
     @Test("A change to the timers or the outbox changes the hash")

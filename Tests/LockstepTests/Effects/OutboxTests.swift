@@ -146,8 +146,9 @@ struct ForwardedCallTests {
             try await tills[1].sell(-1)
             // The call runs, and the member that has made it ends before it can say so.
             let id = EffectID(group: "till", place: EffectID.Place(version: 1, index: 0))
+            let origin = ForwardedCalls.Origin(id: id, incarnation: try tills[0].group.channel.members[0].incarnation)
             var call = CallArguments()
-            try call.begin(.forwarded, ActorSchema.number(of: "post(_:)"), origin: id, stamp: 0)
+            try call.begin(.forwarded, ActorSchema.number(of: "post(_:)"), origin: origin, stamp: 0)
             try call.add(-1)
             await #expect(throws: ForwardedFailure.self) { try await books[0].group.channel.forward(call.bytes) }
             #expect(try await books[1].posted(atLeast: 1) == [-1])
