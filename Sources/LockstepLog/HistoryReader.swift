@@ -16,11 +16,19 @@ package struct HistoryReader: Sendable {
         var next = first
         var chain = history.snapshots.last { $0.position.index == first }?.position.chain
         for extent in history.extents where next < min(extent.end, last) {
-            var scanner = try Segment.Scanner(extent.segment, extent.bytes, on: disk, into: buffer)
+            // A small window stays in the cache, and lets the first records run while later ones are read.
+            var window = extent.bytes.prefix(1 << 19)
+            var scanner = try Segment.Scanner(extent.segment, window, on: disk, into: buffer)
             let (end, path) = (min(extent.end, last), "\(disk.path)/\(extent.segment.file)")
             while next < end {
                 guard let items = scanner.next(of: history.number) else {
-                    throw LogError.damaged(path, "the batch at byte \(scanner.offset) fails its checksum")
+                    guard window.upperBound < extent.bytes.upperBound else {
+                        throw LogError.damaged(path, "the batch at byte \(scanner.offset) fails its checksum")
+                    }
+                    let isTooSmall = scanner.offset - window.lowerBound < window.count / 2
+                    window = extent.bytes[scanner.offset...].prefix(isTooSmall ? 2 * window.count : window.count)
+                    scanner = try Segment.Scanner(extent.segment, window, on: disk, into: buffer)
+                    continue
                 }
                 for (_, whole) in items where next < min(whole.end.index, end) {
                     let record = whole.clamped(from: next, to: end)

@@ -8,6 +8,15 @@ extension OrderedMulticast {
         return index > row.canaryStep
     }
 
+    /// Returns each member's received position plus its persisted index. Only the disks of `holders` count as behind.
+    package func progressByMember(holders: UInt64) -> [UInt64] {
+        var (progress, most) = (receivedByMember, persisted(by: holders).upperBound)
+        for (member, index) in others.map({ ($0.member, count($0.canaryStep)) }) + [(layout.me, row.canaryStep)] {
+            progress[member] += holders >> member & 1 == 1 ? index : most
+        }
+        return progress
+    }
+
     /// Returns the least and the greatest persisted index of this member and some others, as of the last ``observe()``.
     ///
     /// - Parameter members: One bit for each place in the shard.

@@ -110,7 +110,13 @@ private struct Loader: Sendable {
 
     /// Blocks until work that begins on the poller has ended.
     func onPoller(_ body: @escaping @Sendable (DurableReplica, _ done: @escaping Done) -> Void) throws {
-        try BlockingThread.wait { done in
+        try begin(body)()
+    }
+
+    private func begin(_ body: @escaping @Sendable (DurableReplica, _ done: @escaping Done) -> Void) -> () throws ->
+        Void
+    {
+        BlockingThread.begin { done in
             let isRunning = poller.run { _ in
                 session.hasEnded ? done(StateInterruption.isNotWanted) : body(replica, done)
             }
@@ -133,7 +139,23 @@ private struct Loader: Sendable {
         return try reply.outcome()
     }
 
-    /// Restores the last snapshot, and runs the entries behind it. The poller serves other groups between two records.
+    /// Runs records while it reads the next ones. It stays a few ahead, so that the poller serves other groups in between.
+    private func replay(_ reader: HistoryReader, from index: UInt64) throws {
+        var waits: [() throws -> Void] = []
+        try reader.forEachJoinedRecord(from: index) { record in
+            if waits.count == 8 { try waits.removeFirst()() }
+            waits.append(
+                begin { replica, done in
+                    replica.runner.command { runner in
+                        runner?.run(record, [])
+                        done(runner == nil ? StateInterruption.hasEnded : nil)
+                    }
+                })
+        }
+        for wait in waits { try wait() }
+    }
+
+    /// Restores the last snapshot, and runs the entries behind it.
     func load(_ reader: HistoryReader, skipping skipped: Set<LogEntryID>, executed: [UInt64]) throws {
         let (log, end, began) = (session.log, reader.history.end, now())
         guard let snapshot = reader.history.snapshots.last else {
@@ -154,7 +176,7 @@ private struct Loader: Sendable {
             throw LogError.damaged(
                 "\(log.node.store.disk.path)/\(snapshot.file)", "it has changed since the start. \(reason) Start again")
         }
-        try reader.forEachJoinedRecord(from: snapshot.position.index) { record in try onRunner { $0.run(record, []) } }
+        try replay(reader, from: snapshot.position.index)
         log.crashNote?.remove()
         log.planSnapshot(countingLog: true)
         try onPoller { replica, done in

@@ -26,7 +26,7 @@ final class DurableReplica: Replica {
     /// The index up to which entries may run.
     private var committed: UInt64 = 0
     /// One bit for the place of each holder; nil until the holder set is established.
-    private var holders: UInt64?
+    private(set) var holders: UInt64?
     /// True if messages are taken beyond the limit, because the view ends.
     private var takesAll = false
     /// The callers that wait for the next snapshot, and those of the one that is being written.

@@ -217,7 +217,9 @@ struct ShardEngine: ~Copyable {
     }
 
     private mutating func noteLags(at now: Int64) {
-        if let active { lags.note(active.value.core.receivedByMember, at: now) }
+        guard let active else { return }
+        let ofDisks = durable?.holders.map { active.value.core.progressByMember(holders: $0) }
+        lags.note(ofDisks ?? active.value.core.receivedByMember, at: now)
     }
 
     /// Returns the members that delay delivery, each identified by its position in the shard.

@@ -22,7 +22,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let timers: Int
     /// How many calls of other groups and effects outside wait to be done.
     public let outbox: Int
-    /// The members that have received less than others, the furthest behind first. A member that stays in this list
+    /// The members that have received or persisted less than others, the furthest behind first. A member that stays in this list
     /// delays the group: no message is delivered before every member has it.
     public let slow: [SlowMember]
     /// How the replicas came to differ, nil as long as they are equal. Nothing mends itself then: restart the member

@@ -33,7 +33,7 @@ package struct LoggedState: Sendable {
         let file = try store.makeSnapshot(at: position)
         try file.append(WireWriter.bytes(ofPlain: header))
         let failure = Mutex<(any Error)?>(nil)
-        let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: 1 << 18)) { chunk in
+        let outgoing = try OutgoingState(bytes: 0, messages: StateChunk.Slots(count: .max, size: 1 << 16)) { chunk in
             guard failure.withLock({ $0 == nil }) else { return }
             do {
                 try file.append(chunk.bytes + [(chunk.goesOn ? Self.goesOn : 0) | (chunk.isLast ? Self.isLast : 0)])

@@ -41,14 +41,19 @@ final class BlockingThread: Sendable {
     }
 
     /// Blocks the calling thread until another one reports the end of some work, and throws its error.
-    static func wait(_ begin: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) throws {
+    static func wait(_ work: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) throws { try begin(work)() }
+
+    /// Begins work on another thread, and returns the closure that waits for it.
+    static func begin(_ work: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) -> () throws -> Void {
         let (sleeper, reply) = (Sleeper(), PendingReply())
-        begin { error in
+        work { error in
             if let error { reply.fail(error) } else { reply.succeed(()) }
             sleeper.wake()
         }
-        while case let wakes = sleeper.wakes, !reply.isAnswered { sleeper.sleep(since: wakes) }
-        try reply.outcome(as: Void.self)
+        return {
+            while case let wakes = sleeper.wakes, !reply.isAnswered { sleeper.sleep(since: wakes) }
+            try reply.outcome(as: Void.self)
+        }
     }
 
     private typealias Main = @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer?
