@@ -87,6 +87,15 @@ struct Bench {
         }
     }
 
+    /// Returns a histogram with the times of plain requests and answers added, at the first member.
+    mutating func measureRoundTrip(_ length: Int64, into histogram: LatencyHistogram) async throws -> LatencyHistogram {
+        let (part, size) = (try await meeting.meet(), setup.size)
+        return try await node.runOnPoller(with: memory) { words, view in
+            try RoundTripLimit(words: words, messageSize: size, host: view.members[0].address?.host)
+                .run(part: part, nanoseconds: length, into: histogram)
+        }
+    }
+
     // MARK: - The multicast
 
     private mutating func measureMulticast(_ length: Int64, _ figures: inout RoundFigures) async throws {

@@ -13,6 +13,7 @@ struct CallsBench {
     /// Calls made so far.
     private var sequence: UInt64
     private var latency = LatencyHistogram()
+    private var roundTrip = LatencyHistogram()
     /// The RDMA cost of the awaited calls.
     private var latencyWrites = WriteFigures()
     private var known = Tally()
@@ -31,7 +32,8 @@ struct CallsBench {
     /// The first member's measurements, with the latency of raw messages in place of the wake limit.
     var limits: LimitFigures {
         LimitFigures(
-            rank: UInt64(rank), wake: raw.limits.latency, latency: Percentiles(latency), writes: latencyWrites)
+            rank: UInt64(rank), wake: raw.limits.latency, latency: Percentiles(latency),
+            roundTrip: Percentiles(roundTrip), writes: latencyWrites)
     }
 
     /// One round of all parts.
@@ -41,9 +43,12 @@ struct CallsBench {
         figures.round = messages.round
         (figures.ring, figures.ringNanoseconds) = (messages.received, messages.nanoseconds)
         try await measureCalls(slices.multicast, &figures)
-        let before = (latency, latencyWrites)
+        let before = (latency, roundTrip, latencyWrites)
         try await measureLatency(slices.latency)
-        if round == 0 { (latency, latencyWrites) = before }
+        if setup.members > 1, setup.fabric.isStream {
+            roundTrip = try await raw.measureRoundTrip(slices.wakeLimit, into: roundTrip)
+        }
+        if round == 0 { (latency, roundTrip, latencyWrites) = before }
         return figures
     }
 

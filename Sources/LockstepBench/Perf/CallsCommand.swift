@@ -14,6 +14,9 @@ struct CallsCommand: AsyncParsableCommand {
             call: 'lockstep perf multicast' has the rate of many that are sent together. The exit code is 0 if every member \
             has executed what was called.
 
+            With --fabric tcp or tls, the latency is also compared with one request and answer on a plain, unencrypted \
+            connection between two of the members.
+
             \(HostOptions.discussion)
             """
     )

@@ -41,6 +41,12 @@ struct CallsReport {
     var rawRatio: Double { callsPerSecond / max(1, rawMessagesPerSecond) }
 
     var rawAwaitedRatio: Double { Double(latency.p50) / Double(max(1, rawAwaited.p50)) }
+
+    /// The median time of a plain request and answer, and an awaited call as a multiple of it; nil without TCP.
+    var roundTrip: (nanoseconds: UInt64, ratio: Double)? {
+        let median = limits.roundTrip.p50
+        return median > 0 ? (median, Double(latency.p50) / Double(median)) : nil
+    }
 }
 
 extension CallsReport {
@@ -64,6 +70,8 @@ extension CallsReport {
             "rawRatio": .number(rawRatio, digits: 4),
             "rawAwaitedNanoseconds": .integer(rawAwaited.p50),
             "rawAwaitedRatio": .number(rawAwaitedRatio, digits: 4),
+            "roundTripNanoseconds": roundTrip.map { .integer($0.nanoseconds) } ?? .null,
+            "roundTripRatio": roundTrip.map { .number($0.ratio, digits: 4) } ?? .null,
             "roundMessagesPerSecond": .list(figures.roundRates.map { .number($0, digits: 1) }),
             "roundRawMessagesPerSecond": .list(figures.roundRingRates.map { .number($0, digits: 1) }),
             "viewChanges": .integer(viewChanges),
@@ -84,9 +92,16 @@ extension CallsReport {
                 ("raw messages", "\(rawMessagesPerSecond.withThreeDigits) messages/s   \(part)"),
                 ("latency", MulticastReport.row(latency)),
                 ("raw latency", "p50 \(rawAwaited.p50.asNanoseconds)   p99 \(rawAwaited.p99.asNanoseconds)"),
+                roundTripRow,
                 ("view changes", viewChanges.grouped),
-            ] + figures.writeRows
+            ].compactMap { $0 } + figures.writeRows
         )
+    }
+
+    private var roundTripRow: (name: String, figures: String)? {
+        roundTrip.map { median, ratio in
+            ("plain round trip", "p50 \(median.asNanoseconds)   a call takes \(ratio.withThreeDigits) times as long")
+        }
     }
 
     private var heading: String {

@@ -27,7 +27,8 @@ struct MulticastPlan {
         return Slices(
             ringLimit: min(Self.nanosecondsAtOnceMax, Self.nanoseconds(multicast / 2)),
             multicast: Self.nanoseconds(multicast),
-            wakeLimit: Self.nanoseconds(multicast / 5), latency: Self.nanoseconds(multicast / 5)
+            wakeLimit: min(Self.nanosecondsAtOnceMax, Self.nanoseconds(multicast / 5)),
+            latency: Self.nanoseconds(multicast / 5)
         )
     }
 

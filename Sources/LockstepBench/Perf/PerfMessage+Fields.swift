@@ -26,13 +26,14 @@ extension LimitFigures {
         rank = fields.take("rank")
         wake = Percentiles(&fields, "wake")
         latency = Percentiles(&fields, "latency")
+        roundTrip = Percentiles(&fields, "round-trip")
         viewChanges = fields.take("view-changes")
         writes = WriteFigures(&fields)
     }
 
     var fields: [(String, UInt64)] {
-        [("rank", rank)] + wake.fields("wake") + latency.fields("latency") + [("view-changes", viewChanges)]
-            + writes.fields
+        [("rank", rank)] + wake.fields("wake") + latency.fields("latency") + roundTrip.fields("round-trip")
+            + [("view-changes", viewChanges)] + writes.fields
     }
 }
 

@@ -109,6 +109,8 @@ struct LimitFigures: Equatable {
     var rank: UInt64 = 0
     var wake = Percentiles()
     var latency = Percentiles()
+    /// The times of a plain request and answer; empty unless calls are measured over TCP.
+    var roundTrip = Percentiles()
     /// The number of view changes; 0 unless a member was suspected.
     var viewChanges: UInt64 = 0
     /// This member's RDMA operations for the awaited messages.

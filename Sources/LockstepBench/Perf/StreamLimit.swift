@@ -1,19 +1,18 @@
 import CLockstep
-import Lockstep
 
 /// Measures one plain TCP connection: the first member fills and sends buffers, the second reads and sums them.
 struct StreamLimit {
     private let words: BenchmarkWords
     private let messageSize: Int
     /// Where the writer is reached.
-    private let writerHost: String
+    private let writerHost: String?
     private let stride: Int
     /// Messages that are sent at once.
     private let batch: Int
 
     init(_ words: BenchmarkWords, messageSize: Int, writerHost: String?) {
         self.words = words
-        self.writerHost = writerHost ?? "127.0.0.1"
+        self.writerHost = writerHost
         self.messageSize = messageSize
         stride = max(8, (messageSize + 7) & ~7)
         batch = max(1, 1 << 18 / stride)
@@ -33,10 +32,7 @@ struct StreamLimit {
     }
 
     private func write(_ part: UInt64, _ length: Int64) throws -> (Tally, UInt64) {
-        let listener = try PlainSocket.listening(at: writerHost)
-        words.set(.streamPort, UInt64(try listener.port()))
-        words.startTogether(part)
-        let stream = try listener.accepted()
+        let stream = try words.startConnected(part, at: writerHost)
         let start = lockstep_monotonic_ns()
         var tally = Tally()
         try withBuffer { buffer in
@@ -57,9 +53,7 @@ struct StreamLimit {
     }
 
     private func read(_ part: UInt64) throws -> Tally {
-        words.startTogether(part)
-        let port = Int(truncatingIfNeeded: words.get(.streamPort, of: 0))
-        let stream = try PlainSocket.connected(to: NodeAddress(writerHost, port: port))
+        let stream = try words.startConnected(part, at: writerHost)
         var tally = Tally()
         try withBuffer { buffer in
             while true {

@@ -10,7 +10,7 @@ struct CallsReportTests {
     private let setup = CallsSetup(members: 2, callers: 1, mode: .awaited, caller: .task, seconds: 5)
 
     /// The first member makes 500 calls in each round, in the time of 1000 raw messages.
-    private func reports() -> [[PerfMessage]] {
+    private func reports(roundTrip: Percentiles = Percentiles()) -> [[PerfMessage]] {
         (0..<2).map { number in
             let rounds = (0...MulticastPlan.rounds).map { round in
                 var figures = RoundFigures()
@@ -24,7 +24,9 @@ struct CallsReportTests {
             }
             let raw = Percentiles(count: 9, p50: 10, p99: 20, p999: 30, max: 40)
             let calls = Percentiles(count: 9, p50: 15, p99: 25, p999: 35, max: 45)
-            return rounds + [.limits(LimitFigures(rank: UInt64(number), wake: raw, latency: calls, viewChanges: 4))]
+            let limits = LimitFigures(
+                rank: UInt64(number), wake: raw, latency: calls, roundTrip: roundTrip, viewChanges: 4)
+            return rounds + [.limits(limits)]
         }
     }
 
@@ -36,6 +38,7 @@ struct CallsReportTests {
             "messagesPerSecond":500000.0,"cpuNanosecondsPerMessage":2000.00,\
             "latencyNanoseconds":{"p50":15,"p99":25,"p999":35,"max":45},"latencyMessages":9,"rawSize":100,\
             "rawMessagesPerSecond":1000000.0,"rawRatio":0.5000,"rawAwaitedNanoseconds":10,"rawAwaitedRatio":1.5000,\
+            "roundTripNanoseconds":null,"roundTripRatio":null,\
             "roundMessagesPerSecond":[500000.0,500000.0,500000.0,500000.0,500000.0],\
             "roundRawMessagesPerSecond":[1000000.0,1000000.0,1000000.0,1000000.0,1000000.0],"viewChanges":4,"rdma":null,"debugBuild":
             """
@@ -51,6 +54,13 @@ struct CallsReportTests {
         #expect(lines[2] == "raw messages   1,000,000 messages/s   of which the calls reach 50.0 %")
         #expect(lines[3] == "latency        p50 15 ns   p99 25 ns   p99.9 35 ns   max 45 ns")
         #expect(lines[4] == "raw latency    p50 10 ns   p99 20 ns")
+    }
+
+    @Test("The calls report compares the latency with a plain round trip")
+    func theRoundTripIsCompared() throws {
+        let report = try CallsReport(setup, reports(roundTrip: Percentiles(count: 9, p50: 12)))
+        #expect(report.text.contains("plain round trip   p50 12 ns   a call takes 1.25 times as long\n"))
+        #expect(report.json.line.contains(#""roundTripNanoseconds":12,"roundTripRatio":1.2500,"#))
     }
 
     /// Returns the error text for a report in which one member's figures are changed.

@@ -33,6 +33,7 @@ struct PerfHostTests {
             ["calls", "--members", "2", "--fabric", "tcp", "--seconds", "0.3", "--caller", "task", "--json"], count: 2)
         let lines = try await finish(members).flatMap { $0 }
         #expect(lines.count { $0.hasPrefix(#"{"members":2,"callers":2,"#) } == 1, "\(lines)")
+        #expect(!lines.joined().contains(#""roundTripRatio":null"#), "\(lines)")
     }
 
     @Test("Members started with different options fail and name the difference")
