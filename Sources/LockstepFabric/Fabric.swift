@@ -35,7 +35,7 @@ package protocol Fabric: AnyObject {
     var watchedDoorbells: [Int] { get }
 
     /// Announces that this thread wants its current core for itself. Returns the cores that peers' threads on this host
-    /// have or want while awake.
+    /// have or want while awake, and `core` once for each core needed to receive from remote peers.
     func coresWantedByPeers(beside core: Int) -> [Int]
 
     /// Sleeps until a peer or ``FabricWaker/wake()`` wakes this node, or the deadline passes, in nanoseconds of the

@@ -207,7 +207,10 @@ package final class NodeFabric: Fabric {
 
     package func coresWantedByPeers(beside core: Int) -> [Int] {
         region.storeReleasing(UInt64(core + 1), at: channel.coreOffset)
-        return links.value.compactMap(\.core)
+        var cores = links.value.compactMap(\.core)
+        // Receiving threads have no fixed core, so they count as wanting this one.
+        cores += repeatElement(core, count: remotes.value.reduce(0) { max($0, $1.link.coresToReceive) })
+        return cores
     }
 
     package func park(until deadline: @autoclosure () -> Int64?, unless hasWork: () -> Bool) {

@@ -37,6 +37,12 @@ struct FabricPromiseTests {
         #expect(isInOrder)
     }
 
+    @Test("A poller leaves two cores free for a peer over TCP", arguments: [(FabricKind.tcp, [5, 5]), (.copied, [])])
+    func coresToReceive(kind: FabricKind, cores: [Int]) throws {
+        let pair = try Pair(name: "cores", kind)
+        #expect(pair.fabric(0).coresWantedByPeers(beside: 5) == cores)
+    }
+
     @Test("A reader never sees a torn word", arguments: FabricKind.allCases)
     func wholeWords(kind: FabricKind) async throws {
         let pair = try Pair(name: "words", kind)

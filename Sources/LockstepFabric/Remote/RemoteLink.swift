@@ -44,4 +44,11 @@ package protocol RemoteLink: AnyObject {
 
     /// Ends the link. When this returns, nothing that the peer pushes on it is put into the mirror any more.
     func close()
+
+    /// The cores that must be free beside the channel's thread for data to arrive without delay. All links share them.
+    var coresToReceive: Int { get }
+}
+
+extension RemoteLink {
+    package var coresToReceive: Int { 0 }
 }

@@ -18,6 +18,10 @@ final class TCPLink: RemoteLink {
 
     deinit { close() }
 
+    /// One core for the connection's thread, and one for the kernel's network code or a sender on this host. On two
+    /// cores, a spinning poller makes an awaited update take about half as long again.
+    var coresToReceive: Int { 2 }
+
     func push(_ range: Range<Int>) {
         precondition((range.lowerBound | range.count) & 7 == 0, "a push must be of whole words")
         var rest = range
