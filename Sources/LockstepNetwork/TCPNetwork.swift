@@ -37,6 +37,10 @@ package final class TCPNetwork: StreamNetwork {
         try await TCPPort(at: address, security, logger: logger, take: take)
     }
 
+    package func serveHTTP(at address: NodeAddress, _ respond: @escaping HTTPResponder) async throws -> any StreamPort {
+        try await HTTPPort(at: address, respond)
+    }
+
     package func memory(
         size: Int, isCalled: Bool, pollers: (peer: Int, own: Int)
     ) throws(FabricError) -> any StreamMemory {

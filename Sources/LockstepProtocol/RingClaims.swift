@@ -81,6 +81,9 @@ package struct RingClaims {
 
     package init(ringSize: Int) { self.ringSize = ringSize }
 
+    /// The bytes that are claimed, and not known to be free again.
+    package var usedBytes: Int { Int(head - tail) }
+
     /// Claims up to `count` messages, as many as lie in one piece; nil if there is no room for any now.
     package mutating func claim(payloadSize: Int, upTo count: Int = 1) -> Claim? {
         precondition(

@@ -34,6 +34,20 @@ struct LockTests {
         }
     }
 
+    @Test("Monitoring names the holder of a lock and its waiters")
+    func areReported() async throws {
+        try await withCoordinations(of: 2) { coordinations, nodes in
+            let hold = try await coordinations[0].lock("x").acquire()
+            async let second: Void = coordinations[1].lock("x").withLock { _ in }
+            let expected = LockStatus(name: "lock/x", capacity: 1, holders: ["a"], waiters: ["b"], waiting: 1)
+            while await nodes[0].lifecycle.monitor.report().locks != [expected] {
+                try await Task.sleep(for: .milliseconds(50))
+            }
+            await hold.release()
+            try await second
+        }
+    }
+
     @Test("A member that has just joined can take a lock")
     func areGivenToNewcomersThatAskAtOnce() async throws {
         try await withCoordinations(of: 2) { coordinations, nodes in

@@ -140,8 +140,24 @@ struct ObservabilityTests {
             let dimensions = [("group", "counted")]
             // The batch is counted when all of it has run.
             _ = try await traced.group.status()
-            #expect(try metrics.expectCounter("lockstep_updates", dimensions).totalValue == 5)
-            #expect(try metrics.expectCounter("lockstep_queries", dimensions).totalValue == 1)
+            #expect(try metrics.expectCounter("lockstep_updates_total", dimensions).totalValue == 5)
+            #expect(try metrics.expectCounter("lockstep_queries_total", dimensions).totalValue == 1)
+        }
+    }
+
+    @Test("A metrics backend receives the gauges and the latencies of a node without a port")
+    func gaugesArePublished() async throws {
+        _ = metrics
+        try await withCluster(of: 1) { nodes in
+            let traced = try await nodes[0].host("published") { Traced(actorSystem: $0) }
+            let dimensions = [("group", "published")]
+            let publishing = Task { await nodes[0].publishMetrics(every: .zero) }
+            defer { publishing.cancel() }
+            while (try? metrics.expectGauge("lockstep_group_ready", dimensions))?.lastValue != 1 {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            _ = try await traced.count(1)
+            #expect(try metrics.expectTimer("lockstep_update_duration_seconds", dimensions).values.count == 1)
         }
     }
 

@@ -32,6 +32,14 @@ final class ClientServer: Sendable {
         }
     }
 
+    /// Returns the fill of the server's tables; nil if its thread is busy or has ended.
+    func resources() async -> [ResourceUse]? {
+        let reply = PendingReply(onCancel: .ends)
+        return try? await reply.value(as: [ResourceUse].self, within: .milliseconds(100), or: "") {
+            orders.give(.count(reply))
+        }
+    }
+
     /// Ends every connection, and returns when the address is free.
     ///
     /// - Parameter isOrderly: False if a request of a client may be the cause. Clients send no query again then.

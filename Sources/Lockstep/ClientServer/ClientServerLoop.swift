@@ -7,6 +7,8 @@ final class ClientServerLoop: SocketLoop {
         case reply(to: UInt64, ClientMessage)
         /// There may be news for a client that watches a group by a session.
         case news(SessionKey, for: UInt64, PendingReply)
+        /// A question for the fill of the tables.
+        case count(PendingReply)
         case view
         case stop(isOrderly: Bool)
     }
@@ -140,6 +142,13 @@ final class ClientServerLoop: SocketLoop {
             guard let guest = sockets[number] else { return }
             guest.watches.first { $0.session == session }?.note(reply)
             resumeSending(on: guest)
+        case .count(let reply):
+            let guests = sockets.links
+            reply.succeed([
+                ResourceUse(.clientConnections, guests.count, of: ClientLimit.connectionsMax),
+                ResourceUse(.clientRequests, guests.map(\.unanswered).max() ?? 0, of: ClientLimit.requestsMax),
+                ResourceUse(.clientWatches, guests.map(\.watches.count).max() ?? 0, of: ClientLimit.watchesMax),
+            ])
         case .view:
             let members = members()
             for guest in sockets.links where guest.isKnown { tell(members, to: guest) }

@@ -27,6 +27,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// gathers the first view, which more than half of them must be in. Later any of them that is a member lets others in,
     /// so name three.
     public var seeds: [NodeAddress] = []
+    /// The HTTP port for health checks, metrics and the live page; nil for none. It is open while the node joins, too.
+    public var monitoring: Monitoring?
     /// How long ``Node/join(_:logger:progress:)`` waits for the others.
     public var joinTimeout: Duration = .seconds(30)
     /// How long a call waits for its group to be hosted everywhere, for room in the ring, and for its result.
@@ -88,6 +90,10 @@ public struct NodeConfiguration: Sendable, Hashable {
             (1...64).contains(expecting), "`expecting` is \(expecting); it must be 1 to 64 nodes."
         )
         try checkNetwork()
+        if let address = monitoring?.listen {
+            try Self.require(
+                address.isValid, "`monitoring` listens at \(address); it needs a host, and a port from 0 to 65535.")
+        }
         try NodeConfiguration.check(ringBytes: ringBytes)
         try Self.require(
             regionBytes >= ringBytes + 1 << 21 && regionBytes <= 1 << 40,

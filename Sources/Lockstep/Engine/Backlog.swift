@@ -30,6 +30,8 @@ struct Backlog {
     /// True if it may end with a replica that has the state.
     var isPromising: Bool { hasState && !isDiscarding }
 
+    var use: ResourceUse { ResourceUse(.transferBacklog, bytes, of: Self.bytesMax) }
+
     /// Stores the deliverable messages; returns false if there are none, or there is no room.
     mutating func keep(from core: inout OrderedMulticast, isEnding: Bool = false) throws(ProtocolError) -> Bool {
         var hasKept = false

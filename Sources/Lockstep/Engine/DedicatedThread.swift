@@ -84,6 +84,8 @@ final class DedicatedThread: SerialExecutor {
         }
     }
 
+    var backlogUse: ResourceUse { ResourceUse(.backlog, state.withLock { $0.backlog }, of: backlogMax) }
+
     /// Returns true if a message runs or waits.
     func isBusy() -> Bool {
         state.withLock { state in

@@ -77,6 +77,10 @@ final class DurableReplica: Replica {
 
     var isLive: Bool { if case .live = stage { true } else { false } }
 
+    var bufferUse: ResourceUse? {
+        session.map { ResourceUse(.unapplied, $0.heldBytes.load(ordering: .relaxed), of: Self.heldBytesMax) }
+    }
+
     // MARK: - A turn
 
     func deliver(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> Bool {

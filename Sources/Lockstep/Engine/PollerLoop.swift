@@ -527,12 +527,7 @@ final class PollerLoop {
             stateHash: stateHash,
             timers: replica.effects.timers,
             outbox: replica.effects.outbox,
-            slow: engine.value.slowMembers(at: now()).map { lag in
-                GroupStatus.SlowMember(
-                    name: engine.value.active?.value.part.members[lag.member].name ?? "", positions: lag.positions,
-                    duration: .nanoseconds(lag.nanoseconds)
-                )
-            },
+            slow: engine.value.slowMembers(at: now()),
             divergence: replica.divergence,
             storage: log.flatMap { catalogue.state.durable($0.group)?.status(of: $0) }
         )

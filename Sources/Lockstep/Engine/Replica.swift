@@ -56,6 +56,9 @@ protocol Replica: EffectRunner {
     /// True if another thread has still to run messages that were delivered. The shard is turned again when it has run them.
     var isBusy: Bool { get }
 
+    /// The fill of the buffer between delivery and the actor; nil if there is none.
+    var bufferUse: ResourceUse? { get }
+
     /// Blocks until all messages that were delivered have run.
     func waitUntilIdle()
 
@@ -118,6 +121,9 @@ protocol ReplicaState: AnyObject {
 
     /// How much updates have left to be done.
     var effects: (timers: Int, outbox: Int) { get }
+
+    /// The numbers that monitoring reads.
+    var figures: ReplicaFigures { get }
 }
 
 /// A replica that can run on a dedicated thread.
@@ -190,6 +196,8 @@ extension Replica {
 
     var isBusy: Bool { false }
 
+    var bufferUse: ResourceUse? { nil }
+
     func waitUntilIdle() {}
 
     func showResults() {}
@@ -233,6 +241,8 @@ extension ReplicaState {
     func restore(from snapshot: ReplicaSnapshot) throws {}
 
     var effects: (timers: Int, outbox: Int) { (0, 0) }
+
+    var figures: ReplicaFigures { ReplicaFigures(updates: updates) }
 }
 
 /// The status of a replica, taken between two updates.

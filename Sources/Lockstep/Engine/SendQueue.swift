@@ -80,6 +80,7 @@ final class SendQueue: Sendable {
         var replicas: [View.Member] = []
         var view: UInt64 = 0
         var isCanary = false
+        var sampler = LatencySampler()
 
         var isAwaited: Bool { !waiting.isEmpty || !queries.isEmpty || !unordered.isEmpty || !carryover.isEmpty }
 
@@ -101,10 +102,13 @@ final class SendQueue: Sendable {
             guard var reply = caller.interest == .now ? spare.popLast() : spare.popFirst(),
                 isKnownUniquelyReferenced(&reply)
             else {
-                return PendingReply(deadline: caller.deadline)
+                let reply = PendingReply(deadline: caller.deadline)
+                sampler.offer(reply)
+                return reply
             }
             reply.renew()
             reply.deadline = caller.deadline
+            sampler.offer(reply)
             return reply
         }
 

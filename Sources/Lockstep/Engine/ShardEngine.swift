@@ -220,10 +220,15 @@ struct ShardEngine: ~Copyable {
         if let active { lags.note(active.value.core.receivedByMember, at: now) }
     }
 
-    /// Returns the members that delay delivery, each identified by its position in the shard.
-    mutating func slowMembers(at now: Int64) -> [LagWatch.Lag] {
+    /// Returns the members that delay delivery, the furthest behind first.
+    mutating func slowMembers(at now: Int64) -> [GroupStatus.SlowMember] {
         noteLags(at: now)
-        return lags.lags(at: now)
+        let members = active?.value.part.members
+        return lags.lags(at: now).map { lag in
+            GroupStatus.SlowMember(
+                name: members?[lag.member].name ?? "", positions: lag.positions, duration: .nanoseconds(lag.nanoseconds)
+            )
+        }
     }
 }
 

@@ -36,6 +36,8 @@ final class ThreadedReplica: RunnerHost {
 
     var isBusy: Bool { thread.isBusy() }
 
+    var bufferUse: ResourceUse? { thread.backlogUse }
+
     func waitUntilIdle() { thread.waitUntilIdle() }
 
     func showResults() { thread.command { $0?.showResults() } }

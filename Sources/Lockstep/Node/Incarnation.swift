@@ -10,9 +10,10 @@ final class Incarnation: Sendable {
     let membership: Membership
     let registry: GroupRegistry
     let logger: Logger
+    let survey = GroupSurvey()
     private let cluster: String
     private let watchdogs = Mutex<[Watchdog]>([])
-    private let clientServer = Mutex<ClientServer?>(nil)
+    let clientServer = Mutex<ClientServer?>(nil)
     /// Why the node has left without the poller.
     private let abandonment = Mutex<LockstepError?>(nil)
     /// Answered when leaving no longer has to wait for the poller.

@@ -49,8 +49,18 @@ public final class Node: Sendable {
         try configuration.check()
         let configuration = try LogReplay.requested.get() == nil ? configuration : .alone(named: configuration.name)
         let logger = LogRelay.relaying(to: logger)
-        let incarnation = try await Incarnation.join(configuration, logger: logger, progress: progress)
-        return Node(NodeLifecycle(configuration, incarnation, logger: logger))
+        let monitor = NodeMonitor(configuration)
+        try await monitor.start()
+        do {
+            let incarnation = try await Incarnation.join(configuration, logger: logger) {
+                monitor.note($0)
+                progress?($0)
+            }
+            return Node(NodeLifecycle(configuration, incarnation, monitor, logger: logger))
+        } catch {
+            monitor.stop()
+            throw error
+        }
     }
 
     /// The views of the cluster, beginning with the current one; each caller gets a sequence of its own.

@@ -11,6 +11,7 @@ final class NodeLifecycle: Sendable {
     private static let pause = Duration.seconds(1)
 
     let configuration: NodeConfiguration
+    let monitor: NodeMonitor
     private let logger: Logger
     private let state: Mutex<State>
     private let hostServer = Mutex<HostServer?>(nil)
@@ -31,7 +32,9 @@ final class NodeLifecycle: Sendable {
         let open: @Sendable (Incarnation) async throws -> CallChannel
     }
 
-    init(_ configuration: NodeConfiguration, _ incarnation: Incarnation, logger: Logger) {
+    init(_ configuration: NodeConfiguration, _ incarnation: Incarnation, _ monitor: NodeMonitor, logger: Logger) {
+        self.monitor = monitor
+        monitor.follow(incarnation)
         self.configuration = configuration
         self.logger = logger
         state = Mutex(State(incarnation: incarnation))
@@ -60,8 +63,12 @@ final class NodeLifecycle: Sendable {
                 }
             }
         }
+        let problems = HostServer.Service(at: address.problems) { [monitor] socket in
+            guard let bytes = try? WireWriter.bytes(of: await monitor.report().problems) else { return }
+            await StatusMessage.send(bytes, to: socket)
+        }
         do {
-            let server = try HostServer([status, orders])
+            let server = try HostServer([status, orders, problems])
             hostServer.withLock { $0 = server }
         } catch {
             logger.warning("`lockstep status` cannot ask this node", metadata: ["reason": "\(error)"])
@@ -84,6 +91,8 @@ final class NodeLifecycle: Sendable {
 
     /// Leaves, and does not come back. Nothing happens the second time.
     func leave() async {
+        monitor.noteLeaving()
+        defer { monitor.stop() }
         let keeper = state.withLock { state in
             state.isLeaving = true
             return state.keeper
@@ -148,6 +157,7 @@ final class NodeLifecycle: Sendable {
                     metadata: ["group": "\(group.channel.group)", "reason": "\(error)"])
             }
         }
+        monitor.follow(next)
         return true
     }
 }

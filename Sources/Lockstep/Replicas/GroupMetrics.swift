@@ -1,4 +1,5 @@
 import CoreMetrics
+import LockstepFabric
 
 /// A group's counters in the metrics system of its process, updated once for each delivered batch.
 struct GroupMetrics {
@@ -6,21 +7,28 @@ struct GroupMetrics {
     private let queries: Counter
     private let slow: Counter
     private let divergences: Counter
+    /// The sums for the monitoring port, since a backend cannot be read.
+    let totals = ThreadBound((queries: 0, slow: 0))
 
     init(_ group: GroupID) {
         let dimensions = [("group", group.name)]
-        updates = Counter(label: "lockstep_updates", dimensions: dimensions)
-        queries = Counter(label: "lockstep_queries", dimensions: dimensions)
-        slow = Counter(label: "lockstep_slow_updates", dimensions: dimensions)
-        divergences = Counter(label: "lockstep_divergences", dimensions: dimensions)
+        updates = Counter(label: "lockstep_updates_total", dimensions: dimensions)
+        queries = Counter(label: "lockstep_queries_total", dimensions: dimensions)
+        slow = Counter(label: "lockstep_slow_updates_total", dimensions: dimensions)
+        divergences = Counter(label: "lockstep_divergences_total", dimensions: dimensions)
     }
 
     func noteBatch(updates updateCount: UInt64, queries queryCount: Int) {
         if updateCount > 0 { updates.increment(by: updateCount) }
-        if queryCount > 0 { queries.increment(by: queryCount) }
+        guard queryCount > 0 else { return }
+        queries.increment(by: queryCount)
+        totals.value.queries += queryCount
     }
 
-    func noteSlow() { slow.increment() }
+    func noteSlow() {
+        slow.increment()
+        totals.value.slow += 1
+    }
 
     func noteDivergence() { divergences.increment() }
 }

@@ -19,6 +19,9 @@ package struct StatusAddress: Hashable {
     /// The address at which the same node serves its ``JoinProgress``.
     var joining: String { Self.joiningPrefix + "\(cluster)/\(node)" }
 
+    /// The address at which the same node serves its problems.
+    var problems: String { "lockstep-doctor/\(getuid())/\(cluster)/\(node)" }
+
     private static var joiningPrefix: String { "lockstep-joining/\(getuid())/" }
     private static var prefix: String { "lockstep-status/\(getuid())/" }
 

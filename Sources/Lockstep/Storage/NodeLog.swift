@@ -17,6 +17,8 @@ final class NodeLog: Sendable {
     let acceptedLosses: Mutex<Set<String>>
     /// The bytes written since the start, with padding.
     let bytesWritten = Atomic<Int>(0)
+    /// The times that batches took to become durable.
+    let writes = DurationHistogram(DurationHistogram.writesName)
     private let state = Mutex(State())
     private let sleeper = Sleeper()
     private let closed = PendingReply(onCancel: .waitsOn)
@@ -204,8 +206,10 @@ final class NodeLog: Sendable {
         var records: [(session: LogSession, record: LogRecord)] = []
         for case .append(let record, let session) in work where !session.hasEnded { records.append((session, record)) }
         guard !records.isEmpty else { return }
+        let start = now()
         try store.append(records.map { ($0.log.group.name, $1) })
         for (session, record) in records.reversed() { session.notePersisted(record.end.index) }
+        writes.record(since: start)
         bytesWritten.add(
             max(store.disk.blockBytes, records.reduce(0) { $0 + $1.record.bytes.count }), ordering: .relaxed)
         guard store.needsSpare, !state.withLock({ exchange(&$0.isFillingSpare, with: true) }) else { return }

@@ -20,6 +20,11 @@ package protocol StreamNetwork: AnyObject, Sendable {
         take: @escaping @Sendable (IncomingStream) -> Bool
     ) async throws -> any StreamPort
 
+    /// Answers HTTP requests at an address.
+    ///
+    /// - Throws: ``LockstepError/Code/invalidConfiguration`` if the address cannot be had.
+    func serveHTTP(at address: NodeAddress, _ respond: @escaping HTTPResponder) async throws -> any StreamPort
+
     /// Connects to another node. Messages sent before the connection is there wait for it; if none can be made, the socket closes.
     ///
     /// - Parameter node: The name of the node that must answer, if it is known.

@@ -27,6 +27,8 @@ struct LogRelay: LogHandler {
 
     private init(target: Logger) { self.target = target }
 
+    var use: ResourceUse { ResourceUse(.logLines, line.count.load(ordering: .relaxed), of: Self.linesMax) }
+
     func log(event: LogEvent) {
         guard line.count.load(ordering: .relaxed) < Self.linesMax else {
             line.lost.wrappingAdd(1, ordering: .relaxed)

@@ -20,6 +20,8 @@ final class PendingReply: @unchecked Sendable {
     @exclusivity(unchecked) @usableFromInline private(set) var result = ReplySlot()
     /// Written before an update of a durable group runs, and valid only if that has succeeded.
     @exclusivity(unchecked) var receipt = UpdateReceipt(version: 0, time: Timestamp(nanoseconds: 0))
+    /// Measures the time until the outcome; nil for most calls. Written before the message is sent.
+    @exclusivity(unchecked) var timing: (histogram: DurationHistogram, start: Int64)?
 
     /// The reply of the messages that no caller waits for.
     static let unawaited = PendingReply()
@@ -96,15 +98,22 @@ final class PendingReply: @unchecked Sendable {
     private func answer(_ write: (PendingReply) -> Void) {
         if leavePending(for: Phase.answering) == Phase.pending {
             write(self)
+            if timing != nil { endTiming() }
             return phase.store(Phase.answered, ordering: .releasing)
         }
         let waiting = waiters.withLock { waiters -> Waiters? in
             guard phase.load(ordering: .relaxed) == Phase.awaited else { return nil }
             write(self)
+            if timing != nil { endTiming() }
             phase.store(Phase.answered, ordering: .releasing)
             return waiters.takeAll()
         }
         waiting?.resume()
+    }
+
+    @inline(never)
+    private func endTiming() {
+        if let (histogram, start) = timing.take() { histogram.record(since: start) }
     }
 
     /// Enters a phase if the reply is pending, and returns the phase before.

@@ -11,6 +11,22 @@ enum ProcessorQuota {
         return files(for: memberships).contains { file in text(of: file).map(isLimit) ?? false }
     }
 
+    /// The longest time for which a quota has stopped one of the groups around this process.
+    static var throttledSeconds: Double {
+        files(for: text(of: "/proc/self/cgroup") ?? "").compactMap { file in
+            file.lastIndex(of: "/").flatMap { text(of: "\(file[...$0])cpu.stat") }.flatMap(throttledSeconds(in:))
+        }.max() ?? 0
+    }
+
+    /// Reads the text of `cpu.stat`, which counts microseconds in version 2 and nanoseconds in version 1.
+    static func throttledSeconds(in text: String) -> Double? {
+        let words = text.split { $0.isWhitespace }
+        func number(after name: String) -> Double? {
+            words.drop { $0 != name }.dropFirst().first.flatMap { Double($0) }
+        }
+        return number(after: "throttled_usec").map { $0 / 1e6 } ?? number(after: "throttled_time").map { $0 / 1e9 }
+    }
+
     /// The files with the quotas of the groups that `/proc/self/cgroup` tells, and of the groups around them.
     static func files(for memberships: String) -> [String] {
         memberships.split(separator: "\n").flatMap { line -> [String] in

@@ -74,13 +74,17 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
 extension ViewChangeReport: CustomStringConvertible {
     /// For logs: `view 2 without c (died): wedged after 31 µs, …`.
     public var description: String {
+        let phases = steps.map { "\($0.phase.rawValue) after \($0.after.nanoseconds / 1000) µs" }
+        return "view \(view) \(summary): \(phases.joined(separator: ", "))"
+    }
+
+    /// The difference from the view before, such as `without c (died)`.
+    var summary: String {
         let names = [
             joined.isEmpty ? nil : "with \(joined.joined(separator: ", "))",
             text(left, "left"), text(failed, "died"), text(silent, "silent"),
         ].compactMap { $0 }
-        let what = names.isEmpty ? "of the same members" : names.joined(separator: ", ")
-        let phases = steps.map { "\($0.phase.rawValue) after \($0.after.nanoseconds / 1000) µs" }
-        return "view \(view) \(what): \(phases.joined(separator: ", "))"
+        return names.isEmpty ? "of the same members" : names.joined(separator: ", ")
     }
 
     private func text(_ names: [String], _ reason: String) -> String? {

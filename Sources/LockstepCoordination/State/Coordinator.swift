@@ -324,3 +324,14 @@ distributed actor Coordinator: ViewAware, ClientAware {
         for key in queues.keys.sorted() { handBack(of: key, isFailure: true, where: isGone) }
     }
 }
+
+extension Coordinator: LockReporting {
+    /// Prefers the gates that have waiters. Updates wait meanwhile, so it looks at 10,000 gates at most.
+    func locks(among members: [View.Member]) -> [LockStatus] {
+        func list(awaited: Bool) -> [LockStatus] {
+            gates.prefix(10_000).lazy.filter { ($0.value.waitingCount > 0) == awaited }.prefix(LockStatus.countMax)
+                .sorted { $0.key < $1.key }.map { $0.value.status(as: $0.key, among: members) }
+        }
+        return Array((list(awaited: true) + list(awaited: false)).prefix(LockStatus.countMax))
+    }
+}

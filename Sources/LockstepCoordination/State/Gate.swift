@@ -1,4 +1,5 @@
 import DequeModule
+import Lockstep
 
 /// A resource with limited capacity and a first-in, first-out queue: a lock, a semaphore, an election.
 ///
@@ -31,6 +32,19 @@ struct Gate: Codable, Sendable, Equatable {
 
     /// True if no claim is admitted or waiting.
     var isIdle: Bool { holds.isEmpty && waiting.isEmpty }
+
+    /// Describes the gate for the monitoring port.
+    func status(as key: String, among members: [View.Member]) -> LockStatus {
+        func name(_ claim: Claim) -> String {
+            switch claim.party.owner {
+            case .member(let incarnation): members.first { $0.incarnation == incarnation }?.name ?? "a former member"
+            case .client(let session): "client \(session)"
+            }
+        }
+        return LockStatus(
+            name: key, capacity: capacity, holders: holds.prefix(LockStatus.namesMax).map { name($0.claim) },
+            waiters: waiting.prefix(LockStatus.namesMax).map(name), waiting: waiting.count)
+    }
 
     /// Appends a claim to the queue.
     mutating func add(_ claim: Claim) { waiting.append(claim) }

@@ -15,6 +15,9 @@ package final class SharedMemoryRegion: Sendable {
     package let pollers: Int
     private let arenaEnd = Mutex(SharedMemoryLayout.arenaOffset)
 
+    /// The bytes that are allocated.
+    package var usedBytes: Int { arenaEnd.withLock { $0 } }
+
     /// Makes a region of a fixed size. Memory is taken only as the arena is used.
     package init(name: String, size: Int, pollers: Int = 1) throws(FabricError) {
         precondition(

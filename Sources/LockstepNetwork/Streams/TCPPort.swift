@@ -45,7 +45,7 @@ final class TCPPort: StreamPort {
     }
 
     /// Tries some times: the incarnation of this node before may just be about to free the port.
-    private static func bind(_ bootstrap: ServerBootstrap, to address: NodeAddress) async throws -> any Channel {
+    static func bind(_ bootstrap: ServerBootstrap, to address: NodeAddress) async throws -> any Channel {
         for _ in 0..<20 {
             do {
                 return try await bootstrap.bind(host: address.host, port: address.port).get()

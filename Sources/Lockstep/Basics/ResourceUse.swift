@@ -1,0 +1,29 @@
+/// The fill of a queue, a buffer or a table that has a limit.
+struct ResourceUse: Sendable {
+    /// The values of the label `resource`.
+    enum Kind: String {
+        case ring = "ring_bytes"
+        case backlog = "backlog_bytes"
+        case transferBacklog = "transfer_backlog_bytes"
+        case unapplied = "unapplied_bytes"
+        case timers, outbox, groups, members, descriptors
+        case clientSessions = "client_sessions"
+        case clientConnections = "client_connections"
+        case clientRequests = "client_requests"
+        case clientWatches = "client_watches"
+        case logLines = "log_lines"
+        case region = "region_bytes"
+        case memory = "memory_bytes"
+        case disk = "disk_bytes"
+    }
+
+    let kind: Kind
+    let used: Int
+    let limit: Int
+    /// The group that owns the resource; nil if the node does.
+    var group: String?
+
+    init(_ kind: Kind, _ used: Int, of limit: Int) { (self.kind, self.used, self.limit) = (kind, used, limit) }
+
+    var fraction: Double { Double(used) / Double(max(limit, 1)) }
+}

@@ -1,0 +1,17 @@
+/// The HTTP port at which a node serves its health, its metrics and a live page.
+///
+/// ```swift
+/// configuration.monitoring = Monitoring(listen: "127.0.0.1:9400")
+/// ```
+public struct Monitoring: Sendable, Hashable {
+    /// The address of the port. With port 0 the system chooses one: see ``Node/monitoringAddress``.
+    public var listen: NodeAddress
+    /// True if other hosts may read the metrics, the status and the page, without a password or TLS. These show the names of
+    /// members, groups and locks. The two health checks answer all hosts in any case.
+    public var allowsStrangers: Bool
+
+    /// Creates the settings of a port.
+    public init(listen: NodeAddress, allowsStrangers: Bool = false) {
+        (self.listen, self.allowsStrangers) = (listen, allowsStrangers)
+    }
+}

@@ -1,0 +1,54 @@
+import Glibc
+import LockstepFabric
+import LockstepLog
+import Synchronization
+
+extension NodeReport {
+    /// Adds the kernel's numbers about this process.
+    mutating func readProcess() {
+        throttledSeconds = ProcessorQuota.throttledSeconds
+        let page = Int(getpagesize())
+        let pages = KernelFile.line("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) }
+        add([
+            ResourceUse(.memory, (pages ?? 0) * page, of: sysconf(Int32(_SC_PHYS_PAGES)) * page),
+            ResourceUse(.descriptors, KernelFile.names(in: "/proc/self/fd").count, of: sysconf(Int32(_SC_OPEN_MAX))),
+        ])
+    }
+
+    /// Adds the data directory, and the logs of the groups.
+    mutating func read(_ log: NodeLog) {
+        let (path, histories) = (log.store.disk.path, log.store.manifest.groups)
+        disk = DiskReport(
+            path: path, writtenBytes: log.bytesWritten.load(ordering: .relaxed), writes: log.writes.counts)
+        for index in groups.indices {
+            groups[index].log = histories[groups[index].name].map { history in
+                (
+                    history.end.version, history.snapshots.last?.position.version,
+                    history.snapshots.first.map(history.bytes) ?? 0
+                )
+            }
+        }
+    }
+}
+
+/// Reads the fill of a file system on a thread of its own, since a broken one may never answer.
+final class DiskSpace: Sendable {
+    private let isReading = Atomic<Bool>(false)
+
+    /// Returns no entry if the file system does not answer in time, or has still to answer an earlier call.
+    func read(at path: String) async -> [ResourceUse] {
+        let reply = PendingReply(onCancel: .ends)
+        guard !isReading.exchange(true, ordering: .relaxed) else { return [] }
+        let uses = try? await reply.value(as: [ResourceUse].self, within: .milliseconds(100), or: "") {
+            BlockingThread.run(named: "lockstep-disk") { [self] in
+                var system = statvfs()
+                let isKnown = statvfs(path, &system) == 0
+                let size = Int(clamping: system.f_blocks &* system.f_frsize)
+                let free = Int(clamping: system.f_bavail &* system.f_frsize)
+                isReading.store(false, ordering: .relaxed)
+                reply.succeed(isKnown ? [ResourceUse(.disk, size - free, of: size)] : [])
+            }
+        }
+        return uses ?? []
+    }
+}

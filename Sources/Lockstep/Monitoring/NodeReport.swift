@@ -1,0 +1,83 @@
+import CLockstep
+
+/// One reading of a node, from which its metrics, its status in JSON and its problems follow.
+struct NodeReport: Sendable {
+    enum State: String { case joining, member, out }
+
+    struct PollerReport {
+        var mode = NodeStatus.Mode.busy
+        /// The time for which the poller has left a question unanswered.
+        var busySeconds = 0.0
+        var isWedged = false
+    }
+
+    struct DiskReport {
+        let path: String
+        let writtenBytes: Int
+        let writes: DurationHistogram.Counts
+    }
+
+    let cluster: String
+    let node: String
+    /// The time of the reading on the monotonic clock, and on the wall clock.
+    var takenAt = now()
+    var time = lockstep_realtime_ns()
+    var state = State.joining
+    /// The reason why the node takes no calls in any group.
+    var obstacle: String?
+    var view: UInt64?
+    var members: [(member: View.Member, link: NodeStatus.Link?)] = []
+    var expected = 0
+    var changes: [ViewChangeReport] = []
+    var pollers: [PollerReport] = []
+    var groups: [GroupReport] = []
+    var disk: DiskReport?
+    /// One entry for each kind. Among the resources of groups, the fullest counts.
+    var resources: [ResourceUse] = []
+    var throttledSeconds = 0.0
+    /// The size of a step of the wall clock that was noticed in the last ten minutes; otherwise 0.
+    var clockStepSeconds = 0.0
+    var problems: [NodeProblem] = []
+
+    /// The reason why callers should use another node; nil if this one is ready.
+    var notReady: String? { obstacle ?? groups.lazy.compactMap(\.obstacle).first }
+
+    var locks: [LockStatus] { groups.flatMap(\.replica.locks) }
+
+    mutating func add(_ uses: [ResourceUse], of group: String? = nil) {
+        for var use in uses {
+            use.group = group
+            if let index = resources.firstIndex(where: { $0.kind == use.kind }) {
+                if use.fraction > resources[index].fraction { resources[index] = use }
+            } else {
+                resources.append(use)
+            }
+        }
+    }
+}
+
+/// One reading of a group on a node.
+struct GroupReport: Sendable {
+    enum State: String { case active, waiting, restoring, recovering, suspended, spare, failed, busy }
+
+    let name: String
+    let poller: Int
+    /// The last known state; `busy` if the poller has never answered.
+    var state = State.busy
+    var reason: String?
+    /// The time for which the group's thread has left a question unanswered. The other values are that old.
+    var busySeconds = 0.0
+    var replicas: [View.Member] = []
+    var replica = ReplicaFigures()
+    var latency: DurationHistogram.Counts?
+    var waitingSenders = 0
+    var delayedBy: [GroupStatus.SlowMember] = []
+    var resources: [ResourceUse] = []
+    var log: (version: UInt64, snapshotVersion: UInt64?, bytes: Int)?
+
+    /// The reason why the group keeps its node from being ready.
+    var obstacle: String? {
+        guard state != .active, state != .spare else { return nil }
+        return "The group \"\(name)\" is in the state \"\(state.rawValue)\"." + (reason.map { " \($0)" } ?? "")
+    }
+}

@@ -1,0 +1,181 @@
+import CLockstep
+import LockstepFabric
+import Logging
+import Synchronization
+
+/// Reads a node for its monitoring port, for `lockstep doctor` and for swift-metrics. It does nothing until one of them asks.
+actor NodeMonitor {
+    /// The time for which readers share a report, in nanoseconds. It bounds the work that any number of them cause.
+    private static let freshness: Int64 = 200_000_000
+    private static let second: Int64 = 1_000_000_000
+
+    private struct Subject {
+        var incarnation: Incarnation?
+        var progress: JoinProgress?
+        var isLeaving = false
+        var port: (any StreamPort)?
+    }
+
+    private let configuration: NodeConfiguration
+    private nonisolated let subject = Mutex(Subject())
+    private let space = DiskSpace()
+    private var reading: (task: Task<NodeReport, Never>, expiry: Int64)?
+    /// The texts of the last report, by their paths.
+    private var texts: [String: String] = [:]
+    /// Up to two reports, ten seconds or more apart. Counters are compared with the first.
+    private var earlier: [NodeReport] = []
+    /// The wall clock less the monotonic clock, which only a step changes.
+    private var clockOffset = lockstep_realtime_ns() - now()
+    private var clockStep = (seconds: 0.0, expiry: Int64.min)
+
+    init(_ configuration: NodeConfiguration) { self.configuration = configuration }
+
+    // MARK: - The node's life
+
+    /// Opens the port, if the configuration has one.
+    func start() async throws {
+        guard let address = configuration.monitoring?.listen else { return }
+        let port = try await LinkedModules.network().serveHTTP(at: address) { await self.respond(to: $0, isLocal: $1) }
+        subject.withLock { $0.port = port }
+    }
+
+    nonisolated var address: NodeAddress? { subject.withLock { $0.port?.address } }
+
+    nonisolated var isLeaving: Bool { subject.withLock { $0.isLeaving } }
+
+    nonisolated func note(_ progress: JoinProgress) { subject.withLock { $0.progress = progress } }
+
+    nonisolated func follow(_ incarnation: Incarnation) { subject.withLock { $0.incarnation = incarnation } }
+
+    nonisolated func noteLeaving() { subject.withLock { $0.isLeaving = true } }
+
+    nonisolated func stop() { subject.withLock { $0.port.take() }?.close() }
+
+    /// The node's state in its cluster, and the reason why that admits no calls.
+    private var standing: (state: NodeReport.State, obstacle: String?) {
+        let subject = subject.withLock { $0 }
+        guard let ended = subject.incarnation?.membership.ended else {
+            return (.joining, "The node is joining its cluster" + (subject.progress.map { ": \($0)" } ?? "."))
+        }
+        guard ended.isAnswered, let ending = try? ended.outcome(as: LockstepError.self) else {
+            return (.member, subject.isLeaving ? "The node is leaving its cluster." : nil)
+        }
+        return (ending.code == .excluded && configuration.rejoin == .automatically ? .joining : .out, ending.message)
+    }
+
+    // MARK: - Requests
+
+    func respond(to path: String, isLocal: Bool) async -> HTTPResponse {
+        let mayRead = isLocal || configuration.monitoring?.allowsStrangers == true
+        func health(_ obstacle: String?) -> HTTPResponse {
+            obstacle.map { HTTPResponse(.unavailable, mayRead ? "\($0)\n" : "unavailable\n") }
+                ?? HTTPResponse(.ok, "ok\n")
+        }
+        switch path {
+        case "/health/live": return health(standing.state == .out ? standing.obstacle : nil)
+        case "/health/ready":
+            if let obstacle = standing.obstacle { return health(obstacle) }
+            return health(await report().notReady)
+        case _ where !mayRead:
+            return HTTPResponse(.forbidden, "Ask at localhost, or set `monitoring.allowsStrangers` on this node.\n")
+        case "/": return HTTPResponse(.ok, type: "text/html", StatusPage.html)
+        case "/metrics":
+            return HTTPResponse(.ok, type: "text/plain; version=0.0.4", await text(at: path, \.prometheusText))
+        case "/status.json": return HTTPResponse(.ok, type: "application/json", await text(at: path, \.json))
+        default:
+            return HTTPResponse(.notFound, "The paths are /, /metrics, /status.json, /health/live and /health/ready.\n")
+        }
+    }
+
+    private func text(at path: String, _ render: (NodeReport) -> String) async -> String {
+        let report = await report()
+        let text = texts[path] ?? render(report)
+        texts[path] = text
+        return text
+    }
+
+    // MARK: - Reports
+
+    func report() async -> NodeReport {
+        if let reading, now() < reading.expiry { return await reading.task.value }
+        let task = Task {
+            var report = await read()
+            diagnose(&report)
+            reading?.expiry = now() + Self.freshness
+            texts = [:]
+            return report
+        }
+        reading = (task, .max)
+        return await task.value
+    }
+
+    private func read() async -> NodeReport {
+        var report = NodeReport(
+            cluster: configuration.cluster, node: configuration.name, expected: configuration.expecting)
+        (report.state, report.obstacle) = standing
+        report.readProcess()
+        if let path = configuration.dataDirectory { report.add(await space.read(at: path)) }
+        if report.state == .member { await subject.withLock { $0.incarnation }?.read(into: &report) }
+        return report
+    }
+
+    private func diagnose(_ report: inout NodeReport) {
+        let time = now()
+        let offset = lockstep_realtime_ns() - time
+        // A thread that was stopped between the two clocks would see a step.
+        if now() - time < Self.second / 100, case let step = offset - exchange(&clockOffset, with: offset),
+            abs(step) > Self.second / 10
+        {
+            clockStep = (Double(step) / 1e9, time + 600 * Self.second)
+        }
+        if time < clockStep.expiry { report.clockStepSeconds = clockStep.seconds }
+        earlier.removeAll { time - $0.takenAt > 90 * Self.second || $0.groups.count != report.groups.count }
+        report.problems = Diagnosis(report, since: earlier.first).problems
+        if earlier.allSatisfy({ time - $0.takenAt >= 10 * Self.second }) { earlier = earlier.suffix(1) + [report] }
+    }
+}
+
+extension Incarnation {
+    fileprivate func read(into report: inout NodeReport) async {
+        (report.pollers, report.groups) = await survey.read(registry)
+        let (view, region) = (membership.view, membership.resources.region)
+        report.view = view.number
+        report.members = view.members.map { ($0, membership.inbox.link(to: $0.incarnation)?.0) }
+        report.changes = await membership.changes
+        if report.pollers[0].isWedged, registry.pollers.lease.age > 1_000_000_000 {
+            report.obstacle =
+                "The members have not agreed on a view after view \(view.number): no majority may be heard."
+        } else if report.groups.isEmpty, view.me.role.hosts {
+            // A rolling restart must not go on between this node's joining and its hosting.
+            report.obstacle = report.obstacle ?? "The node hosts no group yet."
+        }
+        if let log = registry.pollers.log { report.read(log) }
+        if let relay = logger.handler as? LogRelay { report.add([relay.use]) }
+        report.add(await clientServer.withLock { $0 }?.resources() ?? [])
+        report.add([
+            ResourceUse(.members, view.members.count, of: ControlLimit.membersMax),
+            ResourceUse(.groups, report.groups.count, of: CatalogueState.groupsMax),
+            ResourceUse(.region, region.usedBytes, of: region.region.size),
+        ])
+        for group in report.groups { report.add(group.resources + group.replica.resources, of: group.name) }
+    }
+}
+
+extension Node {
+    /// The address of the monitoring port; nil without ``NodeConfiguration/monitoring``, and after the node has left.
+    public var monitoringAddress: NodeAddress? { lifecycle.monitor.address }
+
+    /// Passes the metrics of `/metrics` to the backend of swift-metrics, until the task is cancelled or the node leaves.
+    ///
+    /// It needs no ``NodeConfiguration/monitoring``. The counters of calls reach the backend without this method, too.
+    ///
+    /// - Parameter interval: The time between two readings. Less than 200 milliseconds counts as that.
+    public func publishMetrics(every interval: Duration = .seconds(10)) async {
+        var publisher = MetricsPublisher()
+        while !Task.isCancelled, !lifecycle.monitor.isLeaving {
+            publisher.publish(await lifecycle.monitor.report().polledMetrics)
+            try? await sleep(for: max(interval, .milliseconds(200)))
+        }
+        publisher.publish([])
+    }
+}

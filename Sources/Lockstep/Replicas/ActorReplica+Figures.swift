@@ -1,0 +1,17 @@
+import LockstepFabric
+
+extension ActorReplica {
+    var figures: ReplicaFigures {
+        let resources = system.withEffects { effects in
+            [
+                ResourceUse(.timers, effects.timers.count, of: Timers.countMax),
+                ResourceUse(.outbox, effects.outbox.count, of: Outbox.countMax),
+                ResourceUse(.clientSessions, effects.sessions.count, of: ClientSessions.countMax),
+            ]
+        }
+        return ReplicaFigures(
+            updates: updates, queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
+            divergence: divergence, resources: resources,
+            locks: (actor as? any LockReporting)?.readLocks(among: epoch?.view.members ?? []) ?? [])
+    }
+}

@@ -1,0 +1,40 @@
+import CoreMetrics
+import Synchronization
+
+/// Counts durations in fixed buckets, and passes each to the metrics system of the process.
+final class DurationHistogram: Sendable {
+    static let updatesName = "lockstep_update_duration_seconds"
+    static let writesName = "lockstep_log_write_duration_seconds"
+    /// The upper bounds of all buckets but the last, in seconds.
+    static let bounds = [
+        5e-6, 1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5,
+    ]
+
+    struct Counts: Sendable {
+        var buckets = [Int](repeating: 0, count: bounds.count + 1)
+        var count = 0
+        var seconds = 0.0
+    }
+
+    private let state = Mutex(Counts())
+    private let timer: CoreMetrics.Timer
+
+    init(_ name: String, _ dimensions: [(String, String)] = []) {
+        timer = CoreMetrics.Timer(label: name, dimensions: dimensions)
+    }
+
+    var counts: Counts { state.withLock { $0 } }
+
+    /// Records the time that has passed on the monotonic clock.
+    @inline(never)
+    func record(since start: Int64) {
+        let nanoseconds = now() - start
+        let seconds = Double(nanoseconds) / 1e9
+        state.withLock { counts in
+            counts.buckets[Self.bounds.count { $0 < seconds }] += 1
+            counts.count += 1
+            counts.seconds += seconds
+        }
+        timer.recordNanoseconds(nanoseconds)
+    }
+}

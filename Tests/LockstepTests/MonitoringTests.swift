@@ -1,0 +1,105 @@
+import Foundation
+import LockstepTesting
+import Testing
+
+@testable import Lockstep
+
+@Suite("Monitoring", .timeLimit(.minutes(1)))
+struct MonitoringTests {
+    @discardableResult
+    private func report(of node: Node, where isAwaited: (NodeReport) -> Bool) async throws -> NodeReport {
+        while true {
+            let report = await node.lifecycle.monitor.report()
+            if isAwaited(report) { return report }
+            try await Task.sleep(for: .milliseconds(50))
+        }
+    }
+
+    @Test("A node is ready only while its groups are active")
+    func readiness() async throws {
+        try await withCluster(of: 2) { nodes in
+            let monitor = nodes[0].lifecycle.monitor
+            #expect(await monitor.report().notReady == "The node hosts no group yet.")
+            _ = try await nodes[0].host("diary") { Diary(actorSystem: $0) }
+            try await report(of: nodes[0]) { $0.notReady?.hasSuffix("It waits for b to host it.") == true }
+            _ = try await nodes[1].host("diary") { Diary(actorSystem: $0) }
+            try await report(of: nodes[0]) { $0.notReady == nil }
+            await nodes[0].leave()
+            for path in ["/health/ready", "/health/live"] {
+                #expect(await monitor.respond(to: path, isLocal: true).status == .unavailable)
+            }
+        }
+    }
+
+    @Test("A joining node is live, and shows strangers its metrics only if they are allowed", arguments: [false, true])
+    func strangers(areAllowed: Bool) async {
+        var configuration = NodeConfiguration(cluster: "shop", name: "a", expecting: 3)
+        configuration.monitoring = Monitoring(listen: "0.0.0.0:0", allowsStrangers: areAllowed)
+        let monitor = NodeMonitor(configuration)
+        #expect(await monitor.respond(to: "/health/live", isLocal: false).status == .ok)
+        let ready = await monitor.respond(to: "/health/ready", isLocal: false)
+        #expect(ready.status == .unavailable && ready.body.contains("joining") == areAllowed)
+        for path in ["/", "/metrics", "/status.json"] {
+            #expect(await monitor.respond(to: path, isLocal: false).status == (areAllowed ? .ok : .forbidden))
+        }
+    }
+
+    @Test("A durable group with quotes in its name has its calls, latencies and log in both formats")
+    func formats() async throws {
+        try await DurableCluster.with { cluster in
+            let (node, name) = (try await cluster.start("a")[0], "a\"b\\\n")
+            let diary = try await node.host(GroupID(name), options: DurableCluster.options) { Diary(actorSystem: $0) }
+            try await diary.add(1)
+            #expect(await node.lifecycle.monitor.report().groups[0].latency == nil)
+            try await diary.add(2)
+            let report = try await report(of: node) { $0.groups[0].replica.updates == 2 }
+            for line in [
+                #"lockstep_updates_total{group="a\"b\\\n"} 2"#, #"lockstep_log_bytes{group="#,
+                #"lockstep_update_duration_seconds_bucket{group="a\"b\\\n",le="+Inf"} 1"#,
+                #"lockstep_log_write_duration_seconds_bucket{le="+Inf"} "#,
+            ] {
+                #expect(report.prometheusText.contains(line))
+            }
+            let json = try JSONSerialization.jsonObject(with: Data(report.json.utf8)) as? [String: Any]
+            #expect((json?["groups"] as? [[String: Any]])?.first?["name"] as? String == name)
+        }
+    }
+
+    @Test("A member with a stuck poller says so, and the other member names it")
+    func stuckPoller() async throws {
+        try await withCluster(of: 2, configure: { $0.stallTimeout = .seconds(60) }) { nodes in
+            let diaries = try await hostEverywhere("diary", on: nodes) { Diary(actorSystem: $0) }
+            try await diaries[0].add(1)
+            let gate = DispatchSemaphore(value: 0)
+            defer { gate.signal() }
+            nodes[1].lifecycle.incarnation.registry.pollers.poller(of: "diary").run { _ in gate.wait() }
+            try await report(of: nodes[1]) { $0.problems.contains { $0.topic == .poller } }
+            async let count = diaries[0].add(2)
+            try await report(of: nodes[0]) {
+                $0.problems.contains { $0.text.hasPrefix("The member \"b\" has delayed") }
+            }
+            gate.signal()
+            #expect(try await count == 2)
+        }
+    }
+
+    @Test("A slow disk, a full disk, a quota and a step of the clock are each a problem")
+    func diagnosis() throws {
+        var before = NodeReport(cluster: "shop", node: "a")
+        before.disk = .init(path: "/data", writtenBytes: 0, writes: .init(count: 1000, seconds: 1))
+        var after = before
+        after.takenAt += 1_000_000_000
+        #expect(Diagnosis(after, since: before).problems.isEmpty)
+        after.disk = .init(path: "/data", writtenBytes: 0, writes: .init(count: 1004, seconds: 2))
+        after.throttledSeconds = try #require(
+            ProcessorQuota.throttledSeconds(in: "nr_throttled 3\nthrottled_usec 500000\n"))
+        after.clockStepSeconds = -30
+        after.add([ResourceUse(.disk, 100, of: 100), ResourceUse(.ring, 8, of: 8)])
+        #expect(
+            Diagnosis(after, since: before).problems.map(\.text) == [
+                "The wall clock has stepped by -30 s.", "`disk_bytes` is at 100 of 100.",
+                "A write to \"/data\" takes 250 ms on average.",
+                "A processor quota has stopped this node for 500 ms in 1000 ms.",
+            ])
+    }
+}
