@@ -11,6 +11,9 @@ let isStrict = Context.environment["LOCKSTEP_STRICT"] == "1"
 /// `LOCKSTEP_DOCS=1` adds the DocC plugin, which consumers should not have to resolve.
 let wantsDocumentation = Context.environment["LOCKSTEP_DOCS"] == "1"
 
+/// `LOCKSTEP_QUICK_DEMO=1` builds the demonstration without SwiftNIO, which only its `--monitoring` needs.
+let demoNetwork: [Target.Dependency] = Context.environment["LOCKSTEP_QUICK_DEMO"] == "1" ? [] : ["LockstepNetwork"]
+
 /// Compiles a module in one piece, and once: what imports it waits for all of it in any case. A build from nothing takes less time so.
 let wholeModule = ["-wmo", "-no-emit-module-separately-wmo", "-num-threads", "2", "-disable-batch-mode"]
 
@@ -197,7 +200,7 @@ let package = Package(
         ),
         .executableTarget(
             name: "LockstepDemo",
-            dependencies: [
+            dependencies: demoNetwork + [
                 "CLockstep", "Lockstep", "LockstepFleet", "LockstepTesting",
                 .product(name: "Logging", package: "swift-log"),
             ],

@@ -29,7 +29,8 @@ extension DemoOptions {
         if kill { return try DemoKilling(members: members, seconds: seconds, callers: callers).run() }
         if durable { return try DemoRestarting(members: members, seconds: seconds, callers: callers).run() }
         let display: any DemoDisplay = Terminal.isLive && !plain ? LiveDisplay(seconds: seconds) : PlainDisplay()
-        try DemoRun(members: members, seconds: seconds, callers: callers, display: display).run()
+        try DemoRun(members: members, seconds: seconds, callers: callers, monitoring: monitoring, display: display)
+            .run()
     }
 }
 

@@ -17,6 +17,9 @@ struct DemoMember {
         let arguments = MemberArguments(words)
         var configuration = try arguments.configurationOfChild()
         configuration.joinTimeout = DemoLimits.join
+        if let port: Int = try? arguments.number("monitoring") {
+            configuration.monitoring = Monitoring(listen: NodeAddress("127.0.0.1", port: port))
+        }
         self.configuration = configuration
         seconds = try arguments.number("seconds")
         callers = try arguments.number("callers")

@@ -10,9 +10,10 @@ struct DemoOptions: Equatable {
     var kill = false
     var durable = false
     var plain = false
+    var monitoring: Int?
 
     private static let usage =
-        "USAGE: lockstep-demo [--members N] [--seconds N] [--callers N] [--kill | --durable] [--plain]"
+        "USAGE: lockstep-demo [--members N] [--seconds N] [--callers N] [--kill | --durable | --monitoring PORT] [--plain]"
     private static let help = """
         Watch several processes keep one actor equal.
 
@@ -23,6 +24,8 @@ struct DemoOptions: Equatable {
           --callers N   How many tasks call at the same time, in each process (16).
           --kill        Kill a process with -9 each second, and start another in its place.
           --durable     Keep the actor on disk, kill all processes at once each second, and start them again.
+          --monitoring PORT
+                        Serve a live page and metrics at localhost: the first process at PORT, the next at PORT + 1.
           --plain       Print plain lines instead of a live display.
           -h, --help    Print this.
 
@@ -46,6 +49,10 @@ struct DemoOptions: Equatable {
             try Self.check(members, in: mode.isEmpty ? 1...64 : 3...16, named: "--members\(mode)")
             try Self.check(seconds, in: 1...86_400, named: "--seconds")
             try Self.check(callers, in: 1...(mode.isEmpty ? 1024 : Fleet.callersMax), named: "--callers\(mode)")
+            if let monitoring {
+                guard mode.isEmpty else { throw ProgramFailure("--monitoring cannot be combined\(mode). Choose one.") }
+                try Self.check(monitoring, in: 1...65_536 - members, named: "--monitoring")
+            }
         } catch let exit as ProgramExit {
             throw exit
         } catch {
@@ -63,6 +70,7 @@ struct DemoOptions: Equatable {
             case "--callers": callers = try Self.number(word, rest.popFirst())
             case "--kill": kill = true
             case "--durable": durable = true
+            case "--monitoring": monitoring = try Self.number(word, rest.popFirst())
             case "--plain": plain = true
             case "-h", "--help":
                 Terminal.write(Self.help)

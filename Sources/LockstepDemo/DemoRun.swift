@@ -7,6 +7,8 @@ final class DemoRun {
     private let count: Int
     private let seconds: Int
     private let callers: Int
+    /// The monitoring port of the first member.
+    private let monitoring: Int?
     private let display: any DemoDisplay
     private let cluster = "demo-\(getpid())-\(String(UInt16.random(in: 4096...UInt16.max), radix: 16))"
     private var members: [DemoWatch] = []
@@ -14,7 +16,8 @@ final class DemoRun {
     private var view: UInt64 = 0
     private var deadline = ContinuousClock.now + DemoLimits.join + DemoLimits.answer
 
-    init(members count: Int, seconds: Int, callers: Int, display: any DemoDisplay) {
+    init(members count: Int, seconds: Int, callers: Int, monitoring: Int?, display: any DemoDisplay) {
+        self.monitoring = monitoring
         (self.count, self.seconds, self.callers, self.display) = (count, seconds, callers, display)
     }
 
@@ -41,11 +44,13 @@ final class DemoRun {
             ])
         for number in 0..<count {
             let name = DemoWatch.name(number)
-            let member = try DemoWatch(name: name, executable: "/proc/self/exe", arguments: arguments)
+            let port = monitoring.map { ["--monitoring", "\($0 + number)"] } ?? []
+            let member = try DemoWatch(name: name, executable: "/proc/self/exe", arguments: arguments + port)
             members.append(member)
         }
         let list = members.map { "\($0.name) \($0.process.id)" }
         display.note("Processes: \(list.joined(separator: ", ")).")
+        if let monitoring { display.note("The live page is at http://127.0.0.1:\(monitoring)/.") }
     }
 
     // MARK: - While they run

@@ -20,6 +20,7 @@ struct MemberOptions: ParsableArguments {
     @Option var failureTimeout: Int?
     /// The member's number of pollers.
     @Option var pollers = 1
+    @Option var monitoring = MonitoringUse.off
 
     /// Joins the cluster. The first view waits for all members, unless `expecting` gives a smaller number.
     func join(regionBytes: Int, logLevel: Logger.Level = .warning, expecting: Int? = nil, dataDirectory: String? = nil)
@@ -34,6 +35,7 @@ struct MemberOptions: ParsableArguments {
         configuration.dataDirectory = dataDirectory
         configuration.regionBytes = regionBytes
         configuration.pollers = .count(pollers)
+        configuration.monitoring = monitoring.settings
         if let seed {
             configuration.fabric = fabric.choice(
                 forMember: Int(name.dropFirst()) ?? 0, credentials: credentials)

@@ -51,6 +51,13 @@ struct MulticastCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Across hosts") var hosts: HostOptions
 
+    @Flag(
+        help: """
+            Measure twice each with the monitoring port off, unread, and scraped once a second; then the cost of a scrape with \
+            1,000 groups.
+            """)
+    var monitoring = false
+
     @Flag(help: "Print the result as one line of JSON.")
     var json = false
 
@@ -69,6 +76,13 @@ struct MulticastCommand: AsyncParsableCommand {
 
     func run() async throws {
         let setup = setup
+        if monitoring {
+            guard try hosts.member(of: members, over: fabric, pollers: node.pollers) == nil else {
+                throw ValidationError("--monitoring measures on one host. Leave out the options for several hosts.")
+            }
+            let cost = try await MonitoringCost(setup)
+            return Terminal.write(json ? cost.json.line + "\n" : cost.text)
+        }
         guard let found = try await measure(setup) else { return }
         let report = try MulticastReport(setup, found.messages, names: found.names)
         Terminal.write(json ? report.json.line + "\n" : report.text)
@@ -90,11 +104,7 @@ struct MulticastCommand: AsyncParsableCommand {
                 try await setup.measure(with: $0, $1)
             }
         }
-        Interruption.watch()
-        let messages = try PerfCluster.measure(
-            members, command: MulticastMember.name, arguments: setup.arguments, plan: MulticastPlan(seconds: seconds),
-            silentRoundsMax: 2, fabric: setup.fabric)
-        return PerfFindings(messages)
+        return PerfFindings(try setup.measureHere())
     }
 }
 

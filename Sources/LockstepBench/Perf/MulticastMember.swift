@@ -1,5 +1,6 @@
 import ArgumentParser
 import Lockstep
+import LockstepFleet
 
 /// One member of a measurement, started by `lockstep perf multicast`.
 struct MulticastMember: AsyncParsableCommand {
@@ -23,12 +24,29 @@ struct MulticastMember: AsyncParsableCommand {
             members: member.expecting, senders: senders, size: size, seconds: seconds, groups: groups, order: order,
             ringBytes: ringBytes, pollers: member.pollers, fabric: member.fabric
         )
-        try await setup.measure(with: await member.join(regionBytes: setup.regionBytes), member.say)
+        let node = try await member.join(regionBytes: setup.regionBytes)
+        let scraping = Task { [use = member.monitoring] in
+            while use == .scraped, (try? await Task.sleep(for: .seconds(1))) != nil {
+                _ = try await node.get("/metrics")
+            }
+        }
+        try await setup.measure(with: node, member.say)
+        scraping.cancel()
+        try await scraping.value
         try await member.stay()
     }
 }
 
 extension MulticastSetup {
+    /// Starts the members on this host, and returns their messages.
+    func measureHere(adding options: [String] = []) throws -> [[PerfMessage]] {
+        Interruption.watch()
+        return try PerfCluster.measure(
+            members, command: MulticastMember.name, arguments: arguments + options,
+            plan: MulticastPlan(seconds: seconds),
+            silentRoundsMax: 2, fabric: fabric)
+    }
+
     /// Runs one member's part, and reports its results after each round and at the end.
     func measure(with node: Node, _ say: @escaping PerfSaying) async throws {
         // On the poller's thread, so that sending involves no other thread.

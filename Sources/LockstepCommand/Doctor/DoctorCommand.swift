@@ -12,8 +12,14 @@ struct DoctorCommand: ParsableCommand {
 
             At the end two processes exchange messages over each fabric that this host has: shared memory, TCP through the \
             loopback network, and RDMA where there is a device.
+
+            With --cluster the running nodes of that cluster on this host are examined instead, for a second. The exit code \
+            is then 0 if all is well, 1 if anything is bad, and 2 if there are only notes.
             """
     )
+
+    @Option(help: "A running cluster, whose nodes are examined instead of the host.")
+    var cluster: String?
 
     @Flag(help: "Print one JSON object.")
     var json = false
@@ -22,9 +28,20 @@ struct DoctorCommand: ParsableCommand {
     var dataDirectory: String?
 
     func run() throws {
+        if let cluster {
+            let findings = Finding.ofCluster(cluster)
+            try conclude(findings)
+            if findings.contains(where: { $0.grade == .warning }) { throw ProgramExit(code: 2) }
+            return
+        }
         Interruption.watch()
         let storage = dataDirectory.map { [Finding.ofDataDirectory($0)] } ?? []
         let findings = try Finding.ofHost() + storage + Finding.ofRDMA() + Finding.ofTLS() + Finding.ofFabrics()
+        try conclude(findings)
+    }
+
+    /// Prints the findings, and throws if one is bad.
+    private func conclude(_ findings: [Finding]) throws {
         let isWell = !findings.contains { $0.grade == .bad }
         if json {
             let list = JSONText.list(findings.map(\.json))

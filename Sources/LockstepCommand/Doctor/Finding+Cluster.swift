@@ -1,0 +1,37 @@
+import Glibc
+import Lockstep
+
+extension Finding {
+    /// Asks the nodes of a cluster on this host twice, a second apart, since most faults show in the growth of a counter.
+    static func ofCluster(_ cluster: String) -> [Finding] {
+        let addresses = StatusAddress.all().filter { $0.cluster == cluster }
+        guard !addresses.isEmpty else {
+            return [
+                .bad(
+                    "No node of the cluster \"\(cluster)\" runs on this host as this user.",
+                    mend: "Start one, or ask as the user that runs it.")
+            ]
+        }
+        for address in addresses { _ = try? NodeProblem.all(at: address) }
+        sleep(1)
+        return addresses.flatMap(ofNode)
+    }
+
+    private static func ofNode(at address: StatusAddress) -> [Finding] {
+        if let progress = JoinProgress(at: address) {
+            return [.bad("\(address.node): The node is joining: \(progress)", mend: "Start the missing nodes.")]
+        }
+        guard let problems = try? NodeProblem.all(at: address) else {
+            return [
+                .bad(
+                    "\(address.node): The node does not answer.",
+                    mend: "Check whether its process is stopped or runs another release.")
+            ]
+        }
+        guard !problems.isEmpty else { return [.good("\(address.node): The node is ready, and reports no problem.")] }
+        return problems.map {
+            Finding(
+                grade: $0.severity == .failure ? .bad : .warning, fact: "\(address.node): \($0.text)", mend: $0.advice)
+        }
+    }
+}

@@ -1,0 +1,62 @@
+import Lockstep
+import LockstepTesting
+import Testing
+
+@testable import LockstepBench
+
+@Suite("The monitoring port and the doctor of a cluster", .timeLimit(.minutes(1)))
+struct MonitoringPortTests {
+    private func withNode(at address: NodeAddress = "127.0.0.1:0", _ body: (Node, NodeAddress) async throws -> Void)
+        async throws
+    {
+        try await withCluster(of: 1, configure: { $0.monitoring = Monitoring(listen: address) }) { nodes in
+            try await body(nodes[0], try #require(nodes[0].monitoringAddress))
+        }
+    }
+
+    @Test("The port answers good and bad requests with their status codes")
+    func requests() async throws {
+        try await withNode { _, address async throws in
+            for (request, code) in [
+                ("GET /metrics?x=1 HTTP/1.1\r\nHost: localhost:1\r\n\r\n", 200),
+                ("GET /health/ready HTTP/1.0\n\n", 503),
+                ("GET /metrics HTTP/1.1\r\nHost: 127.example.com\r\n\r\n", 403), ("GET /.. HTTP/1.1\r\n\r\n", 404),
+                ("POST / HTTP/1.1\r\n\r\n", 405), ("\n\n", 400), (String(repeating: "\r", count: 8193), 431),
+            ] {
+                #expect(try await address.answer(to: request).hasPrefix("HTTP/1.1 \(code) "))
+            }
+            #expect(try await address.answer(to: "HEAD /metrics HTTP/1.1\r\n\r\n").hasSuffix("close\r\n\r\n"))
+        }
+    }
+
+    @Test("A hundred idle connections do not keep a health check out")
+    func idleConnections() async throws {
+        final class Idle {
+            let socket: PlainSocket
+            init(_ address: NodeAddress) throws { socket = try .connected(to: address) }
+        }
+        try await withNode { node, address in
+            let idle = try (0..<100).map { _ in try Idle(address) }
+            defer { withExtendedLifetime(idle) {} }
+            #expect(try await node.get("/health/live").hasSuffix("ok\n"))
+        }
+    }
+
+    @Test("A port that is taken fails the join with the name of the setting")
+    func takenPort() async throws {
+        try await withNode { _, address async throws in
+            let error = await #expect(throws: LockstepError.self) { try await withNode(at: address) { _, _ in } }
+            #expect(error?.message.hasSuffix("for `monitoring`.") == true)
+        }
+    }
+
+    @Test("The doctor names the member that a group waits for, and ends with 1")
+    func doctor() async throws {
+        try await withCluster(of: 2) { nodes in
+            _ = try await nodes[0].host("counter") { CallCounter(actorSystem: $0) }
+            let run = try await CommandRun("doctor", "--cluster", nodes[0].configuration.cluster)
+            #expect(run.status == .code(1))
+            #expect(run.lines.contains { $0.hasSuffix("It waits for b to host it.") }, "\(run.text)")
+        }
+    }
+}
