@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <link.h>
+#include <malloc.h>
 #include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
@@ -55,6 +56,8 @@ bool lockstep_turn_is_over(uint32_t calls) {
     used = processor;
     return true;
 }
+
+void lockstep_trim_heap(void) { malloc_trim(0); }
 
 int lockstep_die_with_parent(pid_t parent) {
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0) return -errno;

@@ -88,7 +88,9 @@ public final class Coordination: Sendable {
         var options = options
         // Values travel as bytes, which all programs decode alike.
         options.build = 0
-        let coordinator = try await host.host(Self.turns, placement: placement, options: options) {
+        var turnOptions = options
+        turnOptions.allowedAtMemoryLimit = Self.allowedAtMemoryLimit
+        let coordinator = try await host.host(Self.turns, placement: placement, options: turnOptions) {
             Coordinator(grace: grace, actorSystem: $0)
         }
         let store = try await host.host(Self.values, placement: placement, options: options) { Store(actorSystem: $0) }
@@ -106,6 +108,11 @@ public final class Coordination: Sendable {
         requests.beginReading()
     }
 
+    /// The coordinator's updates that end a hold or a wait, or empty a queue.
+    private static let allowedAtMemoryLimit: Set = [
+        "leave", "depart", "end", "quit", "count", "unattend", "forget", "take", "finish", "fail", "handBack",
+        "forgetResult", "discard",
+    ]
     private static let turns: GroupID = "coordination.turns"
     private static let values: GroupID = "coordination.values"
     /// The groups that implement coordination.

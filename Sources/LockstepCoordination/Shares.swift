@@ -15,7 +15,7 @@ extension Node {
     /// - Parameter items: The items to divide, equal on all members. Their descriptions identify them.
     public func shares<Item: Sendable & CustomStringConvertible>(of items: [Item]) -> AsyncStream<[Item]> {
         let views = views
-        return AsyncStream { continuation in
+        return AsyncStream(bufferingPolicy: .bufferingNewest(1024)) { continuation in
             let task = Task {
                 for await view in views {
                     let workers = view.members.filter { $0.role != .witness }

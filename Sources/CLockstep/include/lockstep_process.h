@@ -29,6 +29,9 @@ bool lockstep_turn_is_over(uint32_t calls);
 // Makes the kernel end this process when the given parent is gone. -ESRCH: it is gone already.
 int lockstep_die_with_parent(pid_t parent);
 
+// Returns the free pages of the heap to the kernel.
+void lockstep_trim_heap(void);
+
 // Identifies this process's PID namespace, the only one in which its process and thread IDs are valid. 0: not known.
 uint64_t lockstep_process_namespace(void);
 

@@ -13,7 +13,7 @@ extension LockstepError {
     public var exitCode: Int32 {
         switch code {
         case .excluded, .notMember, .joinTimedOut, .rendezvousFailed, .outcomeUnknown, .notExecuted, .groupNotActive,
-            .noAnswer, .methodUnavailable, .countersExhausted, .sessionExpired, .tooManyClients:
+            .noAnswer, .methodUnavailable, .countersExhausted, .sessionExpired, .tooManyClients, .overloaded:
             75
         case .invalidConfiguration, .nameTaken, .incompatible, .schemaMismatch: 78
         case .unsupportedHost: 69

@@ -42,4 +42,6 @@ extension LockstepError {
     }
 
     static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to continue.")
+
+    static let isLeaving = LockstepError(.notMember, "This node is leaving its cluster. Call another member.")
 }

@@ -52,6 +52,12 @@ final class GroupRegistry: Sendable {
         _ group: GroupID, schema: ActorSchema, of type: Any.Type?, options: GroupOptions,
         placement: ReplicaPlacement
     ) throws(LockstepError) -> CallChannel {
+        if let name = options.allowedAtMemoryLimit.subtracting(schema.methods.map(\.baseName)).min() {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`allowedAtMemoryLimit` has \"\(name)\", which is no method of \(schema.type). Give names without argument labels."
+            )
+        }
         let ringSize = options.sends ? options.ringBytes ?? ringSize : 0
         let shard = try state.withLock { state throws(LockstepError) in
             if let departure = state.departure { throw departure }

@@ -62,6 +62,9 @@ final class MemberCalls: Sendable {
 
     // MARK: - Calling
 
+    /// The replies of the calls that are open.
+    var replies: [PendingReply] { state.withLock { $0.open.values.map(\.reply) } }
+
     /// A number for the next question.
     func nextQuestion() -> UInt64 { asked.wrappingAdd(1, ordering: .relaxed).newValue }
 
@@ -84,6 +87,7 @@ final class MemberCalls: Sendable {
             // A cancellation after this finds the call.
             if Task.isCancelled { throw CancellationError() }
             if let failure = state.failure { throw failure }
+            if let full = CallLimit.refusal(at: state.open.count, waitingFor: "single members") { throw full }
             guard state.members.contains(call.member.incarnation) else {
                 throw MemberCalls.notMember(call.member, call.bytes.group)
             }

@@ -5,6 +5,7 @@ import Logging
 /// One thread serves all clients and waits for none: tasks run their requests.
 final class ClientServer: Sendable {
     private let orders: OrderQueue<ClientServerLoop.Order>
+    private let drained = PendingReply()
     private let thread: BlockingThread
     private let watching: Task<Void, Never>
 
@@ -32,6 +33,12 @@ final class ClientServer: Sendable {
         }
     }
 
+    /// Refuses new requests, and returns a reply that is answered when all others are.
+    func drain() -> PendingReply {
+        orders.give(.drain(drained))
+        return drained
+    }
+
     /// Ends every connection, and returns when the address is free.
     ///
     /// - Parameter isOrderly: False if a request of a client may be the cause. Clients send no query again then.
@@ -39,6 +46,7 @@ final class ClientServer: Sendable {
         watching.cancel()
         orders.give(.stop(isOrderly: isOrderly))
         thread.finish()
+        drained.succeed(())
     }
 }
 

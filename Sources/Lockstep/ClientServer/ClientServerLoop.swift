@@ -8,6 +8,8 @@ final class ClientServerLoop: SocketLoop {
         /// There may be news for a client that watches a group by a session.
         case news(SessionKey, for: UInt64, PendingReply)
         case view
+        /// Refuses new requests, and answers the reply when all others are answered.
+        case drain(PendingReply)
         case stop(isOrderly: Bool)
     }
 
@@ -17,6 +19,8 @@ final class ClientServerLoop: SocketLoop {
     private let handler: ClientRequestHandler
     private let cluster: String
     private let key: SecretKey
+    /// Nil until the node begins to leave.
+    private var drained: PendingReply?
 
     init(
         _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [any ControlListener],
@@ -37,6 +41,10 @@ final class ClientServerLoop: SocketLoop {
         guard sockets.remove(guest) else { return }
         guest.close()
         for (_, way) in guest.ways.sorted(by: { $0.key.name < $1.key.name }) { way.finish() }
+    }
+
+    func finishTurn() {
+        if let drained, sockets.links.allSatisfy({ $0.unanswered == 0 }) { drained.succeed(()) }
     }
 
     // MARK: - Requests
@@ -71,6 +79,7 @@ final class ClientServerLoop: SocketLoop {
     }
 
     private func begin(_ request: ClientRequest, as number: UInt64, of guest: ClientGuest) {
+        guard drained == nil else { return send(.refusal(number, because: LockstepError.isLeaving), on: guest) }
         guard guest.unanswered < ClientLimit.requestsMax else {
             let error = LockstepError(
                 .notExecuted,
@@ -143,6 +152,7 @@ final class ClientServerLoop: SocketLoop {
         case .view:
             let members = members()
             for guest in sockets.links where guest.isKnown { tell(members, to: guest) }
+        case .drain(let reply): drained = reply
         case .stop(let isOrderly):
             for guest in sockets.links where isOrderly {
                 _ = guest.send(.reject(.refused, sentence: "The node \"\(handler.node)\" leaves."))

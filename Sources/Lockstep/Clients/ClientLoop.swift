@@ -79,6 +79,7 @@ final class ClientLoop: SocketLoop {
     func follow(_ order: ClientOrders.Order) {
         switch order {
         case .submit(let call):
+            if let full = CallLimit.refusal(at: waiting.count, waitingFor: "a member") { return fail(call, full) }
             if closing == nil { add(call) } else { call.reply.fail(ClientOrders.closed) }
         case .abandon(let session): end(session, Self.outOfReach(session.group))
         case .close(let reply):
@@ -546,7 +547,7 @@ extension LockstepError {
     fileprivate var mayGoWellElsewhere: Bool {
         let codes: [Code] = [
             .groupNotHosted, .notReplica, .notSender, .notMember, .excluded, .outcomeUnknown, .notExecuted, .noAnswer,
-            .groupNotActive,
+            .groupNotActive, .overloaded,
         ]
         return codes.contains(code)
     }

@@ -38,6 +38,10 @@ public struct GroupOptions: Sendable, Hashable {
     /// come back. It keeps fewer if they exceed 16 MiB.
     public var changesKept = 1024
 
+    /// The updates that this node accepts even at ``NodeConfiguration/memoryLimitBytes``, because they free memory. The names
+    /// have no argument labels: `["remove", "clear"]`.
+    public var allowedAtMemoryLimit: Set<String> = []
+
     /// Whether the group's state outlives its processes; the same at all members.
     public var durability: Durability
     /// The snapshots that this node takes of a durable group, and the history that it keeps.

@@ -59,6 +59,14 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var dataDirectory: String?
     /// A node whose disk has not finished a write for so long, while those of other replicas have, leaves its cluster.
     public var diskTimeout: Duration = .seconds(5)
+    /// The time in which ``Node/run()`` hands over and leaves, as ``Node/leave(within:)`` does. Keep it below the time after
+    /// which the supervisor kills the process.
+    public var leaveTimeout: Duration = .seconds(25)
+    /// The resident memory of the process at which this node refuses new updates with ``LockstepError/Code/overloaded``, until
+    /// it is below 95 % of that. Nil means 80 % of the control group's limit, if there is one; `Int.max` means no limit.
+    ///
+    /// The updates of other members still run, so give all members the same limit. See ``GroupOptions/allowedAtMemoryLimit``.
+    public var memoryLimitBytes: Int?
 
     /// The behavior of a node that was excluded: the others did not hear it, since it was stopped or cut off.
     public enum Rejoin: Sendable, Hashable {
@@ -101,6 +109,10 @@ public struct NodeConfiguration: Sendable, Hashable {
         try Self.require(
             diskTimeout >= .milliseconds(20), "`diskTimeout` is \(diskTimeout); it must be 20 milliseconds or more.")
         try Self.require(dataDirectory != "", "`dataDirectory` is empty; it must be a path, or nil.")
+        try Self.require(leaveTimeout > .zero, "`leaveTimeout` is \(leaveTimeout); it must be positive.")
+        if let bytes = memoryLimitBytes {
+            try Self.require(bytes > 0, "`memoryLimitBytes` is \(bytes); it must be positive, or nil.")
+        }
         try pollers.check()
         try traits.labels.check()
         for (label, _) in labels.sorted { try check(name: label, of: "label") }

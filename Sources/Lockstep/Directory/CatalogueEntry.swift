@@ -368,6 +368,19 @@ struct CatalogueEntry: Codable, Sendable {
         return (number, request(in: view))
     }
 
+    /// Returns the harm that a member's departure would do, with the remedy, as readable text; nil if it does none.
+    func harm(without member: View.Member, in view: View, handsOver: Bool) -> String? {
+        guard stage == .active, isReplica(member) else { return nil }
+        var rest = self
+        rest.hosts = hosts.filter { $0.key != member.incarnation && !$0.value.isLeaving && !$0.value.hasRefused }
+        let count = plan.isCustom ? rest.hosts.count : rest.assigned(in: view).count
+        if !rest.canBegin(with: rest.replicas), count == 0 || !handsOver {
+            return "would lose its only replica. \(count == 0 ? "Start another node first" : "Use `lockstep drain`")"
+        }
+        guard count < plan.least else { return nil }
+        return "would be suspended, with \(count) of at least \(plan.least) replicas. Start another node first"
+    }
+
     /// True if a member may leave: others have its replica's state, or none is left that could take it. A member that
     /// does not host the group yet may be about to. If the state has to be given to others, the member must be known to
     /// be leaving: of two that leave at once, each would rely on the other.

@@ -143,6 +143,13 @@ struct CatalogueState: Codable, Sendable {
     /// True if this node may leave the cluster without a loss that others could prevent.
     func mayLeave(_ view: View) -> Bool { groups.values.allSatisfy { $0.mayLeave(view.me.incarnation, in: view) } }
 
+    /// Returns the harm that a member's departure would do to each group, with the remedy, as readable text.
+    func harms(without member: View.Member, in view: View, handsOver: Bool) -> [String] {
+        groups.compactMap { name, entry in
+            entry.harm(without: member, in: view, handsOver: handsOver).map { "\"\(name)\" \($0)" }
+        }.sorted()
+    }
+
     /// True if all members know that this node is about to leave.
     func isLeaving(_ view: View) -> Bool { groups.values.contains { $0.isLeaving(view.me.incarnation) } }
 

@@ -1,9 +1,10 @@
-/// The methods of a group that not every replica can run.
+/// The methods of a group that not every replica can run, or that this node refuses.
 struct UnavailableMethods: Sendable {
     /// The name of each method that some members lack, with those members.
     private var missing: [UInt32: (name: String, members: [String])] = [:]
     /// The methods of which a replica has refused a timer, with the refusal.
     var refusedTimers: [UInt32: LockstepError] = [:]
+    var admission = Admission()
 
     /// Compares the schemas of all members.
     init(_ schemas: [(member: String, schema: ActorSchema)] = []) {
@@ -16,12 +17,16 @@ struct UnavailableMethods: Sendable {
         }
     }
 
-    var isEmpty: Bool { missing.isEmpty && refusedTimers.isEmpty }
+    /// Takes the missing methods of another view, and keeps the refusals.
+    mutating func enter(_ next: UnavailableMethods) { missing = next.missing }
+
+    var isEmpty: Bool { missing.isEmpty && refusedTimers.isEmpty && admission.isOpen }
 
     /// Throws if a message calls one of these methods.
     func check(_ message: UnsafeRawBufferPointer) throws(LockstepError) {
         guard let header = CallHeader(message), header.kind != .answer else { return }
         if header.kind == .timer, let refusal = refusedTimers[header.method] { throw refusal }
+        try admission.check(header)
         try check(header.method)
     }
 

@@ -73,7 +73,7 @@ extension LockstepError {
     fileprivate var mayGoWellLater: Bool {
         let passing: [Code] = [
             .groupNotHosted, .groupNotActive, .groupSuspended, .storageFailed, .notExecuted, .methodUnavailable,
-            .outcomeUnknown, .notMember,
+            .outcomeUnknown, .notMember, .overloaded,
         ]
         return passing.contains(code)
     }

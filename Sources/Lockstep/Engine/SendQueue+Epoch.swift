@@ -12,9 +12,7 @@ extension SendQueue {
         state.withLock { state in
             guard state.failure == nil else { return }
             if !range.isEmpty { state.open(Ring(range: range, in: view)) }
-            let refused = state.unavailableMethods.refusedTimers
-            state.unavailableMethods = part.unavailableMethods
-            state.unavailableMethods.refusedTimers = refused
+            state.unavailableMethods.enter(part.unavailableMethods)
         }
         if !range.isEmpty { mark() }
     }

@@ -295,6 +295,8 @@ final class SendQueue: Sendable {
     func ask(_ query: OutgoingQuery) {
         let failure: LockstepError? = state.withLock { state in
             if let reason = state.failure ?? state.refusal { return reason }
+            let count = state.queries.count + state.unordered.count
+            if let full = CallLimit.refusal(at: count, waitingFor: "the replica of \"\(group)\"") { return full }
             if query.way != .ordered { state.unordered.append(query) } else if sends { state.queries.append(query) }
             state.note(deadline: query.deadline)
             return nil
@@ -373,6 +375,13 @@ final class SendQueue: Sendable {
             let reply = PendingReply(onCancel: .waitsOn)
             let waiter = Waiter(byteCount: byteCount, count: count, reply: reply, deadline: deadline, number: number)
             let refusal: (any Error)? = state.withLock { state in
+                // The runtime's own messages have no deadline, and must not be dropped.
+                if deadline != .max,
+                    let full = CallLimit.refusal(
+                        at: state.waiting.count, waitingFor: "room in the ring of \"\(group)\"")
+                {
+                    return full
+                }
                 // A cancellation after this finds the waiter.
                 let refusal = Task.isCancelled ? CancellationError() : reasonToRefuse(state) as (any Error)?
                 if refusal == nil {

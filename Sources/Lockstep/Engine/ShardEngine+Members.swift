@@ -9,9 +9,14 @@ extension ShardEngine {
         if let reason = queue.refusal, hasFailed || call.view <= present { return call.refuse(reason.message) }
         guard let active, backlog == nil, !active.value.isSuspended, !isHeld, active.value.view.number >= call.view
         else {
-            return early.append(call)
+            return keepEarly(call)
         }
         run(call)
+    }
+
+    private mutating func keepEarly(_ call: MemberCall) {
+        let full = CallLimit.refusal(at: early.count, waitingFor: "the replica of \"\(group)\"")
+        if let full { call.refuse(full.message) } else { early.append(call) }
     }
 
     /// Runs the calls that have waited for the present view.

@@ -40,7 +40,10 @@ final class StateWaiters: Sendable {
 
     /// Adds one that has looked at the present state, on the replica's thread.
     func add(_ waiter: StateWaiter) {
-        let failure = state.withLock { state in
+        let failure = state.withLock { state -> LockstepError? in
+            if let full = CallLimit.refusal(at: state.waiters.count, waitingFor: "a state of the replica") {
+                return full
+            }
             if state.failure == nil, !waiter.reply.isAnswered {
                 state.waiters.append(waiter)
                 hasAny.store(true, ordering: .relaxed)

@@ -35,7 +35,7 @@ extension Membership {
     func leave(isAbrupt: Bool = false) async {
         if isAbrupt { end(.left) }
         if ending == nil, leaveAlarm == nil {
-            machine.noteLeaving(true)
+            machine.noteLeaving(!isNeeded || reasonToLeave != nil)
             leaveAlarm = Task {
                 try await sleep(for: patience)
                 try await exchange.waitWhileGiving(limit: configuration.callTimeout) { !isNeeded }
@@ -48,6 +48,23 @@ extension Membership {
         inbox.close()
         rendezvous.leave()
         logger.info("left")
+    }
+
+    /// True if this node hears a majority of its view.
+    var hasMajority: Bool { machine.hasMajority }
+
+    /// Tells another member to leave at once. A member that is silent is left out without being told.
+    func remove(_ member: View.Member) throws {
+        if let ending { throw ending }
+        guard hasMajority else {
+            throw LockstepError(
+                .notExecuted,
+                """
+                "\(member.name)" cannot be removed: no majority of view \(machine.view.number) is heard. If the silent members \
+                have ended for good, use `lockstep members forget`.
+                """)
+        }
+        rendezvous.mesh.send(.leave, to: member.incarnation)
     }
 
     /// Waits until this node is out of the cluster, and returns the reason.

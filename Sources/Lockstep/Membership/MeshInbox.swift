@@ -18,6 +18,7 @@ final class MeshInbox: Sendable {
         /// Whether members let this node follow their views.
         var answers: [UInt64: Bool] = [:]
         var member: Membership?
+        var onRemoval: (@Sendable () -> Void)?
     }
 
     /// Called on the mesh's thread.
@@ -67,6 +68,9 @@ final class MeshInbox: Sendable {
             member?.tell { $0.admit(record) }
         case .following(let isAdmitted):
             state.withLock { $0.answers[node] = isAdmitted }
+        case .leave:
+            guard member?.view.members.contains(where: { $0.incarnation == node }) == true else { return }
+            state.withLock { $0.onRemoval }?()
         case .giveState, .state, .chunk, .tookChunks, .noState:
             member?.exchange.take(message, from: node, descriptor)
         }
@@ -76,6 +80,9 @@ final class MeshInbox: Sendable {
 
     /// Passes all further events on to a membership.
     func serve(_ member: Membership) { state.withLock { $0.member = member } }
+
+    /// Calls `body` when another member tells this node to leave.
+    func onRemoval(_ body: @escaping @Sendable () -> Void) { state.withLock { $0.onRemoval = body } }
 
     /// Hears no more, and holds nothing.
     func close() {

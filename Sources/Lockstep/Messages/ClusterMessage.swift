@@ -20,6 +20,8 @@ enum ClusterMessage: Codable, Sendable {
     case tookChunks(request: UInt64, count: UInt64)
     /// Not now; or not from this node at all, for a reason.
     case noState(request: UInt64, reason: String?)
+    /// An operator removes the receiver from the cluster.
+    case leave
 
     /// The mesh's number for these messages.
     static let kind: UInt16 = 1

@@ -78,6 +78,9 @@ final class Questions: Sendable {
         for number in state.withLock({ Array($0.open.keys) }) { finish(number, because: error) }
     }
 
+    /// The replies of the questions that are open.
+    var replies: [PendingReply] { state.withLock { $0.open.values.map(\.reply) } }
+
     private func change(_ number: UInt64, _ body: (inout Question) -> Void) {
         state.withLock { state in
             guard var question = state.open[number] else { return }

@@ -12,6 +12,8 @@ final class Incarnation: Sendable {
     let logger: Logger
     private let cluster: String
     private let watchdogs = Mutex<[Watchdog]>([])
+    /// Nil if the node has no memory limit.
+    let memoryWatch: MemoryWatch?
     private let clientServer = Mutex<ClientServer?>(nil)
     /// Why the node has left without the poller.
     private let abandonment = Mutex<LockstepError?>(nil)
@@ -23,6 +25,7 @@ final class Incarnation: Sendable {
         self.registry = registry
         self.cluster = cluster
         self.logger = logger
+        memoryWatch = MemoryWatch(limitBytes: membership.configuration.memoryLimitBytes, registry)
     }
 
     /// Joins the cluster, with everything new.
@@ -84,6 +87,7 @@ final class Incarnation: Sendable {
     }
 
     private func watch(stallTimeout: Duration) throws(LockstepError) {
+        try memoryWatch?.start()
         for poller in registry.pollers.all {
             let watchdog = try Watchdog(poller.progress, limit: stallTimeout) { [self] step, duration in
                 judge(step, of: poller, after: duration, limit: stallTimeout)
@@ -106,7 +110,10 @@ final class Incarnation: Sendable {
 
     private func stopServing(isOrderly: Bool = true) { clientServer.withLock { $0 }?.stop(isOrderly: isOrderly) }
 
-    private func stopWatching() { watchdogs.withLock(\.self).forEach { $0.stop() } }
+    private func stopWatching() {
+        watchdogs.withLock(\.self).forEach { $0.stop() }
+        memoryWatch?.stop()
+    }
 
     func status() async throws -> NodeStatus {
         try await registry.status(
@@ -128,6 +135,23 @@ final class Incarnation: Sendable {
             let ending = await membership.waitForEnd()
             return abandonment.withLock(\.self) ?? (ending.code == .notMember ? nil : ending)
         }
+    }
+
+    /// Refuses new updates, and waits until the calls in flight are answered, including those of clients.
+    func finishCalls(within timeout: Duration) async {
+        let deadline = timeout.deadline
+        func wait(until isDone: () -> Bool) async {
+            while !isDone(), !membership.ended.isAnswered, now() < deadline { try? await sleep(for: .milliseconds(1)) }
+        }
+        let (channels, clients) = (registry.hosted, clientServer.withLock { $0 }?.drain())
+        for channel in channels where channel.actorType != nil {
+            channel.queue.changeAdmission { $0.isLeaving = true }
+            await wait { !channel.queue.isBeingWritten }
+        }
+        for call in channels.flatMap(\.queue.callsInFlight) + registry.calls.replies.map(InFlight.reply) {
+            await wait { call.isAnswered }
+        }
+        await wait { clients?.isAnswered ?? true }
     }
 
     /// Leaves, unless it is out already, and waits until the poller has ended every shard. Nothing happens the second
@@ -178,7 +202,6 @@ final class Incarnation: Sendable {
     private static let isBusy = LockstepError(
         .notExecuted, "This node was busy with another update until the deadline. `lockstep status` names it.")
 
-    /// Leaves without the poller, which may never come back.
     private func abandon(_ stuck: PollerProgress.Snapshot, after duration: Duration) {
         let work = registry.name(of: stuck)
         logger.critical("this node leaves: its thread is stuck", metadata: ["in": "\(work)", "for": "\(duration)"])
@@ -189,6 +212,11 @@ final class Incarnation: Sendable {
             or run the group on a dedicated thread, and restart the node.
             """
         )
+        abandon(because: error)
+    }
+
+    /// Leaves without the poller, which may never come back.
+    func abandon(because error: LockstepError) {
         abandonment.withLock { $0 = error }
         // Before calls fail: a client must not repeat the query that blocks this node at another member.
         stopServing(isOrderly: false)

@@ -21,7 +21,6 @@ public final class Node: Sendable {
     /// The configuration that the node joined with.
     public var configuration: NodeConfiguration { lifecycle.configuration }
     let lifecycle: NodeLifecycle
-    private let nodeLocals = NodeLocals()
 
     private init(_ lifecycle: NodeLifecycle) {
         self.lifecycle = lifecycle
@@ -189,7 +188,7 @@ public final class Node: Sendable {
     public func nodeLocal<Value: Sendable>(
         _ make: @escaping @Sendable (Node) async throws -> Value
     ) async throws -> Value {
-        try await nodeLocals.value { [self] in try await make(self) }
+        try await lifecycle.nodeLocals.value { [self] in try await make(self) }
     }
 
     /// Zeroed memory of this node's region, at the same offset on all nodes that take the same in the same order.
@@ -203,24 +202,28 @@ public final class Node: Sendable {
         return try await registry.on(registry.pollers.first) { loop in loop.withFabric(body) }
     }
 
-    /// Leaves the cluster: calls that wait fail, and the other members are told. Nothing happens the second time.
-    public func leave() async {
-        // A task of its own: if the caller is cancelled, the node still hands over its state and ends its threads.
-        await Task {
-            await nodeLocals.prepareToLeave()
-            await lifecycle.leave()
-        }.value
-        nodeLocals.removeAll()
-    }
+    /// Hands over this node's state, answers the calls in flight, and leaves the cluster. Nothing happens the second time.
+    ///
+    /// The hand-over lasts as long as a transfer makes progress. After it, new updates throw ``LockstepError/Code/notMember``,
+    /// and the calls in flight have a fifth of ``NodeConfiguration/leaveTimeout`` to be answered.
+    public func leave() async { await lifecycle.leave() }
 
-    /// Stays until the task is cancelled, the node leaves or its service group shuts down, and leaves.
+    /// Leaves as ``leave()`` does, but returns after `timeout` at the latest.
+    ///
+    /// At that deadline the node stops as if it had crashed: the outcome of its calls is unknown, state that exists only in its
+    /// memory is lost, and ``run()`` throws.
+    public func leave(within timeout: Duration) async { await lifecycle.leave(within: timeout) }
+
+    /// Stays until the task is cancelled, the node leaves or its service group shuts down, and leaves within
+    /// ``NodeConfiguration/leaveTimeout``.
     ///
     /// The node leaves on `SIGTERM` too, unless other code in the process handles that signal. So a program that ends
     /// with this has the exit code 0 then, also as the first process of a container, which the signal would not end. A
     /// second signal ends the process at once.
     ///
     /// - Throws: ``LockstepError`` if the node is out though it was not asked to leave: ``LockstepError/Code/excluded``
-    ///   if the others went on without it, or ``LockstepError/Code/notMember`` if its own thread was stuck.
+    ///   if the others went on without it, or ``LockstepError/Code/notMember`` if its own thread was stuck or
+    ///   the time to leave ran out.
     public func run() async throws {
         let termination = Termination.ofThisProcess()
         let stay = { @Sendable [membership] in
@@ -232,7 +235,7 @@ public final class Node: Sendable {
             }
         }
         if let shutdown = LinkedModules.shutdown { await shutdown.cancelWhenShuttingDown(stay) } else { await stay() }
-        await leave()
+        await leave(within: configuration.leaveTimeout)
         if let failure = await lifecycle.incarnation.failure { throw failure }
     }
 }

@@ -9,8 +9,11 @@ import Synchronization
 final class NodeLifecycle: Sendable {
     /// Between two tries to come back.
     private static let pause = Duration.seconds(1)
+    /// The time in which a removed node leaves. It is short, because a node that hangs delays the others for as long.
+    private static let removalTimeout = Duration.seconds(2)
 
     let configuration: NodeConfiguration
+    let nodeLocals = NodeLocals()
     private let logger: Logger
     private let state: Mutex<State>
     private let hostServer = Mutex<HostServer?>(nil)
@@ -36,6 +39,7 @@ final class NodeLifecycle: Sendable {
         self.logger = logger
         state = Mutex(State(incarnation: incarnation))
         serveHost()
+        acceptRemoval(of: incarnation)
         guard configuration.rejoin == .automatically else { return }
         let keeper = Task { await keep() }
         state.withLock { $0.keeper = keeper }
@@ -52,19 +56,40 @@ final class NodeLifecycle: Sendable {
             guard let bytes = try? WireWriter.bytes(of: await incarnation.status()) else { return }
             await StatusMessage.send(bytes, to: socket)
         }
-        let orders = HostServer.Service(at: address.orders) { [self] socket in
-            await NodeOrder.serve(socket) { order in
-                switch order {
-                case .forget(let names): try await incarnation.membership.forget(names)
-                case .acceptLoss(let group): try await incarnation.acceptLoss(in: group)
-                }
-            }
-        }
+        let orders = HostServer.Service(at: address.orders) { [self] in await serveOrder(on: $0) }
         do {
             let server = try HostServer([status, orders])
             hostServer.withLock { $0 = server }
         } catch {
             logger.warning("`lockstep status` cannot ask this node", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    private func serveOrder(on socket: LocalSocket) async {
+        var isDrained = false
+        await NodeOrder.serve(socket) { order in
+            let view = incarnation.membership.view
+            switch order {
+            case .forget(let names): try await incarnation.membership.forget(names)
+            case .acceptLoss(let group): try await incarnation.acceptLoss(in: group)
+            case .drain(let isForced):
+                if !isForced { try await incarnation.checkDeparture(of: view.me, handsOver: true) }
+                isDrained = true
+            case .remove(let name, let isForced): try await incarnation.remove(name, isForced: isForced)
+            case .listMembers: break
+            }
+            return view
+        }
+        guard isDrained else { return }
+        // After the answer, because the process may end as soon as the node has left.
+        logger.notice("an operator drains this node")
+        Task { await leave() }
+    }
+
+    private func acceptRemoval(of incarnation: Incarnation) {
+        incarnation.membership.inbox.onRemoval { [self] in
+            logger.warning("an operator removes this node")
+            Task { await leave(within: Self.removalTimeout) }
         }
     }
 
@@ -83,13 +108,38 @@ final class NodeLifecycle: Sendable {
     }
 
     /// Leaves, and does not come back. Nothing happens the second time.
-    func leave() async {
+    func leave(within timeout: Duration? = nil) async {
+        // A task of its own: if the caller is cancelled, the node still hands over its state and ends its threads.
+        await Task {
+            let callTime = (timeout ?? configuration.leaveTimeout) / 5
+            guard let timeout else { return await leaveInOrder(callTime: callTime) }
+            let done: Void? = try? await within(timeout) { await self.leaveInOrder(callTime: callTime) }
+            if done == nil { await abandon(after: timeout) }
+        }.value
+    }
+
+    private func abandon(after timeout: Duration) async {
+        let error = LockstepError(
+            .notMember,
+            """
+            This node has stopped, because it could not hand over and leave within \(timeout). Raise `leaveTimeout`, or use \
+            `lockstep drain`, which waits for a transfer.
+            """)
+        logger.critical("this node stops: the time to leave has run out", metadata: ["after": "\(timeout)"])
+        incarnation.abandon(because: error)
+        await incarnation.membership.leave(isAbrupt: true)
+    }
+
+    private func leaveInOrder(callTime: Duration) async {
+        await nodeLocals.prepareToLeave()
+        defer { nodeLocals.removeAll() }
         let keeper = state.withLock { state in
             state.isLeaving = true
             return state.keeper
         }
         keeper?.cancel()
         await incarnation.membership.handOver()
+        await incarnation.finishCalls(within: callTime)
         await incarnation.leave()
         await keeper?.value
         incarnation.membership.feed.end()
@@ -138,6 +188,7 @@ final class NodeLifecycle: Sendable {
             return state
         }
         guard let before else { return false }
+        acceptRemoval(of: next)
         before.incarnation.registry.supersede(by: next.registry)
         for group in before.hosted {
             do {

@@ -49,7 +49,7 @@ extension GroupRegistry {
 }
 
 /// Returns the result of `body`, or nil if it takes longer than `time`; `body` then keeps running.
-private func within<Value: Sendable>(
+func within<Value: Sendable>(
     _ time: Duration, _ body: @escaping @Sendable () async throws -> Value
 ) async throws -> Value? {
     let reply = PendingReply(onCancel: .ends)

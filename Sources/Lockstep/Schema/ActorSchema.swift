@@ -93,3 +93,8 @@ public struct ActorSchema: Sendable, Hashable, Codable {
         number(of: "\(name)(\(types.joined(separator: ",")))")
     }
 }
+
+extension ActorSchema.Method {
+    /// The method's name without its argument labels.
+    var baseName: String { String(name.prefix { $0 != "(" }) }
+}

@@ -7,6 +7,12 @@ package enum NodeOrder: Codable, Sendable {
     case forget([String])
     /// Let a durable group go on without the holders that it waits for.
     case acceptLoss(group: String)
+    /// Hand over and leave. Without force, the node refuses if that would harm a group.
+    case drain(isForced: Bool)
+    /// Tell another member to leave at once, on the same condition.
+    case remove(String, isForced: Bool)
+    /// Only answer.
+    case listMembers
 
     /// The time that both ends have for an order and its answer.
     static let patience = Duration.seconds(5)
@@ -16,22 +22,24 @@ package enum NodeOrder: Codable, Sendable {
     private struct Answer: Codable {
         /// Nil if the order was carried out.
         let refusal: String?
+        let members: [String: UInt64]?
     }
 
     // MARK: - At the node
 
     /// Receives an order, carries it out, and answers. Anything else than an order ends the connection.
-    static func serve(_ socket: LocalSocket, _ body: (NodeOrder) async throws -> Void) async {
+    static func serve(_ socket: LocalSocket, _ body: (NodeOrder) async throws -> View) async {
         guard let bytes = await receive(from: socket), let order: NodeOrder = try? WireReader.value(in: bytes) else {
             return
         }
         var refusal: String?
+        var members: [String: UInt64]?
         do {
-            try await body(order)
+            members = try await body(order).members.reduce(into: [String: UInt64]()) { $0[$1.name] = $1.incarnation }
         } catch {
             refusal = (error as? LockstepError)?.message ?? "\(error)"
         }
-        if let bytes = try? WireWriter.bytes(of: Answer(refusal: refusal)) {
+        if let bytes = try? WireWriter.bytes(of: Answer(refusal: refusal, members: members)) {
             await StatusMessage.send(bytes, to: socket)
         }
     }
@@ -51,9 +59,11 @@ package enum NodeOrder: Codable, Sendable {
 
     /// Tells a node of this host and user; it blocks until the node has answered.
     ///
+    /// - Returns: The incarnation of each member by its name, in the view in which the order arrived.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/noAnswer``, or the reason of the node with
     ///   ``LockstepError/Code/invalidConfiguration``.
-    package func give(to node: StatusAddress) throws(LockstepError) {
+    @discardableResult
+    package func give(to node: StatusAddress) throws(LockstepError) -> [String: UInt64] {
         let answer: Answer
         do {
             answer = try WireReader.value(in: StatusMessage.ask(try WireWriter.bytes(of: self), at: node.orders))
@@ -61,5 +71,6 @@ package enum NodeOrder: Codable, Sendable {
             throw StatusMessage.noAnswer(of: node, error)
         }
         if let refusal = answer.refusal { throw LockstepError(.invalidConfiguration, refusal) }
+        return answer.members ?? [:]
     }
 }

@@ -39,13 +39,13 @@ enum ProcessorQuota {
     }
 
     /// `/a/b`, `/a` and the root, which inside a container is the container's own group.
-    private static func groupsOutwards(from path: Substring) -> [String] {
+    static func groupsOutwards(from path: Substring) -> [String] {
         let names = path.split(separator: "/")
         return (0...names.count).reversed().map { count in names.prefix(count).map { "/\($0)" }.joined() }
     }
 
     /// The beginning of a small file of the kernel's.
-    private static func text(of path: String) -> String? {
+    static func text(of path: String) -> String? {
         let sizeMax = 16 * 1024
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return nil }

@@ -2,6 +2,9 @@ import Synchronization
 
 /// Hands the views of a node to every watcher, from the current one on.
 final class ViewFeed: Sendable {
+    /// A watcher that is further behind misses the oldest views.
+    private static let unreadMax = 1024
+
     private let state: Mutex<State>
 
     private struct State {
@@ -17,7 +20,8 @@ final class ViewFeed: Sendable {
 
     /// A stream of its own that begins with the current view and ends when the node has left.
     func stream() -> AsyncStream<View> {
-        let (stream, continuation) = AsyncStream.makeStream(of: View.self)
+        let (stream, continuation) = AsyncStream.makeStream(
+            of: View.self, bufferingPolicy: .bufferingNewest(Self.unreadMax))
         let (number, hasEnded) = state.withLock { state in
             continuation.yield(state.current)
             state.watchersEver += 1

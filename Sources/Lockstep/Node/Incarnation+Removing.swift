@@ -1,0 +1,30 @@
+extension Incarnation {
+    /// Tells another member to leave at once, for `lockstep remove`.
+    func remove(_ name: String, isForced: Bool) async throws {
+        let view = membership.view
+        guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "No other member of view \(view.number) is called \"\(name)\": `lockstep members` lists them.")
+        }
+        if !isForced, await membership.hasMajority { try await checkDeparture(of: member, handsOver: false) }
+        try await membership.remove(member)
+    }
+
+    /// Throws if a group would lose its state or be suspended without a member.
+    func checkDeparture(of member: View.Member, handsOver: Bool) async throws {
+        let harms = try await within(NodeOrder.patience / 2) { [registry] () -> [String] in
+            try await registry.on(registry.pollers.first) { loop in
+                loop.catalogue.state.harms(without: member, in: loop.view, handsOver: handsOver)
+            }
+        }
+        guard let harms else {
+            throw LockstepError(
+                .noAnswer,
+                "\"\(membership.view.me.name)\" is too busy to check the groups. Try again, or add --force.")
+        }
+        guard let first = harms.first else { return }
+        let more = harms.count > 1 ? " (\(harms.count) groups need it)" : ""
+        throw LockstepError(.notExecuted, "\"\(member.name)\" stays\(more): \(first), or add --force.")
+    }
+}

@@ -1,0 +1,75 @@
+import CLockstep
+import LockstepFabric
+import Logging
+import Synchronization
+
+/// Samples the memory of the process, and lets a node's groups refuse new updates at the limit.
+final class MemoryWatch: Sendable {
+    private static let period = Duration.milliseconds(100)
+    private static let samplesPerTrim = 20
+
+    let limitBytes: Int
+    private let registry: GroupRegistry
+    private let isFull = Atomic<Bool>(false)
+    private let isStopped = Atomic<Bool>(false)
+    private let sleeper = Sleeper()
+
+    /// Returns nil if neither ``NodeConfiguration/memoryLimitBytes`` nor a control group sets a limit.
+    init?(limitBytes: Int?, _ registry: GroupRegistry) {
+        guard let limit = limitBytes ?? ResidentMemory.limitBytes().map({ $0 / 5 * 4 }), limit < .max else {
+            return nil
+        }
+        (self.limitBytes, self.registry) = (limit, registry)
+    }
+
+    /// True while the node refuses new updates.
+    var isAtLimit: Bool { isFull.load(ordering: .relaxed) }
+
+    /// Samples until ``stop()``, on a thread: the tasks that fill the memory may occupy all of Swift's pool.
+    func start() throws(LockstepError) {
+        do {
+            _ = try BlockingThread(name: "lockstep-memory") { self.run() }
+        } catch {
+            throw LockstepError(.unsupportedHost, error.description, cause: error)
+        }
+    }
+
+    func stop() {
+        isStopped.store(true, ordering: .sequentiallyConsistent)
+        sleeper.wake()
+    }
+
+    private func run() {
+        for sample in 0... {
+            let wakes = sleeper.wakes
+            if isStopped.load(ordering: .sequentiallyConsistent) { return }
+            // Freed memory stays resident until the allocator returns it to the kernel.
+            if isAtLimit, sample.isMultiple(of: Self.samplesPerTrim) { lockstep_trim_heap() }
+            if let bytes = ResidentMemory.usedBytes { note(usedBytes: bytes) }
+            sleeper.sleep(since: wakes, until: Self.period.deadline)
+        }
+    }
+
+    /// Applies a sample to all groups, including those that were hosted since the last one.
+    func note(usedBytes: Int) {
+        let wasAtLimit = isAtLimit
+        isFull.store(usedBytes >= (wasAtLimit ? limitBytes - limitBytes / 20 : limitBytes), ordering: .relaxed)
+        guard isAtLimit || wasAtLimit else { return }
+        if isAtLimit != wasAtLimit {
+            registry.logger.warning(
+                isAtLimit ? "this node refuses updates: it is at its memory limit" : "this node accepts updates again",
+                metadata: ["bytes": "\(usedBytes)", "limit": "\(limitBytes)"])
+        }
+        let refusal = LockstepError(
+            .overloaded,
+            """
+            The node "\(registry.view.me.name)" uses \(usedBytes) bytes of memory; its limit is \(limitBytes). Remove state with \
+            an update of `allowedAtMemoryLimit`, or restart the node with a higher `memoryLimitBytes`.
+            """)
+        for channel in registry.hosted {
+            let names = channel.options.allowedAtMemoryLimit
+            let allowed = Set(channel.schema.methods.filter { names.contains($0.baseName) }.map(\.number))
+            channel.queue.changeAdmission { $0.memory = isAtLimit ? (refusal, allowed) : nil }
+        }
+    }
+}

@@ -1,0 +1,26 @@
+/// The memory of this process, as the kernel counts and limits it.
+enum ResidentMemory {
+    /// The resident bytes without the pages of files, which the kernel can drop; nil if they cannot be read.
+    static var usedBytes: Int? {
+        ProcessorQuota.text(of: "/proc/self/status").map { status in
+            status.split(separator: "\n").filter { $0.hasPrefix("RssAnon:") || $0.hasPrefix("RssShmem:") }
+                .reduce(0) { $0 + 1024 * (Int(String($1.filter(\.isNumber))) ?? 0) }
+        }
+    }
+
+    /// Returns the lowest limit of the process's control group and of the groups around it; nil if none has a limit.
+    static func limitBytes(reading text: (String) -> String? = ProcessorQuota.text) -> Int? {
+        let files = (text("/proc/self/cgroup") ?? "").split(separator: "\n").flatMap(limitFiles)
+        let limits = files.compactMap(text).compactMap { Int($0.prefix(while: \.isNumber)) }
+        // Version 1 writes a number near 2⁶³ for no limit.
+        return limits.filter { $0 < 1 << 62 }.min()
+    }
+
+    private static func limitFiles(for membership: Substring) -> [String] {
+        let fields = membership.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+        guard fields.count == 3, fields[1].isEmpty || fields[1] == "memory" else { return [] }
+        return ProcessorQuota.groupsOutwards(from: fields[2]).map {
+            fields[1].isEmpty ? "/sys/fs/cgroup\($0)/memory.max" : "/sys/fs/cgroup/memory\($0)/memory.limit_in_bytes"
+        }
+    }
+}
