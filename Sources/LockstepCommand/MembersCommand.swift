@@ -3,11 +3,31 @@ import Glibc
 import Lockstep
 import LockstepFleet
 
-/// `lockstep members`: membership decisions that only an operator can make.
+/// `lockstep members`: the list of members, and decisions that only an operator can make.
 struct MembersCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "members", abstract: "Decide about members that no other member can reach.",
-        subcommands: [Forget.self])
+        commandName: "members", abstract: "List the members, or forget those that no other member can reach.",
+        subcommands: [List.self, Forget.self], defaultSubcommand: List.self)
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "List the members, as a node of this host knows them.")
+
+        @Option(help: "The cluster; needed if nodes of several clusters run on this host.")
+        var cluster: String?
+
+        func run() throws {
+            let results = try StatusAddress.all(inOne: cluster).map { node in Result { try NodeStatus(at: node) } }
+            let status = try results.compactMap { try? $0.get() }.max { $0.view < $1.view } ?? results[0].get()
+            let width = status.members.map(\.name.count).max() ?? 0
+            Terminal.writeLine("\(status.cluster), view \(status.view)")
+            for (rank, member) in status.members.enumerated() {
+                let link = rank == status.rank ? "asked" : member.link?.rawValue ?? "not connected"
+                Terminal.writeLine(
+                    "  \(member.name.rightPadded(to: width))  \(member.role), process \(member.processID), \(link)")
+            }
+        }
+    }
 
     struct Forget: ParsableCommand {
         static let configuration = CommandConfiguration(
@@ -31,12 +51,8 @@ struct MembersCommand: ParsableCommand {
         var yes = false
 
         func run() throws {
-            let nodes = try StatusAddress.all(in: cluster)
+            let nodes = try StatusAddress.all(inOne: cluster)
             let first = nodes[0]
-            guard nodes.allSatisfy({ $0.cluster == first.cluster }) else {
-                let names = Set(nodes.map(\.cluster)).sorted().joined(separator: ", ")
-                throw ValidationError("Nodes of several clusters run here (\(names)): say which with --cluster.")
-            }
             let others = nodes.filter { !names.contains($0.node) }
             guard !others.isEmpty else {
                 throw ValidationError(
@@ -64,5 +80,18 @@ struct MembersCommand: ParsableCommand {
                 """)
             return ["y", "yes"].contains(readLine()?.lowercased())
         }
+    }
+}
+
+extension StatusAddress {
+    /// The nodes of this host and user in the named cluster, or in the only one: at least one.
+    static func all(inOne cluster: String?) throws -> [StatusAddress] {
+        let nodes = try all(in: cluster)
+        let names = Set(nodes.map(\.cluster)).sorted()
+        guard names.count == 1 else {
+            throw ValidationError(
+                "Nodes of several clusters run here (\(names.joined(separator: ", "))): say which with --cluster.")
+        }
+        return nodes
     }
 }

@@ -23,6 +23,20 @@ struct MembersProcessTests {
         try await CommandRun(["members", "forget", "b", "--cluster", cluster] + words)
     }
 
+    @Test("`members` lists a member until it is drained or removed", arguments: ["drain", "remove"])
+    func takesAMemberOut(command: String) async throws {
+        async let first = join("a")
+        async let second = join("b")
+        let (a, b) = try await (first, second)
+        #expect(try await CommandRun(["members", "--cluster", cluster]).text.contains("  b  member"))
+        #expect(try await CommandRun([command, "x", "--cluster", cluster]).status == .code(1))
+        let run = try await CommandRun([command, "b", "--cluster", cluster])
+        #expect(run.status == .code(0) && run.text == "b has left \(cluster).", "\(run.text)")
+        #expect(try await !CommandRun(["members", "--cluster", cluster]).text.contains("  b  member"))
+        await b.leave()
+        await a.leave()
+    }
+
     @Test("`members forget` requires --yes and removes only a silent member")
     func forgetsAMemberThatHasEnded() async throws {
         async let first = join("a")
