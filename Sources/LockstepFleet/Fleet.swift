@@ -16,7 +16,7 @@ package final class Fleet {
     package private(set) var unexpectedEnds: UInt64 = 0
     private var startedEver = 0
     private let setup: Setup
-    private let cluster = "fleet-\(getpid())-\(String(UInt16.random(in: 4096...UInt16.max), radix: 16))"
+    package let cluster = "fleet-\(getpid())-\(String(UInt16.random(in: 4096...UInt16.max), radix: 16))"
     /// Where members listen if they are over TCP. The whole network 127.0.0.0/8 is this host, so other programs are elsewhere.
     private let host = "127.\((1...3).map { _ in "\(UInt8.random(in: 1...254))" }.joined(separator: "."))"
     private static let firstPort = 7400
@@ -47,6 +47,8 @@ package final class Fleet {
         package var usesCanary = false
         /// The folder with a data directory for each member, under its name; nil if the ledger is in memory.
         package var dataFolder: TemporaryFolder?
+        /// True if a call that fails ends its process, except a new call on a member that leaves.
+        package var isStrict = false
 
         package init(
             members: Int, pollers: Int = 1, callers: Int = 2, tolerated: Set<ProcessStatus> = [],
@@ -96,6 +98,7 @@ package final class Fleet {
             "pollers": "\(setup.pollers)", "callers": "\(setup.callers)", "state": "\(setup.stateBytes)",
             "shares": setup.sharesMore ? "1" : "0", "mixed": setup.mixesCalls ? "1" : "0",
             "canary": setup.usesCanary ? "1" : "0", "data": setup.dataFolder.map { "\($0.path)/\(name)" } ?? "",
+            "strict": setup.isStrict ? "1" : "0",
             "listen": setup.isOverTCP ? address : "", "seeds": seeds.joined(separator: ","),
         ])
         let process = try ChildProcess("/proc/self/exe", [FleetWorker.command] + words)
@@ -111,6 +114,7 @@ package final class Fleet {
     private func startClient(_ name: String) throws {
         let words = MemberArguments.words([
             "cluster": cluster, "parent": "\(getpid())", "callers": "\(setup.callers)",
+            "strict": setup.isStrict ? "1" : "0",
             "seeds": setup.isOverTCP ? firstAddresses.joined(separator: ",") : "",
         ])
         let process = try ChildProcess("/proc/self/exe", [FleetClientProcess.command] + words)
@@ -293,6 +297,9 @@ package final class Fleet {
 
     /// The number of updates whose results the callers have so far.
     package var answered: UInt64 { acknowledged.reduce(0) { $0 + $1.sequence } }
+
+    /// The number of updates whose results the slowest caller of each client has so far.
+    package var answeredToClients: [UInt64] { clients.map { $0.acknowledged.map(\.sequence).min() ?? 0 } }
 
     /// All processes that have made updates, also after their end.
     private var callers: [FleetMember] { members + former + clients }

@@ -10,6 +10,7 @@ package struct FleetClientProcess {
 
     private var configuration: ClientConfiguration
     private let callers: Int
+    private let isStrict: Bool
 
     /// - Parameter words: The arguments behind ``command``.
     package init(_ words: some Collection<String>) throws {
@@ -18,18 +19,22 @@ package struct FleetClientProcess {
         configuration = ClientConfiguration(cluster: try arguments.text("cluster"))
         (configuration.seeds, configuration.security) = (try arguments.addresses("seeds"), .plaintext)
         callers = try arguments.number("callers")
+        isStrict = try arguments.text("strict") == "1"
+        // On a busy host, a false suspicion would fail queries.
+        if isStrict { configuration.failureTimeout = .seconds(10) }
     }
 
     /// Calls until it is asked to end.
     package func run() async throws {
         let signals = ProgramSignals.sequence(SIGUSR1, SIGTERM)
         let client = try await Client.connect(configuration)
-        let load = try FleetLoad(try await client.group(FleetLedger.self, "ledger"), callers: callers, isMixed: true)
+        let load = try FleetLoad(
+            try await client.group(FleetLedger.self, "ledger"), callers: callers, isMixed: true,
+            tolerating: isStrict ? [] : nil)
         Terminal.writeLine(FleetMessage.begins(descriptor: UInt64(load.sheet.descriptor)).line)
-        async let calls: Void = load.run()
-        for await _ in signals { break }
-        load.stop()
-        try await calls
+        let stopper = Task { for await _ in signals { load.stop() } }
+        defer { stopper.cancel() }
+        try await load.run()
         await client.close()
     }
 }

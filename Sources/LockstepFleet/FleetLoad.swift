@@ -8,6 +8,8 @@ final class FleetLoad: Sendable {
     private let ledger: FleetLedger.Handle
     private let callers: Int
     private let isMixed: Bool
+    /// The only errors that do not end the process; nil for all that faults cause.
+    private let tolerated: Set<LockstepError.Code>?
     private let isOver = Atomic<Bool>(false)
 
     /// The number of updates per query, for a caller that makes queries.
@@ -15,7 +17,10 @@ final class FleetLoad: Sendable {
 
     /// - Parameter isMixed: Every second caller has several updates on their way, and the others also make queries. Else each awaits
     ///   the result of its update before it makes the next.
-    init(_ ledger: FleetLedger.Handle, callers: Int, isMixed: Bool) throws {
+    init(_ ledger: FleetLedger.Handle, callers: Int, isMixed: Bool, tolerating tolerated: Set<LockstepError.Code>?)
+        throws
+    {
+        self.tolerated = tolerated
         (self.ledger, self.callers, self.isMixed) = (ledger, callers, isMixed)
         sheet = try FleetSheet()
     }
@@ -61,7 +66,7 @@ final class FleetLoad: Sendable {
                 } else {
                     try await callMany(callsAtOnce, as: caller, id, behind: &known, attempt)
                 }
-            } catch let error as LockstepError {
+            } catch let error as LockstepError where tolerated?.contains(error.code) ?? true {
                 switch error.code {
                 case .outcomeUnknown: (attempt, doubted) = (attempt + 1, known)
                 // The update has not run, so the ledger must not have it, unless it ran in an earlier attempt.
@@ -80,7 +85,9 @@ final class FleetLoad: Sendable {
         while true {
             do {
                 return try await ledger.askForEffect(sequence, of: caller)
-            } catch let error as LockstepError where [.outcomeUnknown, .replicaCrashed].contains(error.code) {}
+            } catch let error as LockstepError
+                where tolerated == nil && [.outcomeUnknown, .replicaCrashed].contains(error.code)
+            {}
         }
     }
 
@@ -101,7 +108,9 @@ final class FleetLoad: Sendable {
                 sheet.note(known, result, by: caller)
             } while true
         } catch {
-            for call in calls { _ = try? await call.value }
+            for call in calls {
+                do { _ = try await call.value } catch { if tolerated != nil { throw error } }
+            }
             throw error
         }
     }

@@ -11,6 +11,8 @@ package struct FleetWorker {
     package static let command = "fleet-member"
     /// The group of the ledger.
     package static let group: GroupID = "ledger"
+    /// The poller of the ledger. The first, if there are several, has the catalogue.
+    package static let poller = 1
     /// The exit status of an excluded member.
     package static let excluded = ProcessStatus.code(EX_TEMPFAIL)
     /// Bytes that one update adds to the state.
@@ -19,6 +21,7 @@ package struct FleetWorker {
     private let configuration: NodeConfiguration
     private let callers: Int
     private let state: Int
+    private let isStrict: Bool
     private let (sharesMore, mixesCalls, usesCanary): (Bool, Bool, Bool)
 
     /// - Parameter words: The arguments behind ``command``.
@@ -37,6 +40,9 @@ package struct FleetWorker {
             // Longer than the parent waits: a member that gave up would be started again, which would hide a hang.
             (configuration.joinTimeout, configuration.callTimeout) = (.seconds(120), .seconds(120))
         }
+        isStrict = try arguments.text("strict") == "1"
+        // On a busy host, a false suspicion would fail calls.
+        if isStrict { (configuration.failureTimeout, configuration.diskTimeout) = (.seconds(1), .seconds(60)) }
         self.configuration = configuration
         callers = try arguments.number("callers")
         state = try arguments.number("state")
@@ -77,7 +83,8 @@ package struct FleetWorker {
                 [usesCanary] in FleetLedger(refusingGaps: usesCanary, actorSystem: $0)
             }
             try await fill(ledger, node.membership.view)
-            let load = try FleetLoad(ledger, callers: callers, isMixed: mixesCalls)
+            let load = try FleetLoad(
+                ledger, callers: callers, isMixed: mixesCalls, tolerating: isStrict ? [.notMember] : nil)
             // On the poller's thread, so that the load needs no other.
             let calls = Task(executorPreference: node.executor(for: Self.group)) { try await load.run() }
             let shares = sharesMore ? try await makeMore(node) : nil
@@ -86,7 +93,7 @@ package struct FleetWorker {
             Terminal.writeLine(FleetMessage.begins(descriptor: UInt64(load.sheet.descriptor)).line)
             group.addTask {
                 for await signal in signals {
-                    if signal == SIGTERM { return await node.leave() }
+                    if signal == SIGTERM { return await node.leave(within: configuration.leaveTimeout) }
                     if signal == SIGUSR2 {
                         OpenSockets.cutSome()
                         continue
@@ -115,8 +122,7 @@ package struct FleetWorker {
         options.snapshots.logBytes = 1 << 20
         // Replicas are compared at the end. To hash gigabytes in between would be a pause of its own.
         if state > 0 { options.auditInterval = 0 }
-        // The first, if there are several, has the catalogue.
-        options.poller = 1
+        options.poller = Self.poller
         options.usesCanary = usesCanary
         return options
     }

@@ -61,7 +61,7 @@ struct DurableProcessTests {
     @Test(
         "Options that do not fit a durable run are rejected",
         arguments: [
-            (["soak", "--restarts", "2"], "--restarts needs --durable."),
+            (["soak", "--restarts", "2"], "--restarts needs --durable or --rolling."),
             (["soak", "--durable", "--canary"], "--durable cannot be combined with"),
             (["demo", "--durable", "--kill"], "--durable cannot be combined with"),
             (["perf", "durable", "--missed", "0"], "--missed must be from 1 to 300000, not 0."),

@@ -19,6 +19,9 @@ package struct SoakCommand: ParsableCommand {
             again, also during a recovery. Between runs the files of one member are damaged or lost, and one member's disk \
             is filled where this user may mount a tmpfs in a private namespace.
 
+            With --rolling one member after the other gets SIGTERM and is started again. No call of a client or of a staying \
+            member may fail, and the leaving member must answer its calls in flight.
+
             The events of a cluster follow from its seed, the moments when processes get to run do not. The exit code \
             is 1 if anything was wrong; then the seed and the last events are printed.
             """
@@ -29,7 +32,7 @@ package struct SoakCommand: ParsableCommand {
 
     @Option(
         name: .customLong("members"),
-        help: "How many members a cluster shall have, 3 to 16. Without it 5, or 3 with --durable.")
+        help: "How many members a cluster shall have, 3 to 16. Without it 5, or 3 with --durable or --rolling.")
     var size: Int?
 
     @Option(help: "The seed of the first cluster; each next one has the next. Without it, one is drawn.")
@@ -50,7 +53,10 @@ package struct SoakCommand: ParsableCommand {
     @Flag(help: "Keep the group on disk, kill all members at once too, damage files, and fill a disk.")
     var durable = false
 
-    @Option(help: "With --durable: end after so many restarts of all members, and not after --minutes.")
+    @Flag(help: "Only restart the members one by one, and let no call fail.")
+    var rolling = false
+
+    @Option(help: "With --durable or --rolling: end after so many restarts of all members, and not after --minutes.")
     var restarts: Int?
 
     @Flag(help: "Print the result as one line of JSON.")
@@ -59,7 +65,7 @@ package struct SoakCommand: ParsableCommand {
     /// How long one cluster lasts.
     private static let seconds = 20.0
 
-    private var members: Int { size ?? (durable ? 3 : 5) }
+    private var members: Int { size ?? (durable || rolling ? 3 : 5) }
 
     package init() {}
 
@@ -70,7 +76,10 @@ package struct SoakCommand: ParsableCommand {
         try ValidationError.check(members, in: 3...16, named: "--members")
         try ValidationError.check(pollers: pollers)
         try ValidationError.check(restarts ?? 1, in: 1...1_000_000, named: "--restarts")
-        if restarts != nil, !durable { throw ValidationError("--restarts needs --durable.") }
+        if restarts != nil, !durable, !rolling { throw ValidationError("--restarts needs --durable or --rolling.") }
+        if rolling, coordination || canary {
+            throw ValidationError("--rolling cannot be combined with --coordination or --canary.")
+        }
         if durable, coordination || tcp || canary {
             throw ValidationError("--durable cannot be combined with --coordination, --tcp or --canary.")
         }
@@ -79,9 +88,23 @@ package struct SoakCommand: ParsableCommand {
     package func run() throws {
         Interruption.watch()
         let seed = seed ?? UInt64(UInt32.random(in: .min ... .max))
-        let report: any SoakResult = durable ? try soakDurable(from: seed) : try soak(from: seed)
+        let report: any SoakResult =
+            if rolling { try soakRolling() } else if durable { try soakDurable(from: seed) } else {
+                try soak(from: seed)
+            }
         Terminal.write(json ? report.json.line + "\n" : report.text)
         if report.violation != nil { throw ProgramExit.failure }
+    }
+
+    private func soakRolling() throws -> RollingSoak {
+        let soak = try RollingSoak(members: members, pollers: pollers, isOverTCP: tcp, isDurable: durable)
+        let progress = ProgressLine()
+        defer { progress.clear() }
+        try soak.run {
+            progress.show("\(soak.seconds.fixed(0)) s: \(soak.restarts) rolling restarts")
+            return restarts.map { soak.restarts >= $0 } ?? (soak.seconds >= 60 * minutes)
+        }
+        return soak
     }
 
     private func soakDurable(from first: UInt64) throws -> DurableSoakReport {
@@ -126,7 +149,7 @@ package struct SoakCommand: ParsableCommand {
     }
 }
 
-/// The report of either kind of soak.
+/// The report of any kind of soak.
 private protocol SoakResult {
     var text: String { get }
     var json: JSONText { get }
@@ -134,4 +157,5 @@ private protocol SoakResult {
 }
 
 extension SoakReport: SoakResult {}
+extension RollingSoak: SoakResult {}
 extension DurableSoakReport: SoakResult {}

@@ -20,6 +20,12 @@ struct SoakProcessTests {
         #expect(!run.lines[0].contains("\"\(count)\":0,"), "\(run.text)")
     }
 
+    @Test("Rolling restarts under load fail no call", arguments: [["--pollers", "2"], ["--durable"]])
+    func restartsOneByOne(arguments: [String]) async throws {
+        let run = try await CommandRun(["soak", "--rolling", "--restarts", "1", "--json"] + arguments)
+        #expect(run.status == .code(0) && run.text.contains(#""restarts":1,"#), "\(run.text)")
+    }
+
     @Test(
         "The soak command rejects an option that is out of range",
         arguments: [
