@@ -43,7 +43,7 @@ extension LockstepError {
             case .nameTaken: .nameTaken
             case .otherKey, .untrusted: .invalidConfiguration
             case .versionMismatch, .expectedMismatch: .incompatible
-            case .timedOut: .joinTimedOut
+            case .timedOut, .unresolved: .joinTimedOut
             case .system, .mappingFailed: .unsupportedHost
             case .otherUser, .rejected: .rendezvousFailed
             }

@@ -75,7 +75,7 @@ extension Membership {
         )
         (request.traits, request.founding) = (configuration.traits, founding)
         do {
-            request.network = try await openNetwork(configuration, region, logger)
+            request.network = try await openNetwork(configuration, region, deadline: deadline, logger)
             request.traits.pollers = region.pollers
             request.traits.rdma = request.network?.rdma.device?.reach
             return try await Rendezvous.join(
@@ -94,7 +94,7 @@ extension Membership {
     }
 
     private static func openNetwork(
-        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, _ logger: Logger
+        _ configuration: NodeConfiguration, _ region: SharedMemoryRegion, deadline: Int64, _ logger: Logger
     ) async throws -> NodeNetwork? {
         guard let security = configuration.fabric.security, let address = configuration.listen else { return nil }
         let rdma: RDMAUse
@@ -104,8 +104,8 @@ extension Membership {
             throw LockstepError(error)
         }
         let own = NodeIdentity(cluster: configuration.cluster, name: configuration.name)
-        let endpoint = try await StreamEndpoint(
-            at: address, StreamCaller(security, of: own, logger: logger), logger: logger)
+        let endpoint = try await StreamEndpoint.listen(
+            at: address, StreamCaller(security, of: own, logger: logger), deadline: deadline, logger: logger)
         logger.info("listening", metadata: ["at": "\(endpoint.address)", "fabric": "\(configuration.fabric)"])
         return NodeNetwork(
             endpoint: endpoint, seeds: configuration.seeds, sharesMemory: configuration.fabric.sharesMemory,

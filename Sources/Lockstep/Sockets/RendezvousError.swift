@@ -16,6 +16,8 @@ package enum RendezvousError: Error {
     case untrusted(detail: String)
     /// Not all nodes came before the deadline; `flaw` is the problem to fix, if known.
     case timedOut(present: [String], expected: Int, flaw: String? = nil)
+    /// The name in `listen` does not resolve to an address of this host, but may do so later.
+    case unresolved(detail: String)
     /// A system call failed.
     case system(call: String, errno: Int32)
     /// The memory of the other members could not be mapped.
@@ -28,7 +30,7 @@ extension RendezvousError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .nameTaken(let detail), .expectedMismatch(let detail), .otherUser(let detail),
-            .otherKey(let detail), .untrusted(let detail), .rejected(let detail):
+            .otherKey(let detail), .untrusted(let detail), .unresolved(let detail), .rejected(let detail):
             detail
         case .versionMismatch(let ours, let theirs):
             "This process speaks version \(ours) of the rendezvous and the cluster speaks version \(theirs): "

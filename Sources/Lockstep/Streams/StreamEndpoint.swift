@@ -26,6 +26,24 @@ final class StreamEndpoint: Sendable {
         (self.visitors, self.nodes, self.clients, self.caller) = (visitors, nodes, clients, caller)
     }
 
+    /// Listens as soon as the name in `address` resolves to this host. The DNS may learn of a new host after its node starts.
+    static func listen(
+        at address: NodeAddress, _ caller: StreamCaller, deadline: Int64, logger: Logger
+    ) async throws -> StreamEndpoint {
+        var isLogged = false
+        while true {
+            do {
+                return try await StreamEndpoint(at: address, caller, logger: logger)
+            } catch RendezvousError.unresolved where now() < deadline {
+                if !isLogged {
+                    logger.warning("waiting for a name to resolve to this host", metadata: ["listen": "\(address)"])
+                }
+                isLogged = true
+                try await sleep(for: .milliseconds(200))
+            }
+        }
+    }
+
     deinit { close() }
 
     /// The address at which others reach this node.

@@ -19,7 +19,7 @@ final class TCPPort: StreamPort {
     /// - Parameters:
     ///   - logger: Receives why connections were refused.
     ///   - take: Receives the connections; returns false to end one.
-    /// - Throws: `RendezvousError.rejected` if that address cannot be had.
+    /// - Throws: `RendezvousError.rejected` or `.unresolved` if that address cannot be had.
     init(
         at address: NodeAddress, _ security: StreamSecurity, logger: Logger,
         take: @escaping @Sendable (IncomingStream) -> Bool
@@ -39,6 +39,15 @@ final class TCPPort: StreamPort {
             port = try await Self.bind(bootstrap, to: address)
             self.address = NodeAddress(address.host, port: port.localAddress?.port ?? address.port)
         } catch let error where !(error is CancellationError) {
+            let isName = (try? SocketAddress(ipAddress: address.host, port: 0)) == nil
+            // The resolver's errors have no errno.
+            if isName, [nil, EADDRNOTAVAIL].contains((error as? IOError)?.errnoCode) {
+                throw RendezvousError.unresolved(
+                    detail: """
+                        The name "\(address.host)" does not resolve to an address of this host: \(error). Correct `listen`, \
+                        or the name's record in the DNS.
+                        """)
+            }
             throw RendezvousError.rejected(
                 "This node cannot listen at \(address): \(error). Choose another address or port for `listen`.")
         }

@@ -89,6 +89,16 @@ struct TCPClusterTests {
         await node.leave()
     }
 
+    @Test("A node whose own name does not resolve waits until its deadline, and the error has the name")
+    func unresolvedName() async throws {
+        // An empty label fails without a question to a name server.
+        var configuration = TestCluster(size: 1, seeds: ["a..invalid:7400"]).configuration("a")
+        configuration.joinTimeout = .milliseconds(100)
+        let error = await #expect(throws: LockstepError.self) { _ = try await Node.join(configuration) }
+        #expect(error?.code == .joinTimedOut)
+        #expect(error?.message.contains(#""a..invalid" does not resolve"#) == true)
+    }
+
     @Test("Messages that wrap the ring arrive intact over TCP")
     func messagesThatFillTheRingMoreThanOnceArriveWhole() async throws {
         try await cluster.fillTheRing()
