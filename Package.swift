@@ -80,6 +80,9 @@ let macroLinkerSettings: [LinkerSetting] =
 
 // MARK: - The package
 
+let swiftConfiguration = Target.Dependency.product(
+    name: "Configuration", package: "swift-configuration", condition: .when(traits: ["SwiftConfiguration"]))
+
 let package = Package(
     name: "lockstep",
     products: [
@@ -87,19 +90,22 @@ let package = Package(
         .library(name: "Lockstep", targets: ["Lockstep", "LockstepNetwork"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
+        .library(name: "LockstepSettings", targets: ["LockstepSettings"]),
         .library(name: "LockstepTesting", targets: ["LockstepTesting"]),
         .executable(name: "lockstep", targets: ["LockstepCommand"]),
         .executable(name: "lockstep-demo", targets: ["LockstepDemo"]),
     ],
     traits: [
         .trait(name: "TLS", description: "TLS between hosts. It takes longer to build than all the rest."),
-        // Tests and checks cover it.
-        .default(enabledTraits: isStrict ? ["TLS"] : []),
+        .trait(name: "SwiftConfiguration", description: "A node's settings from any provider of swift-configuration."),
+        // Tests and checks cover them.
+        .default(enabledTraits: isStrict ? ["TLS", "SwiftConfiguration"] : []),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser.git", from: "1.5.0"),
         .package(url: "https://github.com/apple/swift-asn1.git", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.1.0"),
+        .package(url: "https://github.com/apple/swift-configuration.git", from: "1.0.0", traits: []),
         .package(url: "https://github.com/apple/swift-distributed-tracing.git", from: "1.3.0"),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics.git", from: "2.5.0"),
@@ -164,6 +170,8 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .target(
+            name: "LockstepSettings", dependencies: ["Lockstep", swiftConfiguration], swiftSettings: swiftSettings),
+        .target(
             name: "LockstepCertificates",
             dependencies: ["CLockstep", "Lockstep", .product(name: "SwiftASN1", package: "swift-asn1")],
             swiftSettings: swiftSettings
@@ -218,7 +226,8 @@ let package = Package(
             name: "LockstepCommand",
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepBench", "LockstepCertificates", "LockstepFabric", "LockstepFleet",
-                "LockstepLog", "LockstepNetwork", "LockstepProtocol", "LockstepSimulation", "LockstepTesting",
+                "LockstepLog", "LockstepNetwork", "LockstepProtocol", "LockstepSettings", "LockstepSimulation",
+                "LockstepTesting",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],
             swiftSettings: swiftSettings
@@ -272,7 +281,7 @@ let package = Package(
             name: "LockstepCommandTests",
             dependencies: [
                 "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepDemo",
-                "LockstepFleet", "LockstepLog", "LockstepTesting",
+                "LockstepFleet", "LockstepLog", "LockstepSettings", "LockstepTesting", swiftConfiguration,
             ],
             swiftSettings: swiftSettings
         ),

@@ -81,7 +81,7 @@ public struct NodeConfiguration: Sendable, Hashable {
         self.expecting = expecting
     }
 
-    func check() throws(LockstepError) {
+    package func check() throws(LockstepError) {
         try check(name: cluster, of: "cluster")
         try check(name: name, of: "node")
         try Self.require(

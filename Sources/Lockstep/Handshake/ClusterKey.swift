@@ -15,7 +15,7 @@ public struct ClusterKey: Sendable, Hashable {
     }
 
     /// The allowed sizes in bytes. A shorter key could be guessed from an overheard handshake.
-    private static let sizes = 16...1024
+    package static let sizes = 16...1024
 
     private let source: Source
 

@@ -56,7 +56,7 @@ public enum FabricChoice: Sendable, Hashable {
 
 extension FabricChoice {
     /// The protection of connections between hosts; nil if there are none.
-    var security: Security? {
+    package var security: Security? {
         switch self {
         case .auto(let security), .tcp(let security), .verbs(_, _, let security): security
         case .sharedMemory: nil

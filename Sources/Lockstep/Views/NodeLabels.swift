@@ -51,13 +51,13 @@ public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLi
     var byteCount: Int { values.reduce(0) { $0 + $1.key.utf8.count + $1.value.utf8.count } }
 
     /// With the machine's name, if none was given.
-    var located: NodeLabels {
+    package var located: NodeLabels {
         var labels = self
         if labels.host == nil { labels["host"] = Self.machineName }
         return labels
     }
 
-    var isValid: Bool { values.count <= Self.countMax && byteCount <= Self.bytesMax && values[""] == nil }
+    package var isValid: Bool { values.count <= Self.countMax && byteCount <= Self.bytesMax && values[""] == nil }
 
     func check() throws(LockstepError) {
         guard values.count <= Self.countMax, byteCount <= Self.bytesMax else {

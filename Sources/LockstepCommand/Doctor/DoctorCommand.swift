@@ -10,6 +10,8 @@ struct DoctorCommand: ParsableCommand {
             Every line is good (ok), could be better (note) or stops Lockstep from working (bad), and then \
             says how to mend it. The exit code is 1 if anything is bad.
 
+            If the environment has a node's settings (LOCKSTEP_CLUSTER and the like), they are listed and checked.
+
             At the end two processes exchange messages over each fabric that this host has: shared memory, TCP through the \
             loopback network, and RDMA where there is a device.
             """
@@ -24,7 +26,9 @@ struct DoctorCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let storage = dataDirectory.map { [Finding.ofDataDirectory($0)] } ?? []
-        let findings = try Finding.ofHost() + storage + Finding.ofRDMA() + Finding.ofTLS() + Finding.ofFabrics()
+        let findings =
+            try Finding.ofSettings() + Finding.ofHost() + storage + Finding.ofRDMA() + Finding.ofTLS()
+            + Finding.ofFabrics()
         let isWell = !findings.contains { $0.grade == .bad }
         if json {
             let list = JSONText.list(findings.map(\.json))

@@ -4,7 +4,7 @@ import Foundation
 struct ErrorPage {
     private static let targets = [
         "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepNetwork", "LockstepProtocol",
-        "LockstepServiceLifecycle", "LockstepTesting",
+        "LockstepServiceLifecycle", "LockstepSettings", "LockstepTesting",
     ]
 
     /// The heading for literals whose enclosing code contains a marker. The first match wins.

@@ -1,0 +1,15 @@
+import Lockstep
+import LockstepSettings
+
+extension Finding {
+    /// Lists and checks a node's settings, and the data directory that they name. Returns nothing if none is given.
+    static func ofSettings(_ settings: NodeSettings = NodeSettings()) -> [Finding] {
+        guard !settings.isEmpty else { return [] }
+        do {
+            let storage = try settings.configuration().dataDirectory.map { [ofDataDirectory($0)] } ?? []
+            return settings.description.split(separator: "\n").map { .good("\($0).") } + storage
+        } catch {
+            return error.message.split(separator: "\n").map { .bad("A setting is wrong.", mend: String($0)) }
+        }
+    }
+}

@@ -1,0 +1,80 @@
+import Glibc
+import Lockstep
+
+extension NodeSettings {
+    private static let fileVariable = "LOCKSTEP_SETTINGS_FILE"
+    private static let fileBytesMax = 1 << 16
+
+    /// Reads the variables `LOCKSTEP_…`, and the file of such variables that `LOCKSTEP_SETTINGS_FILE` names. The environment
+    /// overrides the file. ``configuration()`` reports the mistakes.
+    ///
+    /// - Parameter environment: The variables; nil for those of this process.
+    public init(environment: [String: String]? = nil) {
+        var environment = environment ?? Self.processEnvironment
+        if let path = environment.removeValue(forKey: Self.fileVariable) {
+            do { read(try Self.contents(of: path), from: path) } catch { mistakes.append(error) }
+        }
+        for (variable, text) in environment.sorted(by: <) where !Self.isUnrelated(variable, text) {
+            set(variable, to: Value(text: text, origin: "the environment"))
+        }
+    }
+
+    /// True for the variables of other programs, of Lockstep's build and tools, and of a Kubernetes service named `lockstep…`.
+    private static func isUnrelated(_ variable: String, _ text: String) -> Bool {
+        guard let words = variable.after("LOCKSTEP_")?.split(separator: "_") else { return true }
+        let markers: Set<Substring> = [
+            "DOCS", "LEAN", "RECORD", "REPLAY", "STRICT", "SWIFT", "TEST", "SERVICE", "TCP", "UDP",
+        ]
+        return !markers.isDisjoint(with: words) || words.last == "PORT" && text.contains("://")
+    }
+
+    // Mistakes quote neither a line nor the value of an unknown variable: either may be a secret.
+    private mutating func read(_ contents: String, from path: String) {
+        let lines = contents.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(\.trimmed)
+        for (number, line) in zip(1..., lines) where !line.isEmpty && !line.hasPrefix("#") {
+            guard line.hasPrefix("LOCKSTEP_"), let (variable, text) = line.assignment,
+                NodeConfiguration.isName(variable)
+            else {
+                return mistakes.append(
+                    LockstepError(
+                        .invalidConfiguration,
+                        "Line \(number) of \(path) must be `LOCKSTEP_…=VALUE`, or begin with `#`."))
+            }
+            set(variable, to: Value(text: text.unquoted, origin: "\(path):\(number)"))
+        }
+    }
+
+    private mutating func set(_ variable: String, to value: Value) {
+        let known = Setting.all.map(\.variable)
+        guard !known.contains(variable) else { return values[variable] = value }
+        let nearest = known.map { (distance: $0.difference(from: variable.prefix(64).uppercased()).count, name: $0) }
+            .min { $0.distance < $1.distance }
+        mistakes.append(
+            LockstepError(
+                .invalidConfiguration,
+                "\(variable) from \(value.origin) is not a setting. Remove it, or did you mean \(nearest?.name ?? "")?")
+        )
+    }
+
+    private static var processEnvironment: [String: String] {
+        let entries = sequence(first: environ) { $0 + 1 }.prefix { $0.pointee != nil }
+        return Dictionary(entries.compactMap { $0.pointee.flatMap { String(cString: $0).assignment } }) { first, _ in
+            first
+        }
+    }
+
+    private static func contents(of path: String) throws(LockstepError) -> String {
+        var bytes = [UInt8](repeating: 0, count: fileBytesMax + 1)
+        // Non-blocking, so that opening a pipe does not wait for a writer.
+        let file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        defer { if file >= 0 { close(file) } }
+        let count = file < 0 ? -1 : Glibc.read(file, &bytes, bytes.count)
+        guard (0...fileBytesMax).contains(count) else {
+            let reason = String(cString: strerror(count < 0 ? errno : EFBIG))
+            throw LockstepError(
+                .invalidConfiguration,
+                "\(fileVariable) is \"\(path)\": \(reason). Name a readable file of at most \(fileBytesMax) bytes.")
+        }
+        return String(decoding: bytes[..<count], as: UTF8.self)
+    }
+}

@@ -1,0 +1,72 @@
+import Lockstep
+
+/// The settings that an operator has given to a node. `docs/settings.md` lists them.
+///
+/// ```swift
+/// let node = try await Node.join(NodeSettings().configuration())
+/// ```
+public struct NodeSettings: Sendable {
+    struct Value {
+        let text: String
+        /// The source, as it follows "from" in a sentence.
+        let origin: String
+        var isSecret = false
+
+        func described(for setting: Setting) -> String {
+            "\(setting.variable) from \(origin) is \(isSecret || setting.isSecret ? "a secret" : "\"\(text)\"")"
+        }
+    }
+
+    /// The values that were given, by their variables.
+    var values: [String: Value] = [:]
+    /// The mistakes found in reading, which ``configuration()`` reports together with wrong values.
+    var mistakes: [LockstepError] = []
+
+    package var isEmpty: Bool { values.isEmpty && mistakes.isEmpty }
+
+    /// Returns the configuration with these settings, and the defaults for the rest.
+    ///
+    /// - Throws: `LockstepError` with the code `invalidConfiguration`, and a line for each variable that is unknown, missing or
+    ///   malformed. Bounds are checked after that, one at a time.
+    public func configuration() throws(LockstepError) -> NodeConfiguration {
+        var configuration = NodeConfiguration(cluster: "", name: "", expecting: 0)
+        var mistakes = mistakes + Setting.all.compactMap { apply($0, to: &configuration) }
+        if values["LOCKSTEP_KEY"] != nil, values["LOCKSTEP_KEY_FILE"] != nil {
+            mistakes.append(
+                LockstepError(.invalidConfiguration, "LOCKSTEP_KEY and LOCKSTEP_KEY_FILE are both set; remove one."))
+        }
+        guard mistakes.isEmpty else {
+            throw LockstepError(.invalidConfiguration, mistakes.map(\.message).joined(separator: "\n"))
+        }
+        do {
+            try configuration.check()
+        } catch {
+            throw LockstepError(
+                error.code, Setting.all.reduce(error.message) { $0.replacing("`\($1.key)`", with: $1.variable) })
+        }
+        return configuration
+    }
+
+    /// Returns the mistake, if the setting cannot be applied.
+    private func apply(_ setting: Setting, to configuration: inout NodeConfiguration) -> LockstepError? {
+        guard let value = values[setting.variable] else {
+            guard setting.isRequired else { return nil }
+            return LockstepError(.invalidConfiguration, "\(setting.variable) is not set; it must be \(setting.form).")
+        }
+        if !value.text.isEmpty, setting.apply(value.text, &configuration) { return nil }
+        return LockstepError(.invalidConfiguration, "\(value.described(for: setting)); it must be \(setting.form).")
+    }
+}
+
+extension NodeSettings: CustomStringConvertible, CustomReflectable {
+    /// A line for each setting, with its value and its source. Secrets are left out.
+    public var description: String {
+        Setting.all.map { setting in
+            values[setting.variable]?.described(for: setting)
+                ?? "\(setting.variable) is \(setting.fallback.map { "\($0) by default" } ?? "not set")"
+        }.joined(separator: "\n")
+    }
+
+    /// An empty mirror, so that `dump` shows no secret.
+    public var customMirror: Mirror { Mirror(self, children: []) }
+}

@@ -1,0 +1,145 @@
+import Foundation
+import Lockstep
+import LockstepFleet
+import LockstepSettings
+import Testing
+
+@testable import LockstepCommand
+
+#if SwiftConfiguration
+    import Configuration
+#endif
+
+struct SettingsTests {
+    private let plain = NodeConfiguration(cluster: "shop", name: "a", expecting: 3)
+
+    /// Returns the settings of `plain` with further variables, which are given without their prefix.
+    private func settings(_ variables: [String: String]) -> NodeSettings {
+        var environment = ["LOCKSTEP_CLUSTER": "shop", "LOCKSTEP_NAME": "a", "LOCKSTEP_EXPECTING": "3"]
+        for (name, text) in variables { environment["LOCKSTEP_\(name)"] = text }
+        return NodeSettings(environment: environment)
+    }
+
+    private func mistakes(in settings: NodeSettings) -> String {
+        let error = #expect(throws: LockstepError.self) { try settings.configuration() }
+        #expect(error?.exitCode == 78)
+        return error?.message ?? ""
+    }
+
+    @Test("Each variable sets its property")
+    func variables() throws {
+        var expected = plain
+        (expected.listen, expected.seeds) = ("a.shop:1", ["a.shop:1", "[fd00::7]:2"])
+        expected.fabric = .verbs(device: "mlx5_0", port: 2, .tls(.folder("/tls")))
+        (expected.key, expected.dataDirectory) = (.file("/key"), "/data")
+        expected.monitoring = .init(listen: "0.0.0.0:3", allowsStrangers: true)
+        (expected.role, expected.labels, expected.rejoin) = (.reader, ["zone": "z", "rack": "r"], .automatically)
+        (expected.joinTimeout, expected.leaveTimeout) = (.seconds(3600), .seconds(120))
+        (expected.callTimeout, expected.failureTimeout) = (.seconds(3), .milliseconds(40))
+        (expected.stallTimeout, expected.diskTimeout) = (.seconds(5), .seconds(6))
+        (expected.memoryLimitBytes, expected.regionBytes, expected.ringBytes) = (2 << 30, 64 << 20, 8192)
+        expected.pollers = .numaNodes([0, 1])
+        let given = settings([
+            "LISTEN": "a.shop:1", "SEEDS": "a.shop:1, [fd00::7]:2", "FABRIC": "verbs:mlx5_0:2", "SECURITY": "tls:/tls",
+            "KEY_FILE": "/key", "DATA_DIRECTORY": "/data", "MONITORING": "0.0.0.0:3", "ROLE": "reader",
+            "LABELS": "zone=z,rack=r", "REJOIN": "automatically", "JOIN_TIMEOUT": "1h", "LEAVE_TIMEOUT": "2m",
+            "CALL_TIMEOUT": "3s", "FAILURE_TIMEOUT": "40ms", "STALL_TIMEOUT": "5s", "DISK_TIMEOUT": "6 s",
+            "MEMORY_LIMIT_BYTES": "2GiB", "REGION_BYTES": "64MiB", "RING_BYTES": "8192", "POLLERS": "numa:0,1",
+            "MONITORING_ALLOWS_STRANGERS": "true",
+        ])
+        #expect(try given.configuration() == expected)
+    }
+
+    @Test(
+        "A wrong value is reported with the name of its variable",
+        arguments: [
+            ("NAME", "a b"), ("EXPECTING", "65"), ("JOIN_TIMEOUT", "30"), ("FAILURE_TIMEOUT", "1ms"),
+            ("SEEDS", "a:1,b"),
+            ("LISTEN", "a:1"), ("RING_BYTES", "99999999999GiB"), ("POLLERS", "3"), ("FABRIC", "verbs::"),
+            ("LABELS", "zone"),
+            ("KEY_FILE", ""), ("SETTINGS_FILE", "/dev/zero"), ("SETTINGS_FILE", "/missing"),
+        ])
+    func wrongValue(name: String, text: String) {
+        #expect(mistakes(in: settings([name: text])).contains("LOCKSTEP_\(name)"))
+    }
+
+    @Test("Misspelt and missing variables are reported together, and unrelated variables are ignored")
+    func misspelt() throws {
+        let message = mistakes(in: NodeSettings(environment: ["LOCKSTEP_DATA_DIR": "/data"]))
+        #expect(message.hasPrefix("LOCKSTEP_DATA_DIR from") && message.contains("mean LOCKSTEP_DATA_DIRECTORY?"))
+        #expect(message.contains("LOCKSTEP_CLUSTER is not set"))
+        #expect(try settings(["REPLAY": "1", "SERVICE_HOST": "h", "PORT": "tcp://h:1"]).configuration() == plain)
+    }
+
+    @Test("The environment overrides the file, and a mistake in the file is reported with its line")
+    func file() throws {
+        let folder = try TemporaryFolder()
+        defer { withExtendedLifetime(folder) {} }
+        func read(_ text: String) throws -> NodeSettings {
+            try text.write(toFile: "\(folder.path)/env", atomically: false, encoding: .utf8)
+            return settings(["SETTINGS_FILE": "\(folder.path)/env"])
+        }
+        let configuration = try read("# Shop\r\nLOCKSTEP_NAME=b\n\nLOCKSTEP_ROLE = \"witness\"\n").configuration()
+        #expect(configuration.name == "a" && configuration.role == .witness)
+        #expect(mistakes(in: try read("\nLOCKSTEP_ROLE=king")).contains(#"/env:2 is "king""#))
+        let message = mistakes(in: try read("LOCKSTEP_KEY: sesame=="))
+        #expect(message.hasPrefix("Line 1 of") && !message.contains("sesame"))
+    }
+
+    @Test("The doctor lists the settings or their mistakes, and never the key")
+    func doctor() {
+        let key = "open-sesame-open-sesame"
+        let facts = Finding.ofSettings(settings(["KEY": key])).map(\.fact)
+        #expect(facts.contains("LOCKSTEP_KEY from the environment is a secret."))
+        #expect(facts.contains("LOCKSTEP_JOIN_TIMEOUT is 30s by default."))
+        for variables in [["KEY": "sesame"], ["KYE": key], ["KEY": key, "KEY_FILE": "/key"]] {
+            let findings = Finding.ofSettings(settings(variables))
+            #expect(findings.map(\.grade) == [.bad] && !"\(findings)".contains("sesame"))
+        }
+        #expect(Finding.ofSettings(NodeSettings(environment: ["HOME": "/"])).isEmpty)
+    }
+
+    #if SwiftConfiguration
+        @Test("Providers of swift-configuration give texts, numbers and lists, and the first provider wins")
+        func providers() throws {
+            let environment = EnvironmentVariablesProvider(environmentVariables: ["LOCKSTEP_CALL_TIMEOUT": "30s"])
+            let file = InMemoryProvider(values: [
+                "lockstep.cluster": "shop", "lockstep.name": "a", "lockstep.expecting": 3, "lockstep.callTimeout": "1s",
+                "lockstep.labels": ConfigValue(.stringArray(["zone=z", "rack=r"]), isSecret: false),
+                "lockstep.monitoringAllowsStrangers": false,
+            ])
+            var expected = plain
+            expected.labels = ["zone": "z", "rack": "r"]
+            #expect(try NodeSettings(providers: [environment, file]).configuration() == expected)
+            let wrong = InMemoryProvider(values: ["lockstep.joinTimeout": 1.5])
+            #expect(mistakes(in: NodeSettings(providers: [wrong, file])).contains("`lockstep.joinTimeout`"))
+        }
+    #endif
+
+    @Test("The table has every property of a node's configuration, with its true default")
+    func tableIsComplete() throws {
+        let properties = Set(Mirror(reflecting: plain).children.compactMap(\.label))
+        #expect(properties.subtracting(Setting.all.map(\.key)) == [])
+        for setting in Setting.all {
+            guard let text = setting.fallback else { continue }
+            let name = setting.variable.replacing("LOCKSTEP_", with: "")
+            #expect(try settings([name: text]).configuration() == plain, "\(name)")
+        }
+    }
+
+    @Test("The page of settings ends with the table")
+    func pageIsCurrent() throws {
+        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../../docs/settings.md")
+        let recorded = try String(contentsOf: file, encoding: .utf8)
+        let head = "| variable | meaning | value | default |\n| --- | --- | --- | --- |\n"
+        let rows = Setting.all.map { setting in
+            let fallback = setting.fallback.map { "`\($0)`" } ?? (setting.isRequired ? "required" : "none")
+            return "| `\(setting.variable)` | \(setting.meaning) | \(setting.form) | \(fallback) |\n"
+        }
+        let page = recorded.components(separatedBy: head)[0] + head + rows.joined()
+        if ProcessInfo.processInfo.environment["LOCKSTEP_RECORD"] == "1" {
+            return try page.write(to: file, atomically: true, encoding: .utf8)
+        }
+        #expect(page == recorded, "docs/settings.md is out of date. Run this test with LOCKSTEP_RECORD=1.")
+    }
+}
