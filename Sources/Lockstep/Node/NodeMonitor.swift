@@ -150,6 +150,9 @@ extension Incarnation {
             report.obstacle = report.obstacle ?? "The node hosts no group yet."
         }
         if let log = registry.pollers.log { report.read(log) }
+        if let memoryWatch {
+            report.add([ResourceUse(.memory, ResidentMemory.usedBytes ?? 0, of: memoryWatch.limitBytes)])
+        }
         if let relay = logger.handler as? LogRelay { report.add([relay.use]) }
         report.add(await clientServer.withLock { $0 }?.resources() ?? [])
         report.add([
