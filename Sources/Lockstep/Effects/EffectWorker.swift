@@ -24,6 +24,9 @@ struct EffectWorker: Sendable {
             do {
                 try await attempt(entry, id)
                 return await report(DoneEffect(place: place, failure: nil))
+            } catch _ where Task.isCancelled {
+                // The view has changed. That is no failure of the effect, which begins again.
+                return
             } catch let error as Hopeless {
                 return await report(DoneEffect(place: place, failure: EffectFailure.reason(of: error.cause)))
             } catch {
