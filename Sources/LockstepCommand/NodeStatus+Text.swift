@@ -17,7 +17,10 @@ extension NodeStatus {
               members: \(processes)
 
             """
-        return head + links + (rdma?.text ?? "") + changes.map(\.text).joined() + groups.map(\.text).joined()
+        let silence =
+            hearsMajority
+            ? "" : "  no majority is heard: bring the silent members back, or see `lockstep members forget`\n"
+        return head + silence + links + (rdma?.text ?? "") + changes.map(\.text).joined() + groups.map(\.text).joined()
     }
 }
 
@@ -134,7 +137,7 @@ extension NodeStatus.Group {
         }
         let slow = status.slow.map { "\($0.name) is behind by \($0.positions) places, for \($0.duration)" }
         let head: [String?] = [
-            "placement \(placement.name), \(places)", status.storage?.text,
+            "placement \(placement.name)\(places.isEmpty ? "" : ", \(places)")", status.storage?.text,
             placement.suspension.map { "calls wait: \($0)" },
         ]
         return head.compactMap(\.self)

@@ -9,6 +9,7 @@ struct DataDirectory: Codable, Sendable {
     let term: UInt64
     /// The number of nodes with which the member expects its cluster to begin.
     let expected: Int
+    let lastSet: HolderSet?
     var skips = LogSkips()
 }
 
@@ -27,7 +28,8 @@ extension DataDirectory {
         let vote = history.stored.vote
         self.init(
             identity: log.node.identity, path: log.node.store.disk.path, origin: vote.origin,
-            term: max(vote.term, history.end.term), expected: log.node.configuration.expecting, skips: history.skips)
+            term: max(vote.term, history.end.term), expected: log.node.configuration.expecting, lastSet: vote.sets.last,
+            skips: history.skips)
     }
 }
 
@@ -81,8 +83,18 @@ struct DurableEntry: Codable, Sendable {
         let origin = ([vote.origin] + hosts.values.map(\.directory.origin)).max()
         if directory.origin != 0, origin != 0, directory.origin != origin {
             return """
-                "\(directory.path)" holds another history of the group than the other members have. Nothing was changed. Start each \
-                node with its own directory of one cluster, or this one with an empty directory
+                "\(directory.path)" holds another history of the group than \(memberWithHistory ?? "the other members"). Nothing was changed. \
+                Compare the directories with `lockstep log describe`, end all nodes, and start those with the history that you want
+                """
+        }
+        // Members that an operator has forgotten may have gone on in the same term.
+        if stage != .recovering, let last = directory.lastSet, let first = vote.sets.first, last.id.term == vote.term,
+            last.id > first.id,
+            !vote.sets.contains(where: { $0.holders == last.holders })
+        {
+            return """
+                "\(directory.path)" has gone on without the present members. Nothing was changed. End all nodes, move the directories \
+                of the present members away, and start all again
                 """
         }
         guard stage != .recovering, directory.term > vote.term else { return nil }

@@ -51,6 +51,12 @@ final class Pollers: Sendable {
     /// The poller of a group; the first if the node does not host it.
     func poller(of group: GroupID) -> Poller { placed.withLock { $0.groups[group] } ?? first }
 
+    /// True if the node hosts groups, and all are durable.
+    var hasOnlyDurableGroups: Bool {
+        let groups = placed.withLock { Array($0.groups.keys) }
+        return !groups.isEmpty && groups.allSatisfy { log?[$0] != nil }
+    }
+
     func poller(ofShard shard: Int) -> Poller { placed.withLock { $0.shards[shard] } ?? first }
 
     /// Tasks that prefer a poller's thread.

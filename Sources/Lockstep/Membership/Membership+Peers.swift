@@ -150,6 +150,25 @@ extension Membership {
                 rendezvous.mesh.send(.whichView, to: member.incarnation)
             }
             try await sleep(for: .milliseconds(100))
+            await makeWayForRestarted(in: installed)
         }
+    }
+
+    /// Ends this node if so many silent members have started again that its view can have no majority any more. They cannot be let
+    /// in, and can recover the groups once this node is gone. State in memory would be lost, so that is left to an operator.
+    private func makeWayForRestarted(in view: MembershipView) async {
+        guard ending == nil, !Task.isCancelled, resources.pollers.hasOnlyDurableGroups else { return }
+        let candidates = places.values.filter { followers[$0.peer] == $0.incarnation && !isMember($0) }.map(\.name)
+        let voters = view.members.filter(\.votes)
+        let restarted = voters.filter { machine.suspects.contains($0.peer) && candidates.contains($0.name) }.map(\.name)
+        guard 2 * restarted.count >= voters.count else { return }
+        reasonToLeave = LockstepError(
+            .excluded,
+            """
+            This node has left view \(view.number), which has no majority since \(restarted.joined(separator: ", ")) started again. Its \
+            groups are recovered from the disks. Join again, or let `NodeConfiguration.rejoin` do so.
+            """)
+        end(.forgotten(view: view.number))
+        await leave()
     }
 }

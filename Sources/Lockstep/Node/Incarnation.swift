@@ -117,9 +117,11 @@ final class Incarnation: Sendable {
     }
 
     func status() async throws -> NodeStatus {
-        try await registry.status(
+        var status = try await registry.status(
             ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts,
             link: { membership.inbox.link(to: $0.incarnation) })
+        status.hearsMajority = await membership.asking == nil
+        return status
     }
 
     /// Lets a durable group go on without the holders that it waits for.

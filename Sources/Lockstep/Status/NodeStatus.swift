@@ -23,6 +23,8 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     public let rdma: RDMA?
     /// The groups that the node hosts, by name.
     public let groups: [Group]
+    /// False if the node hears less than a majority of its view, and so delivers nothing new.
+    public internal(set) var hearsMajority = true
 
     /// A member of the view.
     public struct Member: Sendable, Hashable, Codable {

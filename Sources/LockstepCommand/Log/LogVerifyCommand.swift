@@ -23,7 +23,7 @@ struct LogVerifyCommand: ParsableCommand {
     @Argument(help: "The directories.")
     var directories: [String]
 
-    @Option(help: "A file of public keys, one a line, that must have signed each history. May be repeated.")
+    @Option(parsing: .upToNextOption, help: "Files of public keys, one a line, that must have signed each history.")
     var keys: [String] = []
 
     @Option(help: "Check only this group, which each directory must have.")

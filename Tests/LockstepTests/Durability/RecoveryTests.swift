@@ -202,6 +202,28 @@ struct RecoveryTests {
         #expect(try #require(due) <= now())
     }
 
+    @Test("Between hosts, a member that has lost its majority makes way for those that start again")
+    func twoRestartBesideTheThird() async throws {
+        let seeds = NodeAddress.free(3)
+        try await DurableCluster.with { cluster in
+            func start(_ names: String) async throws -> [Diary.Handle] {
+                let nodes = try await cluster.start(names) {
+                    ($0.fabric, $0.seeds, $0.expecting, $0.rejoin) = (.tcp(.plaintext), seeds, 3, .automatically)
+                    $0.listen = seeds[["a", "b", "c"].firstIndex(of: $0.name) ?? 0]
+                }
+                return try await hostEverywhere("diary", on: nodes, options: DurableCluster.options) {
+                    Diary(actorSystem: $0)
+                }
+            }
+            let third = try await start("abc")[2]
+            try await third.add(0)
+            await cluster.crash("ab")
+            #expect(try await start("ab")[0].add(1) == 2)
+            try await cluster.lines.wait(for: "no majority since a, b started again")
+            while (try? await third.all()) != [0, 1] { try await Task.sleep(for: .milliseconds(10)) }
+        }
+    }
+
     @Test("A call of the former cluster is not taken for one of the present")
     func formerCall() async throws {
         try await DurableCluster.with { cluster in
