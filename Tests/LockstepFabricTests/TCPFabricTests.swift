@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import Testing
@@ -80,6 +81,45 @@ struct TCPFabricTests {
         }
         await pushing
         #expect(isInOrder)
+    }
+
+    /// The poller and the connection's thread take turns at the socket, also in the middle of a frame and during a hangup.
+    @Test("Pushes arrive without a gap while a poller reads the socket, until the peer closes it")
+    func lentSocket() async throws {
+        for round in 0..<100 {
+            let regions = try (0..<2).map { try SharedMemoryRegion(name: "lent-\($0)", size: regionSize) }
+            let memories = try FabricKind.tcp.connect(regions[0], regions[1]).compactMap { $0 as? TCPMemory }
+            let start = try regions[0].allocate(1 << 15)
+            let words = stride(from: start, to: start + 1 << 15, by: 8)
+            for word in words { regions[0].region.storeReleasing(UInt64(word), at: word) }
+            let (sender, receiver) = (memories[1], memories[0])
+            async let pushing: Void = onThread {
+                let link = sender.open(.polling, from: regions[0])
+                while !receiver.connections[FabricChannel.polling.number].inbox.isLent {
+                    link.flush(waking: true)
+                    usleep(100)
+                }
+                var rest = start..<start + 1 << 15
+                while !rest.isEmpty {
+                    link.push(rest.prefix(64 + round * 48))
+                    link.flush(waking: true)
+                    rest = rest.dropFirst(64 + round * 48)
+                }
+                sender.close()
+            }
+            await onThread {
+                let link = receiver.open(.polling, from: regions[1])
+                link.flush(waking: true)
+                while receiver.isOpen {
+                    link.poll()
+                    sched_yield()
+                }
+            }
+            await pushing
+            let missing = words.drop { receiver.mirror.loadAcquiring($0) == $0 }
+            let isPrefix = missing.allSatisfy { receiver.mirror.loadAcquiring($0) == 0 }
+            #expect(isPrefix)
+        }
     }
 
     @Test("A connection is closed when its peer stops reading")

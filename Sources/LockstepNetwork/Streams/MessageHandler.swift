@@ -26,7 +26,7 @@ final class MessageHandler: ChannelInboundHandler {
         self.onFlaw = onFlaw
     }
 
-    /// Forwards all further data to the next handler.
+    /// Forwards all further data to the next handler, which then decides when to read.
     func passOn() { isPassingOn = true }
 
     func channelActive(context: ChannelHandlerContext) {
@@ -43,7 +43,7 @@ final class MessageHandler: ChannelInboundHandler {
 
     func channelReadComplete(context: ChannelHandlerContext) {
         context.fireChannelReadComplete()
-        if isPassingOn || mayRead { context.read() }
+        if mayRead, !isPassingOn { context.read() }
     }
 
     func channelInactive(context: ChannelHandlerContext) {

@@ -8,8 +8,10 @@ import NIOCore
 /// Handing bytes to the connection's thread wakes that thread, which takes longer than a small write.
 final class DirectSocket: Sendable {
     private let number: Int32
-    /// The flags that keep a write from blocking or raising a signal.
+    /// The flags that keep a call from blocking or raising a signal.
     private static let flags = Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)
+    /// `POLLRDHUP`, which Glibc does not export to Swift.
+    private static let peerHangup: Int16 = 0x2000
 
     /// Nil if the connection has no socket, or no descriptors are free.
     init?(of channel: any Channel) {
@@ -27,6 +29,28 @@ final class DirectSocket: Sendable {
         bytes.readWithUnsafeReadableBytes {
             max(0, Glibc.send(number, $0.baseAddress, $0.count, Self.flags))
         }
+    }
+
+    /// Replaces the buffer's contents with bytes that have arrived, and returns their number.
+    func read(_ bytes: inout ByteBuffer, upTo limit: Int) -> Int {
+        bytes.clear()
+        return bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: limit) {
+            max(0, recv(number, $0.baseAddress, limit, Self.flags))
+        }
+    }
+
+    enum Readiness {
+        case empty, readable
+        /// The peer has closed its end, or the connection has failed. Bytes may still be readable.
+        case hungUp
+    }
+
+    var readiness: Readiness {
+        var entry = pollfd(fd: number, events: Int16(POLLIN) | Self.peerHangup, revents: 0)
+        while poll(&entry, 1, 0) < 0 {
+            guard errno == EINTR else { return .hungUp }
+        }
+        return entry.revents == 0 ? .empty : entry.revents == POLLIN ? .readable : .hungUp
     }
 }
 

@@ -2,8 +2,7 @@ import LockstepFabric
 import NIOCore
 import Synchronization
 
-/// One connection of the fabric, to one peer and for one channel: it sends a thread's pushes, and its own thread stores
-/// incoming data in the mirror.
+/// One connection of the fabric, to one peer and for one channel: it sends a thread's pushes.
 final class TCPConnection: Sendable {
     /// The most bytes that wait for a peer that does not read; then the connection ends.
     private let waitingBytesMax: Int
@@ -32,17 +31,20 @@ final class TCPConnection: Sendable {
         var isClosed = false
     }
 
-    /// True while the mirror may be changed. Every change to the mirror is made under this lock.
-    private let mayArrive = Mutex(true)
+    let inbox: TCPInbox
 
     /// - Parameter isCalled: True at the side that must hear from the other first.
-    init(isCalled: Bool, waitingBytesMax: Int) {
+    init(_ inbox: TCPInbox, isCalled: Bool, waitingBytesMax: Int) {
+        self.inbox = inbox
         self.isCalled = isCalled
         self.waitingBytesMax = waitingBytesMax
         state = Mutex(State(maySend: !isCalled))
     }
 
     var isOpen: Bool { state.withLock { !$0.isClosed } }
+
+    /// The plain socket, unless the connection's thread writes to it: SwiftNIO reads unasked after a write has failed.
+    var idleSocket: DirectSocket? { state.withLock { $0.isSending ? nil : $0.direct } }
 
     // MARK: - Sending
 
@@ -112,18 +114,11 @@ final class TCPConnection: Sendable {
         if let channel { sendWaiting(on: channel) }
     }
 
-    /// Runs `body` to write to the mirror, unless the connection is closed.
-    func arrive(_ body: () -> Void) {
-        mayArrive.withLock { mayArrive in
-            if mayArrive { body() }
-        }
-    }
-
     // MARK: - The end
 
     /// When this returns nothing arrives any more, and nothing leaves that was not flushed before.
     func fence() {
-        mayArrive.withLock { $0 = false }
+        inbox.fence()
         state.withLock { $0.isFenced = true }
     }
 

@@ -8,6 +8,7 @@ final class TCPLink: RemoteLink {
     private let memory: TCPMemory
     private let connection: TCPConnection
     private var gathered = ByteBuffer()
+    private var received = ByteBuffer()
 
     init(_ region: Region, _ channel: FabricChannel, of memory: TCPMemory, _ connection: TCPConnection) {
         self.region = region
@@ -38,11 +39,19 @@ final class TCPLink: RemoteLink {
         if gathered.readableBytes > 0 { connection.send(&gathered) }
     }
 
-    /// The connection's own thread does everything.
-    func poll() {}
+    /// Reads the socket while it is lent to this thread.
+    func poll() {
+        let inbox = connection.inbox
+        guard inbox.isLent else { return }
+        if let socket = connection.idleSocket, inbox.receive(from: socket, through: &received) { return }
+        inbox.endLoan()
+    }
 
     /// Returns true: the connection's thread checks whether this one sleeps after it has stored the received data.
-    func prepareToPark() -> Bool { true }
+    func prepareToPark() -> Bool {
+        connection.inbox.endLoan()
+        return true
+    }
 
     /// The connection itself stays as long as the peer's other channel needs it.
     func close() {

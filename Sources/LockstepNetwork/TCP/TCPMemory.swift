@@ -9,7 +9,7 @@ import Synchronization
 /// If one connection ends, all do: a peer that is heard but sends no messages would delay all members.
 package final class TCPMemory: StreamMemory {
     private let memory: MirrorMemory
-    private let connections: [TCPConnection]
+    let connections: [TCPConnection]
     private let closedLinks = Mutex<Set<FabricChannel>>([])
 
     package var mirror: Mirror { memory.mirror }
@@ -25,8 +25,8 @@ package final class TCPMemory: StreamMemory {
     ) throws(FabricError) {
         memory = try MirrorMemory(size: size)
         self.pollers = pollers.peer
-        connections = FabricChannel.all(pollers: max(pollers.peer, pollers.own)).map { _ in
-            TCPConnection(isCalled: isCalled, waitingBytesMax: waitingBytesMax)
+        connections = FabricChannel.all(pollers: max(pollers.peer, pollers.own)).map { [memory] _ in
+            TCPConnection(TCPInbox(memory.region), isCalled: isCalled, waitingBytesMax: waitingBytesMax)
         }
     }
 
@@ -48,12 +48,14 @@ package final class TCPMemory: StreamMemory {
         // A busy peer sends much at once.
         try socket.syncOptions?.setOption(
             .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: TCPFrame.readMax))
-        let receiver = TCPReceiver(connection, memory.region, own.waker(of: channel)) { [weak self] in
+        let mayLend = isPlain && channel != .membership
+        let receiver = TCPReceiver(connection, own.waker(of: channel), mayLend: mayLend) { [weak self] in
             self?.close()
             // Wake the membership thread, so that it learns of the loss before the failure timeout.
             own.waker(of: .membership).wake()
         }
         try socket.pipeline.syncOperations.addHandler(receiver)
+        try socket.syncOptions?.setOption(.autoRead, value: true)
         connection.begin(on: socket, isPlain: isPlain)
     }
 

@@ -1,45 +1,45 @@
 import LockstepFabric
 import NIOCore
 
-/// Puts the frames of one connection into the mirror, in order, and wakes the thread that reads it.
-final class TCPReceiver: ChannelInboundHandler {
+/// Passes the bytes of one connection to its inbox, and wakes the thread that reads the mirror.
+final class TCPReceiver: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+
+    /// The longest loan of the socket. A poller that is busy for longer must not make the peer's queue grow.
+    private static let loanMax = TimeAmount.milliseconds(5)
 
     private let connection: TCPConnection
-    private let region: Region
     private let waker: FabricWaker
+    private let mayLend: Bool
     private let onEnd: @Sendable () -> Void
-    /// Bytes that do not make a word yet, kept separately so that the read buffer can be reused.
-    private var rest = ByteBuffer()
-    /// The range of the current frame that has not arrived yet.
-    private var missing = 0..<0
     /// The connection knows that the other side listens; to say it again would be to wait for a thread that sends.
     private var hasHeard = false
     /// A frame has asked to wake the thread.
     private var isWaking = false
+    /// The number of bytes in the current batch of reads.
+    private var batchBytes = 0
+    private var isLoanTimed = false
 
     /// - Parameters:
-    ///   - region: The memory behind the mirror.
     ///   - waker: Wakes the thread that the channel belongs to.
-    init(_ connection: TCPConnection, _ region: Region, _ waker: FabricWaker, onEnd: @escaping @Sendable () -> Void) {
+    ///   - mayLend: True if that thread is a poller, and the bytes are plain.
+    init(_ connection: TCPConnection, _ waker: FabricWaker, mayLend: Bool, onEnd: @escaping @Sendable () -> Void) {
         self.connection = connection
-        self.region = region
         self.waker = waker
+        self.mayLend = mayLend
         self.onEnd = onEnd
+    }
+
+    func read(context: ChannelHandlerContext) {
+        if !connection.inbox.isLent { context.read() }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
-        if rest.readableBytes > 0 {
-            var end = bytes.readSlice(length: min(8 - rest.readableBytes, bytes.readableBytes)) ?? ByteBuffer()
-            rest.writeBuffer(&end)
-            guard take(&rest) else { return context.close(promise: nil) }
-        }
-        guard take(&bytes) else { return context.close(promise: nil) }
-        if bytes.readableBytes > 0 {
-            rest.clear()
-            rest.writeBuffer(&bytes)
-        }
+        batchBytes += bytes.readableBytes
+        guard let wakes = connection.inbox.receive(&bytes) else { return context.close(promise: nil) }
+        if wakes { isWaking = true }
         guard !hasHeard else { return }
         hasHeard = true
         connection.noteHeard()
@@ -47,8 +47,20 @@ final class TCPReceiver: ChannelInboundHandler {
 
     /// Once for all that was there to be read.
     func channelReadComplete(context: ChannelHandlerContext) {
+        if mayLend, isWaking, batchBytes < TCPInbox.bulkMin, connection.idleSocket != nil { lend(context.channel) }
+        batchBytes = 0
         wakeIfAsked()
         context.fireChannelReadComplete()
+    }
+
+    private func lend(_ channel: any Channel) {
+        connection.inbox.lend(channel)
+        guard !isLoanTimed else { return }
+        isLoanTimed = true
+        channel.eventLoop.assumeIsolated().scheduleTask(in: Self.loanMax) { [self] in
+            isLoanTimed = false
+            connection.inbox.endLoan()
+        }
     }
 
     private func wakeIfAsked() {
@@ -64,28 +76,4 @@ final class TCPReceiver: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
-
-    /// Takes whole words, and notes if the thread is to be woken. False if no correct peer sends this.
-    private func take(_ bytes: inout ByteBuffer) -> Bool {
-        while bytes.readableBytes >= TCPFrame.headSize {
-            if missing.isEmpty {
-                guard let head = bytes.readInteger(endianness: .little, as: UInt64.self),
-                    let range = TCPFrame.range(head, within: region.size)
-                else { return false }
-                missing = range
-                if range.isEmpty { isWaking = true }
-            } else {
-                let count = min(missing.count, bytes.readableBytes & ~7)
-                let start = missing.lowerBound
-                bytes.readWithUnsafeReadableBytes { source in
-                    connection.arrive {
-                        region.storeWords(UnsafeRawBufferPointer(rebasing: source[..<count]), at: start)
-                    }
-                    return count
-                }
-                missing = start + count..<missing.upperBound
-            }
-        }
-        return true
-    }
 }
