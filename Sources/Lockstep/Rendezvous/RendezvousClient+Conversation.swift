@@ -9,7 +9,7 @@ private enum NextStep {
 extension RendezvousClient {
     /// The outcome, or nil if the connection ended before there was one.
     func converse(over link: Link) throws -> Rendezvous.Outcome? {
-        while case .message(let message, let copy) = try next(from: link) {
+        while case .message(let message, let copy) = try nextWhileAskingSeeds(from: link) {
             switch try follow(message, copy) {
             case .goOn: continue
             case .startOver: return nil

@@ -1,3 +1,4 @@
+import CLockstep
 import Glibc
 import LockstepFabric
 
@@ -20,8 +21,8 @@ extension RendezvousClient {
         }
     }
 
-    /// Waits for the next arrival from the registrar.
-    func next(from link: Link) throws -> Link.Arrival {
+    /// Waits for the next arrival from the registrar. Returns `.nothing` at `end`.
+    func next(from link: Link, until end: Int64 = .max) throws -> Link.Arrival {
         while true {
             switch link.receive() {
             case .nothing:
@@ -31,7 +32,8 @@ extension RendezvousClient {
                     throw RendezvousError.system(call: "sendmsg", errno: errno)
                 }
                 guard try sayIfReady(over: link) else { return .end(nil) }
-                wait(for: link, until: min(request.deadline, link.retryAt))
+                guard lockstep_monotonic_ns() < end else { return .nothing }
+                wait(for: link, until: min(request.deadline, link.retryAt, end))
             case _ where control.isCancelled:
                 throw CancellationError()
             case .end(.otherVersion(let theirs)):

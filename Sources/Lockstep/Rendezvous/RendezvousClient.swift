@@ -113,6 +113,25 @@ extension RendezvousClient {
         return try introduce(over: socket)
     }
 
+    /// Waits for the next arrival from the registrar. A first seed that gathers a minority asks the other seeds again each second,
+    /// and ends its gathering if one answers: their cluster may have been unreachable when this node started.
+    func nextWhileAskingSeeds(from link: Link) throws -> Link.Arrival {
+        guard let network = request.network, network.gathers, proposal == nil,
+            let progress, progress.present.count <= request.expected / 2
+        else { return try next(from: link) }
+        while true {
+            let arrival = try next(from: link, until: lockstep_monotonic_ns() + 1_000_000_000)
+            guard case .nothing = arrival else { return arrival }
+            for seed in network.others {
+                guard try introduce(over: network.endpoint.caller.connect(to: seed, for: .rendezvous)) != nil else {
+                    continue
+                }
+                address.giveUp()
+                return .end(nil)
+            }
+        }
+    }
+
     private func foreign(_ owner: (user: UInt32, process: Int32)) -> RendezvousError {
         .otherUser(
             detail: "Process \(owner.process) of user \(owner.user) holds the address of cluster "

@@ -167,6 +167,18 @@ struct TCPClusterTests {
         await leave(nodes)
     }
 
+    @Test("A first seed that waits alone joins a cluster that becomes reachable")
+    func firstSeedAsksAgain() async throws {
+        async let first = cluster.join("a")
+        try await cluster.log.wait(for: "waiting for nodes", #"["a"]"#)
+        var alone = cluster.configuration("b")
+        alone.seeds.removeFirst()
+        alone.expecting = 1
+        let nodes = try await [Node.join(alone, logger: cluster.log.logger), first]
+        #expect(nodes[1].names(in: nodes[1].membership.view) == ["b", "a"])
+        await leave(nodes)
+    }
+
     @Test("A restarted first seed joins the running cluster")
     func theFirstSeedComesBackToTheClusterThatRuns() async throws {
         let nodes = try await cluster.found()
