@@ -88,11 +88,11 @@ public final class Coordination: Sendable {
         var options = options
         // Values travel as bytes, which all programs decode alike.
         options.build = 0
-        var turnOptions = options
-        turnOptions.allowedAtMemoryLimit = Self.allowedAtMemoryLimit
-        let coordinator = try await host.host(Self.turns, placement: placement, options: turnOptions) {
+        options.allowedAtMemoryLimit = Self.allowedAtMemoryLimit
+        let coordinator = try await host.host(Self.turns, placement: placement, options: options) {
             Coordinator(grace: grace, actorSystem: $0)
         }
+        options.allowedAtMemoryLimit = ["remove"]
         let store = try await host.host(Self.values, placement: placement, options: options) { Store(actorSystem: $0) }
         // The local replica has executed every published change, and running on its thread saves a wake-up.
         self.init(coordinator, store, patience: patience, on: host.executor, .local)

@@ -31,14 +31,19 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
     ///   16 MiB in a client.
     @discardableResult
     public func set(_ value: Value?, for key: String) async throws -> UInt64 {
-        let version = try await store.put(value.map(encoded), at: key, on: shelf, replacing: nil)
+        let version = try await put(value, at: key, replacing: nil)
         guard let version else { preconditionFailure("an unconditional put must succeed") }
         return version
     }
 
     /// Replaces a value that still has `version`, 0 for no value, and returns its new version; nil if it has another.
     public func set(_ value: Value?, for key: String, replacing version: UInt64) async throws -> UInt64? {
-        try await store.put(value.map(encoded), at: key, on: shelf, replacing: version)
+        try await put(value, at: key, replacing: version)
+    }
+
+    private func put(_ value: Value?, at key: String, replacing version: UInt64?) async throws -> UInt64? {
+        guard let value else { return try await store.remove(at: key, on: shelf, replacing: version) }
+        return try await store.put(encoded(value), at: key, on: shelf, replacing: version)
     }
 
     /// Watches the keys that begin with `prefix`: first their current values, then every change, in order.

@@ -6,6 +6,17 @@ import Testing
 
 @Suite("Shared values", .timeLimit(.minutes(2)))
 struct StoreTests {
+    @Test("A shared map can be emptied at the memory limit")
+    func removesAtTheMemoryLimit() async throws {
+        try await withCoordinations(of: 1) { coordinations, nodes in
+            let map = coordinations[0].map("prices", of: Int.self)
+            try await map.set(1, for: "tea")
+            MemoryWatch(limitBytes: 1, nodes[0].lifecycle.incarnation.registry)?.note(usedBytes: 1)
+            await #expect(throws: LockstepError.self) { try await map.set(2, for: "milk") }
+            try await map.set(nil, for: "tea")
+        }
+    }
+
     @Test("A shared counter returns each sum once and rejects an overflow")
     func areCountedTogether() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in

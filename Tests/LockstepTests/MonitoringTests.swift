@@ -15,6 +15,14 @@ struct MonitoringTests {
         }
     }
 
+    @Test("A node reports the fill of its connections to other hosts")
+    func connections() async throws {
+        let nodes = try await TestCluster(size: 3, seeds: NodeAddress.free(2)).found()
+        let report = try await report(of: nodes[0]) { $0.resources.contains { $0.kind == .linkUnsent } }
+        #expect(report.resources.first { $0.kind == .nodeConnections }?.used == 2)
+        await leave(nodes)
+    }
+
     @Test("A node is ready only while its groups are active")
     func readiness() async throws {
         try await withCluster(of: 2) { nodes in

@@ -18,6 +18,8 @@ final class MemberCalls: Sendable {
     private let alarm = Atomic<Int64>(.max)
     private let state = Mutex(State())
 
+    var use: ResourceUse { ResourceUse(.memberCalls, state.withLock { $0.open.count }, of: CallLimit.waitingMax) }
+
     fileprivate struct State {
         /// Nil before this node is a member, and after.
         var mesh: (any MeshPort)?

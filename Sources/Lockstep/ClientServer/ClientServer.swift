@@ -34,12 +34,7 @@ final class ClientServer: Sendable {
     }
 
     /// Returns the fill of the server's tables; nil if its thread is busy or has ended.
-    func resources() async -> [ResourceUse]? {
-        let reply = PendingReply(onCancel: .ends)
-        return try? await reply.value(as: [ResourceUse].self, within: .milliseconds(100), or: "") {
-            orders.give(.count(reply))
-        }
-    }
+    func resources() async -> [ResourceUse]? { await orders.askForResources { .count($0) } }
 
     /// Refuses new requests, and returns a reply that is answered when all others are.
     func drain() -> PendingReply {

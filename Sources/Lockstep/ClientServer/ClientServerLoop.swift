@@ -157,6 +157,7 @@ final class ClientServerLoop: SocketLoop {
                 ResourceUse(.clientConnections, guests.count, of: ClientLimit.connectionsMax),
                 ResourceUse(.clientRequests, guests.map(\.unanswered).max() ?? 0, of: ClientLimit.requestsMax),
                 ResourceUse(.clientWatches, guests.map(\.watches.count).max() ?? 0, of: ClientLimit.watchesMax),
+                ResourceUse(.clientUnsent, guests.map(\.waitingBytes).max() ?? 0, of: ClientLimit.waitingBytesMax),
             ])
         case .view:
             let members = members()

@@ -29,6 +29,8 @@ final class StateWaiters: Sendable {
     private let isHeld = Atomic<Bool>(false)
     private let state = Mutex(State())
 
+    var count: Int { state.withLock { $0.waiters.count } }
+
     private struct State {
         var waiters: [StateWaiter] = []
         /// The answers that are held back.

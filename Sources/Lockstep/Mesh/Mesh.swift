@@ -48,6 +48,8 @@ package final class Mesh: Sendable {
     /// Ends a connection, after the messages already sent; the other side hears that this node has left.
     package func disconnect(_ node: UInt64) { orders.give(.disconnect(node)) }
 
+    func resources() async -> [ResourceUse]? { await orders.askForResources { .count($0) } }
+
     /// Says goodbye to all nodes and ends the mesh. Waits for a running handler, unless called from it.
     package func close() {
         orders.give(.close)

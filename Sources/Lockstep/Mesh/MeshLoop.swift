@@ -10,6 +10,7 @@ final class MeshLoop: SocketLoop {
         case renew(MeshNode)
         case send(MeshMessage, Descriptor?, to: UInt64)
         case disconnect(UInt64)
+        case count(PendingReply)
         case close
     }
 
@@ -53,10 +54,20 @@ final class MeshLoop: SocketLoop {
                 if connection.node != nil { _ = connection.send(.goodbye) }
                 drop(connection)
             }
+        case .count(let reply):
+            reply.succeed(resources)
         case .close:
             for connection in connections where connection.node != nil { _ = connection.send(.goodbye) }
             sockets.close()
         }
+    }
+
+    private var resources: [ResourceUse] {
+        let links = connections.compactMap { $0.memory as? any StreamMemory }
+        return links.map { ResourceUse(.linkUnsent, $0.waitingBytes, of: $0.waitingBytesMax) } + [
+            ResourceUse(.nodeConnections, connections.count { $0.branch == nil }, of: ControlLimit.connectionsMax),
+            ResourceUse(.nodeUnsent, connections.map(\.waitingBytes).max() ?? 0, of: MeshMessage.waitingBytesMax),
+        ]
     }
 
     var deadline: Int64? {

@@ -88,7 +88,8 @@ final class GroupSurvey: Sendable {
         var group = GroupReport(channel)
         (group.state, group.reason) = engine.value.state(in: loop.view, catalogue)
         if engine.value.isActive, group.state != .failed { group.delayedBy = engine.value.slowMembers(at: now()) }
-        group.resources = [replica.bufferUse, engine.value.backlog?.use].compactMap { $0 }
+        let early = ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax)
+        group.resources = [early, replica.bufferUse, engine.value.backlog?.use].compactMap { $0 }
         let isFree = state.withLock { state in
             state.groups[shard] = group
             return state.begin(.replica(shard: shard))
@@ -128,11 +129,14 @@ extension GroupReport {
         let histogram =
             queue.state.withLock { $0.sampler.histogram }
             ?? DurationHistogram(DurationHistogram.updatesName, [("group", name)])
+        var calls = queue.waiters.count
         let ring = queue.state.withLock { state in
+            calls = max(calls, state.waiting.count, state.queries.count + state.unordered.count)
             state.sampler.resume(into: histogram)
             (replicas, waitingSenders) = (state.replicas, state.waiting.count)
             return state.ring.map { ResourceUse(.ring, $0.claims.usedBytes, of: $0.range.count) }
         }
+        if calls > 0 { resources.append(ResourceUse(.waitingCalls, calls, of: CallLimit.waitingMax)) }
         if let ring { resources.append(ring) }
         if case let counts = histogram.counts, counts.count > 0 { latency = counts }
     }

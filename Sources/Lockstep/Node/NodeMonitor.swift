@@ -155,7 +155,9 @@ extension Incarnation {
         }
         if let relay = logger.handler as? LogRelay { report.add([relay.use]) }
         report.add(await clientServer.withLock { $0 }?.resources() ?? [])
+        report.add(await membership.rendezvous.mesh.resources() ?? [])
         report.add([
+            registry.calls.use,
             ResourceUse(.members, view.members.count, of: ControlLimit.membersMax),
             ResourceUse(.groups, report.groups.count, of: CatalogueState.groupsMax),
             ResourceUse(.region, region.usedBytes, of: region.region.size),

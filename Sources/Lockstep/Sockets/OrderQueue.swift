@@ -20,6 +20,12 @@ final class OrderQueue<Order: Sendable>: Sendable {
         return count != nil
     }
 
+    /// Gives an order that asks for the fill of the loop's buffers. Returns nil if the loop does not answer in a moment.
+    func askForResources(_ order: (PendingReply) -> Order) async -> [ResourceUse]? {
+        let reply = PendingReply(onCancel: .ends)
+        return try? await reply.value(as: [ResourceUse].self, within: .milliseconds(100), or: "") { give(order(reply)) }
+    }
+
     /// Removes and returns all orders. The loop clears ``wake`` before this call, never after it.
     func take() -> [Order] { orders.withLock { $0 == nil ? nil : exchange(&$0, with: []) } ?? [] }
 

@@ -63,4 +63,9 @@ package protocol StreamSocket: ControlSocket, Sendable {
 }
 
 /// The memory of a peer that is connected over such connections.
-package protocol StreamMemory: RemoteMemory {}
+package protocol StreamMemory: RemoteMemory {
+    /// The unsent bytes of the fullest connection.
+    var waitingBytes: Int { get }
+    /// The number of unsent bytes above which a connection ends.
+    var waitingBytesMax: Int { get }
+}

@@ -54,6 +54,11 @@ distributed actor Store {
         return context.version
     }
 
+    /// Removes a value as `put` does. It is an update of its own, so that a member at its memory limit can allow it.
+    distributed func remove(at key: String, on shelf: String, replacing version: UInt64?) -> UInt64? {
+        put(nil, at: key, on: shelf, replacing: version)
+    }
+
     @Query
     distributed func entry(at key: String, on shelf: String) -> Entry? { shelves[shelf]?[key] }
 

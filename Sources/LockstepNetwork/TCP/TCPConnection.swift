@@ -43,6 +43,8 @@ final class TCPConnection: Sendable {
 
     var isOpen: Bool { state.withLock { !$0.isClosed } }
 
+    var waitingBytes: Int { state.withLock { $0.waitingBytes } }
+
     /// The plain socket, unless the connection's thread writes to it: SwiftNIO reads unasked after a write has failed.
     var idleSocket: DirectSocket? { state.withLock { $0.isSending ? nil : $0.direct } }
 

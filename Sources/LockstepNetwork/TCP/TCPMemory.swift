@@ -14,6 +14,8 @@ package final class TCPMemory: StreamMemory {
 
     package var mirror: Mirror { memory.mirror }
     package let pollers: Int
+    package let waitingBytesMax: Int
+    package var waitingBytes: Int { connections.map(\.waitingBytes).max() ?? 0 }
 
     /// - Parameters:
     ///   - size: That of the peer's region.
@@ -25,6 +27,7 @@ package final class TCPMemory: StreamMemory {
     ) throws(FabricError) {
         memory = try MirrorMemory(size: size)
         self.pollers = pollers.peer
+        self.waitingBytesMax = waitingBytesMax
         connections = FabricChannel.all(pollers: max(pollers.peer, pollers.own)).map { [memory] _ in
             TCPConnection(TCPInbox(memory.region), isCalled: isCalled, waitingBytesMax: waitingBytesMax)
         }
