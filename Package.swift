@@ -14,7 +14,8 @@ let wantsDocumentation = Context.environment["LOCKSTEP_DOCS"] == "1"
 /// `LOCKSTEP_QUICK_DEMO=1` builds the demonstration without SwiftNIO, which only its `--monitoring` needs.
 let demoNetwork: [Target.Dependency] = Context.environment["LOCKSTEP_QUICK_DEMO"] == "1" ? [] : ["LockstepNetwork"]
 
-/// Compiles a module in one piece, and once: what imports it waits for all of it in any case. A build from nothing takes less time so.
+/// Compiles a module in one piece, and once: its importers wait for all of it anyway.
+/// A clean build is faster that way.
 let wholeModule = ["-wmo", "-no-emit-module-separately-wmo", "-num-threads", "2", "-disable-batch-mode"]
 
 let swiftSettings: [SwiftSetting] =

@@ -15,8 +15,8 @@ extension ActorDescription {
             /// The queries and direct methods of the group, at one member alone.
             \(access)func on(_ member: Lockstep.View.Member) -> \(type) { \(type)(\(target): self.group.on(member)) }
 
-            /// The same at the replica behind this node's own in rank, and behind the last one at the first; nil if there is
-            /// no other.
+            /// The queries and direct methods at the next replica in rank order, wrapping around; nil if there is
+            /// no other replica.
             \(access)var next: \(type)? { self.group.next.map { \(type)(\(target): $0) } }
 
             /// The methods of a group of ``\(name.withoutBackticks)`` that run at one member.

@@ -1,7 +1,7 @@
 extension ActorDescription {
     /// The part of the handle whose calls do not wait for each other.
     var pipelineMembers: String {
-        face(
+        handlePart(
             "pipeline", typed: "Pipeline",
             is: "The updates of the group, begun without waiting for the ones before.",
             about: [

@@ -11,7 +11,7 @@ struct SettingFormat<Value: Sendable>: Sendable {
         SettingFormat<Other>(form: form) { parse($0).map(transform) }
     }
 
-    /// The same format, for a property that may be nil.
+    /// The format of an optional property with these values.
     var optional: SettingFormat<Value?> { map { $0 } }
 
     static func choice(_ values: [String: Value]) -> Self {

@@ -14,7 +14,7 @@ struct MonitoringPortTests {
         }
     }
 
-    @Test("The port answers good and bad requests with their status codes")
+    @Test("The monitoring port answers good and bad requests with their status codes")
     func requests() async throws {
         try await withNode { _, address async throws in
             for (request, code) in [

@@ -59,7 +59,7 @@ struct LevelTests {
         try await node.host("shop") { Second.Shop(actorSystem: $0) }
     }
 
-    private func expectNotYet(_ call: () async throws -> Void) async {
+    private func expectUnavailable(_ call: () async throws -> Void) async {
         let error = await #expect(throws: LockstepError.self) { try await call() }
         #expect(error?.code == .methodUnavailable)
         #expect(error?.message.contains("cannot be called yet, and did not run: ") == true)
@@ -78,9 +78,9 @@ struct LevelTests {
         #expect(try await first[1].stock == 36)
         #expect(try await shop.level() == 1)
         #expect(try await shop.group.status().level == 1)
-        await expectNotYet { try await shop.ship(6) }
-        await expectNotYet { _ = try await shop.isEmpty() }
-        await expectNotYet { _ = try await Second.Shop.resolve(id: "shop", using: node.actorSystem).isEmpty() }
+        await expectUnavailable { try await shop.ship(6) }
+        await expectUnavailable { _ = try await shop.isEmpty() }
+        await expectUnavailable { _ = try await Second.Shop.resolve(id: "shop", using: node.actorSystem).isEmpty() }
 
         await leave(old)
         _ = try await node.view { $0.members.count == 1 }

@@ -50,8 +50,7 @@ extension Group {
     /// The group at one member alone. The handle's `on(_:)` wraps it with the methods of the actor.
     public func on(_ member: View.Member) -> GroupMember<Replica> { GroupMember(self, member) }
 
-    /// The group at the replica behind this node's own in rank, and behind the last one at the first; nil if there is no
-    /// other, and in a client.
+    /// The group at the next replica in rank order, wrapping around; nil if there is no other replica, and in a client.
     public var next: GroupMember<Replica>? { (try? channel.next).map { GroupMember(self, $0) } }
 
     fileprivate nonisolated(nonsending) func ask<Value: Sendable>(

@@ -43,7 +43,7 @@ extension CallChannel {
         return present
     }
 
-    /// The replica behind this node's own in rank, and behind the last one the first; nil without another.
+    /// The next replica in rank order, wrapping around; nil if there is no other replica.
     var next: View.Member? {
         let (members, me) = (members, registry.view.me)
         guard members.count > 1, let place = members.firstIndex(where: { $0.incarnation == me.incarnation }) else {

@@ -28,7 +28,7 @@ final class GroupRegistry: Sendable {
         var spare: [(place: ShardPlace, home: PollerHome)] = []
         /// Why the node is no member any more.
         var departure: LockstepError?
-        /// That of the node's next incarnation.
+        /// The registry of the node's next incarnation.
         var successor: GroupRegistry?
     }
 

@@ -12,7 +12,7 @@ struct RingPlaces: Codable, Sendable {
     static let copiedCount = 2
     static let count = inPlaceCount + copiedCount
 
-    /// That of the present view.
+    /// The place of the present view.
     private(set) var present = 0
     private var previous = 1
     /// For each place that is read in place, the former members that may still read there, by incarnation.
@@ -25,7 +25,7 @@ struct RingPlaces: Codable, Sendable {
     ///
     /// - Parameter leftOut: The former members that may still run.
     mutating func enter(leftOut: Set<UInt64>) {
-        // One that had not installed the last view yet reads in the place of the one before.
+        // A member that had not installed the last view yet reads in the place of the one before.
         for place in [previous, present] where place < Self.inPlaceCount { readers[place].formUnion(leftOut) }
         let next = (0..<Self.count).first { place in
             place != present && (place >= Self.inPlaceCount || readers[place].isEmpty)

@@ -7,7 +7,7 @@ extension Optional: WireWritable where Wrapped: Encodable {
         writer.markPresent(from: start)
     }
 
-    /// That of the value, if it cannot be taken for nil.
+    /// The encoded size of the wrapped value, if it cannot be taken for nil.
     public var encodedSize: Int? {
         guard let value = self else { return 1 }
         switch Wrapped.self {

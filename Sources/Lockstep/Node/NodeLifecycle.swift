@@ -7,7 +7,7 @@ import Synchronization
 /// The next incarnation has everything new, its memory too: the previous one's may still be read. The channels of
 /// users' handles, the registry of their references and the feed of their views carry over to it.
 final class NodeLifecycle: Sendable {
-    /// Between two tries to come back.
+    /// The pause between two attempts to rejoin.
     private static let pause = Duration.seconds(1)
     /// The time in which a removed node leaves. It is short, because a node that hangs delays the others for as long.
     private static let removalTimeout = Duration.seconds(2)
@@ -30,7 +30,7 @@ final class NodeLifecycle: Sendable {
 
     /// A group as its user has hosted it.
     private struct Hosted {
-        /// That of the handle.
+        /// The channel of the group's handle.
         let channel: CallChannel
         let open: @Sendable (Incarnation) async throws -> CallChannel
     }

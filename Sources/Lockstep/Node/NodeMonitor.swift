@@ -52,7 +52,7 @@ actor NodeMonitor {
     nonisolated func stop() { subject.withLock { $0.port.take() }?.close() }
 
     /// The node's state in its cluster, and the reason why that admits no calls.
-    private var standing: (state: NodeReport.State, obstacle: String?) {
+    private var readiness: (state: NodeReport.State, obstacle: String?) {
         let subject = subject.withLock { $0 }
         guard let ended = subject.incarnation?.membership.ended else {
             return (.joining, "The node is joining its cluster" + (subject.progress.map { ": \($0)" } ?? "."))
@@ -72,9 +72,9 @@ actor NodeMonitor {
                 ?? HTTPResponse(.ok, "ok\n")
         }
         switch path {
-        case "/health/live": return health(standing.state == .out ? standing.obstacle : nil)
+        case "/health/live": return health(readiness.state == .out ? readiness.obstacle : nil)
         case "/health/ready":
-            if let obstacle = standing.obstacle { return health(obstacle) }
+            if let obstacle = readiness.obstacle { return health(obstacle) }
             return health(await report().notReady)
         case _ where !mayRead:
             return HTTPResponse(.forbidden, "Ask at localhost, or set `monitoring.allowsStrangers` on this node.\n")
@@ -112,7 +112,7 @@ actor NodeMonitor {
     private func read() async -> NodeReport {
         var report = NodeReport(
             cluster: configuration.cluster, node: configuration.name, expected: configuration.expecting)
-        (report.state, report.obstacle) = standing
+        (report.state, report.obstacle) = readiness
         report.readProcess()
         if let path = configuration.dataDirectory { report.add(await space.read(at: path)) }
         if report.state == .member { await subject.withLock { $0.incarnation }?.read(into: &report) }

@@ -16,7 +16,7 @@ package enum NodeOrder: Codable, Sendable {
 
     /// The time that both ends have for an order and its answer.
     static let patience = Duration.seconds(5)
-    /// Between two looks at a connection.
+    /// The pause between two attempts to read a connection.
     private static let pause = Duration.milliseconds(5)
 
     private struct Answer: Codable {

@@ -24,7 +24,7 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         public let joined: [Member]
         /// The members that asked to leave, as they were in the view before.
         public let left: [Member]
-        /// Whose process has ended without that, as the kernel told, as they were in the view before.
+        /// The members whose process ended without leaving, as the kernel reported, as they were in the view before.
         public let failed: [Member]
         /// The members that were no longer heard and may still run (stopped or cut off), as they were in the view
         /// before.

@@ -37,7 +37,7 @@ struct TransferMember: AsyncParsableCommand {
             case .map: try await payload.addEntries(part)
             }
         }
-        // Whose address tells that the state is there: to ask for the status would be work.
+        // The address of a second node signals that the state is ready; a status request would add load.
         var ready = member
         ready.cluster = readyCluster
         let sign = try await ready.join(regionBytes: 1 << 30, expecting: 1)

@@ -45,7 +45,7 @@ struct CoordinationScenario: Sendable {
     let keyCount: Int
     /// The number of published changes that a replica keeps.
     let changesKept: Int
-    /// Between two errands; things are held for twice as long.
+    /// The longest pause between two errands; things are held for twice as long.
     let longestPause: Int
     /// The number of parties at a barrier, and whether all fail when one of them goes.
     let parties: Int

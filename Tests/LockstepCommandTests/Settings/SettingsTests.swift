@@ -26,7 +26,7 @@ struct SettingsTests {
         return error?.message ?? ""
     }
 
-    @Test("Each variable sets its property")
+    @Test("Each environment variable sets its property of the node's configuration")
     func variables() throws {
         var expected = plain
         (expected.listen, expected.seeds) = ("a.shop:1", ["a.shop:1", "[fd00::7]:2"])
@@ -116,7 +116,7 @@ struct SettingsTests {
         }
     #endif
 
-    @Test("The table has every property of a node's configuration, with its true default")
+    @Test("The table of settings has every property of a node's configuration, with its true default")
     func tableIsComplete() throws {
         let properties = Set(Mirror(reflecting: plain).children.compactMap(\.label))
         #expect(properties.subtracting(Setting.all.map(\.key)) == [])
@@ -127,7 +127,7 @@ struct SettingsTests {
         }
     }
 
-    @Test("The page of settings ends with the table")
+    @Test("docs/settings.md ends with the present table of settings")
     func pageIsCurrent() throws {
         let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../../docs/settings.md")
         let recorded = try String(contentsOf: file, encoding: .utf8)

@@ -81,7 +81,7 @@ struct DataDirectoryTests {
         }
     }
 
-    @Test("A newer format is refused")
+    @Test("A data directory of a newer format is refused")
     func newerFormat() async throws {
         try await DurableCluster.with { cluster in
             let words: [UInt64] = [32, Manifest.format + 1, 1]

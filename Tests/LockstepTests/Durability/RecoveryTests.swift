@@ -90,7 +90,7 @@ struct RecoveryTests {
         }
     }
 
-    @Test("Two members wait for the third if that has gone on alone")
+    @Test("Two restarted members wait for the third if it had gone on alone")
     func lastOneAlone() async throws {
         try await DurableCluster.with { cluster in
             let last = try await cluster.startDiary(on: "abc")[2]

@@ -50,7 +50,7 @@ struct RestartTests {
         }
     }
 
-    @Test("One of three nodes names the others in its progress, its log and its error")
+    @Test("A node that restarts alone names the awaited nodes in its progress, its log and its error")
     func minority() async throws {
         try await DurableCluster.with { cluster in
             try await cluster.startDiary(on: "abc")[0].add(0)

@@ -48,7 +48,7 @@ struct SkipTests {
         }
     }
 
-    @Test("A skip lapses when the group recovers without its directory")
+    @Test("A request to skip an update lapses when the group recovers without the directory that has it")
     func lapses() {
         func offer(endingIn term: UInt64, _ skips: LogSkips = LogSkips()) -> LogOffer {
             var end = LogPosition()

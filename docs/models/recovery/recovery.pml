@@ -302,7 +302,7 @@ end:
         damaged = damaged & ~BIT(me);
         group.voters = (group.stage == VOTING -> group.voters | BIT(me) : 0)
     }
-    /* The same on a spare or a late member, and `voteForEnded`. */
+    /* `DurableVoter.follow` on a spare or a late member, and `voteForEnded`. */
     :: d_step {
         (group.stage == CATCHING_UP || group.stage >= VOTING && !HAS(group.vote.last, me)) && MAY_VOTE ->
         printf("%d votes in term %d\n", me, group.vote.term);

@@ -1,6 +1,6 @@
 extension ActorDescription {
-    /// A part of the handle with methods of its own: a type, and a property that has it.
-    func face(
+    /// Returns the code of a part of the handle, such as `all`: a type with methods, and a property of that type.
+    func handlePart(
         _ property: String, typed name: String, is summary: String, about: [String],
         _ method: (MethodDescription) -> String?
     ) -> String {
