@@ -22,9 +22,10 @@ public final class Coordination: Sendable {
         /// Nil stands for five times `NodeConfiguration.failureTimeout`. It should not be less than twice that, since a
         /// member cannot tell a change of views from being cut off before it is over.
         public var grace: Duration?
-        /// How this node takes part in the two groups behind all that is shared: a value, an item or a message takes up to a quarter
-        /// of `ringBytes`, and with `.dedicatedThread` much of it does not hold up the node's other groups. `usesCanary` has no effect: these
-        /// groups run no code of yours, and must not lose an update with a canary.
+        /// The options of this node for the two groups behind all that is shared: a value, an item or a message takes
+        /// up to a quarter of `ringBytes`, and with `.dedicatedThread` much of it does not hold up the node's other
+        /// groups. `usesCanary` has no effect: these groups run no code of yours, and must not lose an update with a
+        /// canary.
         ///
         /// With `durability` set to `.everyMember`, maps, registers, counters, latches and queues outlive a restart of all nodes, and
         /// fencing tokens go on growing. The former members count as silent: ``grace`` after the recovery their locks are free, and

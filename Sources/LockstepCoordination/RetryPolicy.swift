@@ -3,9 +3,11 @@ import Lockstep
 /// The treatment of items of a ``WorkQueue`` whose consumers fail.
 @Wire
 public struct RetryPolicy: Codable, Sendable, Hashable {
-    /// How often the item is handed out, 1 or more. After that it is dead, until ``WorkQueue/retry(_:)``.
+    /// The number of times that the item is handed out, 1 or more. After that it is dead, until
+    /// ``WorkQueue/retry(_:)``.
     public var attemptsMax: Int
-    /// How long the item waits after the first failure. After each further one it is twice as long. Items behind it go on.
+    /// The time that the item waits after the first failure. After each further one it is twice as long. Items behind
+    /// it go on.
     public var pause: Duration
     /// The longest of these pauses.
     public var pauseMax: Duration

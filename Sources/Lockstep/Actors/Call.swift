@@ -82,7 +82,7 @@ extension Call where Value: Sendable {
     }
 }
 
-/// How a client's results are read.
+/// A client's update, with the function that decodes its results.
 final class ClientResults<Value>: Sendable {
     let update: ClientUpdate
     let decode: @Sendable ([UInt8]) throws -> Value

@@ -3,7 +3,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     let way: GroupWay
     /// The consistency of this handle's queries: which updates they may miss.
     public internal(set) var consistency: Consistency
-    /// How long a call through this handle may take, in nanoseconds. `Int64.max` means the time that the node or the
+    /// The time limit of a call through this handle, in nanoseconds. `Int64.max` means the time that the node or the
     /// client allows: an optional would make each copy of a handle slower.
     var timeout = Int64.max
     /// The way of a member, for its present incarnation.
@@ -21,9 +21,10 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The group's name.
     public var id: GroupID { way.group }
 
-    /// For how long the others may have gone on without this process: on a member, ``Node/timeSinceLeaseExpired``; in a
-    /// client, the time since it sent the last message that the group received. The group keeps the client's session
-    /// for ``ClientConfiguration/sessionTimeout`` after that, by the clocks of the members.
+    /// The time for which the others may have gone on without this process: on a member,
+    /// ``Node/timeSinceLeaseExpired``; in a client, the time since it sent the last message that the group received.
+    /// The group keeps the client's session for ``ClientConfiguration/sessionTimeout`` after that, by the clocks of the
+    /// members.
     public var timeSinceLeaseExpired: Duration {
         switch way {
         case .member(let channel): .nanoseconds(channel.current.registry.pollers.lease.age)
@@ -45,7 +46,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         try await channel.status()
     }
 
-    /// Why this node's replica could not be made anew from a snapshot, if it could not.
+    /// Returns the error that kept this node's replica from being rebuilt from a snapshot, if any.
     package func restoringFailure() async throws -> (any Error)? {
         try await channel.onReplica { $0.restoringFailure }
     }
@@ -204,7 +205,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     }
 }
 
-/// How a group is called.
+/// The channel through which a group is called.
 enum GroupWay: Sendable {
     case member(CallChannel)
     case client(ClientChannel)

@@ -22,10 +22,10 @@ public final class LockstepSystem: DistributedActorSystem {
     public typealias ResultHandler = LockstepResultHandler
 
     private let registry: GroupRegistry
-    /// Where the replica runs, unless it has a dedicated thread.
+    /// The poller that runs the replica, unless the replica has a dedicated thread.
     private let poller: Poller
     private let dedicatedThread: DedicatedThread?
-    /// Where the replica publishes; nil for a system without one.
+    /// The feed to which the replica publishes; nil for a system without one.
     private let changes: ChangeFeed?
     /// The group whose replica is being made with this system, until it is made.
     private let hosting: Mutex<GroupID?>
@@ -39,7 +39,7 @@ public final class LockstepSystem: DistributedActorSystem {
     private struct Running {
         var context: UpdateContext
         var effects = Effects()
-        /// How many effects this update has left.
+        /// The number of effects that this update has requested.
         var leftCount = 0
         var phase = Phase.outside
         var isReplaying = false
@@ -210,7 +210,7 @@ public final class LockstepSystem: DistributedActorSystem {
     /// True once the instance that this system was made for exists.
     var hasHosted: Bool { hosting.withLock { $0 == nil } }
 
-    /// Where the replica runs: the poller of this node, or a dedicated thread.
+    /// The executor that runs the replica: the poller of this node, or a dedicated thread.
     public var unownedExecutor: UnownedSerialExecutor {
         // An update of such an instance would run here alone, and look like one of the group.
         precondition(

@@ -1,4 +1,4 @@
-/// Where a call goes that is left for later. Code that ``Replicated(level:)`` generates encodes the call.
+/// The destination of a call that is left for later. Code that ``Replicated(level:)`` generates encodes the call.
 public struct Outlet: Sendable {
     private enum Destination {
         case timer(LockstepSystem, due: Timestamp)

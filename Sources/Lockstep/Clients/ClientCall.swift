@@ -26,7 +26,7 @@ final class ClientCall: @unchecked Sendable {
     let session: ClientSession?
     /// The call's place among all calls of the client.
     var number: UInt64 = 0
-    /// When it was sent last.
+    /// The time at which the call was last sent.
     var sentAt: Int64 = 0
     /// True if the call may have run, though no member has confirmed it.
     var mayHaveRun = false
@@ -35,7 +35,7 @@ final class ClientCall: @unchecked Sendable {
     /// Members that cannot do it.
     var avoided: Set<UInt64> = []
     var retryAt: Int64 = 0
-    /// Why it was not done at the last attempt.
+    /// The reason why the last attempt was refused.
     var refusal: LockstepError?
 
     init(_ content: Content, _ reply: PendingReply, in session: ClientSession? = nil, deadline: Int64) {
@@ -82,19 +82,19 @@ final class ClientSession: @unchecked Sendable {
 
     /// Nil until the session is open. Any task may read it from then on.
     var key: SessionKey?
-    /// Why no calls can be made any more.
+    /// The error that prevents all further calls.
     var failure: LockstepError?
     var turn = 0
     /// The updates that were sent and whose outcomes are awaited, in ascending order.
     private(set) var awaited: [UInt64] = []
-    /// When the group was last told that the client is there.
+    /// The time at which the group was last told that the client is alive.
     var toldAt: Int64 = 0
     var isTelling = false
     /// The connection over which its last update was sent.
     weak var updateLink: ClientLink?
     /// The connection that carries the group's published changes.
     weak var watchLink: ClientLink?
-    /// When the last word of the client was sent that the group has heard. Any task looks at it.
+    /// The send time of the client's last message that the group has received. Any task may read it.
     private let heardAt = Atomic<Int64>(0)
 
     init(_ group: GroupID, _ policy: MemberPolicy, schema: [UInt8], changes: ClientChanges) {
@@ -104,7 +104,7 @@ final class ClientSession: @unchecked Sendable {
         self.changes = changes
     }
 
-    /// For how long the group may not have heard of the client.
+    /// The time for which the group may not have heard from the client.
     var silence: Int64 { max(0, now() - heardAt.load(ordering: .acquiring)) }
 
     /// Records that the group has received a message sent at `time`.

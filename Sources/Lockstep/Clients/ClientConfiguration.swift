@@ -17,18 +17,18 @@ public struct ClientConfiguration: Sendable, Hashable {
     /// The protection of connections to other hosts; the same as the nodes have in ``NodeConfiguration/fabric``. With
     /// TLS, the client shows a certificate for ``name`` as a node does.
     public var security = FabricChoice.Security.tls()
-    /// How long ``Client/connect(_:logger:)`` looks for a member.
+    /// The time for which ``Client/connect(_:logger:)`` looks for a member.
     public var connectTimeout: Duration = .seconds(30)
-    /// How long a call may take, with all attempts.
+    /// The time limit of a call, including all attempts.
     public var callTimeout: Duration = .seconds(30)
-    /// How long the groups keep the client's session when they do not hear of it: from a tenth of a second to a day. After
+    /// The time for which the groups keep the session of a silent client: from a tenth of a second to a day. After
     /// that, calls fail with ``LockstepError/Code/sessionExpired``.
     public var sessionTimeout: Duration = .seconds(30)
-    /// How long a member may stay silent after a request before the client switches to another: at least 20
+    /// The time that a member may stay silent after a request before the client switches to another: at least 20
     /// milliseconds. Without requests, detection takes up to twice as long. The death of a process on this host is
     /// noticed at once.
     public var failureTimeout: Duration = .seconds(3)
-    /// How many of the last changes that a group publishes are kept for readers of ``Group/changes``.
+    /// The number of a group's latest published changes that are kept for readers of ``Group/changes``.
     public var changesKept = 1024
 
     /// A configuration with the defaults for everything else.

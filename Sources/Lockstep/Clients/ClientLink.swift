@@ -1,6 +1,6 @@
 import CLockstep
 
-/// Where a client reaches a member.
+/// The address at which a client reaches a member.
 enum ClientPlace: Hashable {
     case local(ClientAddress)
     case remote(NodeAddress)
@@ -13,7 +13,7 @@ final class ClientLink: Connection<ClientMessage> {
 
     let place: ClientPlace
     private(set) var member: UInt64?
-    /// How long it took until the member was there, in nanoseconds.
+    /// The time that it took to reach the member, in nanoseconds.
     private(set) var distance: Int64?
     private var pingedAt: Int64 = 0
     /// The time of the first request or ping since the member was heard.
@@ -72,13 +72,13 @@ final class ClientLink: Connection<ClientMessage> {
         if askedAt <= heardAt { askedAt = time }
     }
 
-    /// When the member is given up if nothing comes: it was asked, and has said nothing for so long.
+    /// Returns the time at which the member is given up: `silence` after it was asked, unless it answers.
     func end(silence: Int64) -> Int64 {
         guard isReady else { return openedAt + silence }
         return askedAt > heardAt ? askedAt + silence : .max
     }
 
-    /// When to ask whether it is there: at rest less often, since there may be many clients.
+    /// Returns the time of the next ping. An idle link pings less often, since there may be many clients.
     private func nextPing(silence: Int64) -> Int64 {
         guard isReady else { return .max }
         return max(heardAt, pingedAt, calls.isEmpty ? 0 : askedAt) + (calls.isEmpty ? silence : silence / 3)

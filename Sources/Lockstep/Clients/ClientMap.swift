@@ -12,9 +12,9 @@ struct ClientMap {
     /// All members, in rank order.
     private(set) var all: [View.Member] = []
     private var localNames: Set<String> = []
-    /// When this host was last looked at for members.
+    /// The time at which this host was last searched for members.
     private var lookedAt = Int64.min
-    /// Where members were met.
+    /// The addresses at which members were reached.
     private var met: [UInt64: ClientPlace] = [:]
     private var failures: [ClientPlace: (count: Int, until: Int64)] = [:]
 

@@ -20,7 +20,7 @@ enum ClientMessage: Hashable, Sendable, Codable {
     /// A change that an update has published, for the session that watches its group; nil if changes of this or earlier
     /// versions are missing.
     case change(SessionKey, version: UInt64, [UInt8]?)
-    /// Whether the other side is there.
+    /// Asks whether the other side is there.
     case ping
     case pong
 }

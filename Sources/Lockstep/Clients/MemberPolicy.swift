@@ -1,5 +1,5 @@
-/// Which member of the cluster a client calls. If that one cannot be reached, or has no replica of the group, it is the next
-/// one by the same rule.
+/// The rule that chooses the member that a client calls. If that member cannot be reached, or has no replica of the
+/// group, the same rule chooses the next one.
 ///
 /// Calls that wait for each other keep their order whatever the policy. The calls of a pipeline keep it with a policy
 /// that stays with a member as long as it lives: ``first``, ``nearest``, ``key(_:)`` and ``named(_:)``.
@@ -27,7 +27,7 @@ extension MemberPolicy {
         let name: String
         let rank: Int
         let isOnThisHost: Bool
-        /// How long it took to connect with it, if that is known.
+        /// The time that it took to connect to the member, if known.
         let distance: Int64?
     }
 

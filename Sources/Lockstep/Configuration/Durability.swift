@@ -1,4 +1,4 @@
-/// Whether the state of a group outlives its processes.
+/// The choice of whether a group's state outlives its processes.
 public enum Durability: Sendable, Hashable {
     /// The state ends with the group's last replica.
     case inMemory

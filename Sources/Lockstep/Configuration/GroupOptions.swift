@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// How this node takes part in a group. Each member chooses for itself.
+/// The options with which this node takes part in a group. Each member chooses for itself.
 public struct GroupOptions: Sendable, Hashable {
     /// The size of the group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message is
     /// a quarter of it. Nil means ``NodeConfiguration/ringBytes``.
@@ -12,14 +12,14 @@ public struct GroupOptions: Sendable, Hashable {
     /// Updates between two comparisons of the replicas' states, by hash; 0 for none. While hashing takes more than a
     /// hundredth of the time, some are left out. A difference is logged, and is in ``GroupStatus/divergence``.
     public var auditInterval = 1024
-    /// How often an external effect is attempted before it fails; nil means no limit. The value applies while this
+    /// The number of attempts at an external effect before it fails; nil means no limit. The value applies while this
     /// member runs the effects, as the sender of the lowest rank.
     public var effectAttemptsMax: Int?
 
     /// The thread that runs this node's replica. A raw group's receiver always runs ``Execution/inline``.
     public var execution = Execution.inline
-    /// Which of a node's pollers moves the group's messages and runs its replica, from 0 to 7, modulo the number of pollers
-    /// that the node has; the same at all members. Nil leaves it to the group's name. See ``NodeConfiguration/pollers``.
+    /// The poller that moves the group's messages and runs its replica, from 0 to 7, modulo the number of pollers that
+    /// the node has; the same at all members. Nil leaves it to the group's name. See ``NodeConfiguration/pollers``.
     public var poller: Int?
     /// With ``Execution/dedicatedThread``: how many bytes of calls may wait for the replica, each with 64 more. When
     /// there are as many, this node takes no more of the group's messages, and its senders get no room in their rings,
@@ -34,15 +34,15 @@ public struct GroupOptions: Sendable, Hashable {
     /// trip of its own. A canary that is lost for another reason costs the update that it was at, too: see <doc:Failures>.
     public var usesCanary = false
 
-    /// How many of the changes that updates publish this node keeps, for readers of ``Group/changes`` that are slow or
-    /// come back. It keeps fewer if they exceed 16 MiB.
+    /// The number of published changes that this node keeps, for readers of ``Group/changes`` that are slow or come
+    /// back. It keeps fewer if they exceed 16 MiB.
     public var changesKept = 1024
 
     /// The updates that this node accepts even at ``NodeConfiguration/memoryLimitBytes``, because they free memory. The names
     /// have no argument labels: `["remove", "clear"]`.
     public var allowedAtMemoryLimit: Set<String> = []
 
-    /// Whether the group's state outlives its processes; the same at all members.
+    /// The choice of whether the group's state outlives its processes; the same at all members.
     public var durability: Durability
     /// The snapshots that this node takes of a durable group, and the history that it keeps.
     public var snapshots = SnapshotPolicy()

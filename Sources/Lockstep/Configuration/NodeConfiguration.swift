@@ -11,7 +11,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var cluster: String
     /// This node's name, which no other node of the cluster has: as many of the same characters.
     public var name: String
-    /// How many nodes make the first view: 1 to 64. All of them must expect the same number.
+    /// The number of nodes that make the first view: 1 to 64. All of them must expect the same number.
     ///
     /// After a restart, a majority of the last holders of each durable group is enough. These nodes wait 3 seconds for the rest,
     /// or a quarter of the remaining ``joinTimeout`` if that is less. The rule for ``seeds`` holds all the same.
@@ -20,23 +20,24 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var key = ClusterKey.ofThisUser
     /// The transport between this node and the others. All nodes of a cluster must have the same.
     public var fabric = FabricChoice.auto()
-    /// Where this node listens for nodes of other hosts: an address of this host that they can reach. Port 0 is one
-    /// that the system chooses.
+    /// The address at which this node listens for nodes of other hosts: an address of this host that they can reach.
+    /// Port 0 is one that the system chooses.
     public var listen: NodeAddress?
-    /// Where nodes of other hosts ask for the cluster; the same on all nodes, in the same order. The first of these nodes
-    /// gathers the first view, which more than half of them must be in. Later any of them that is a member lets others in,
-    /// so name three.
+    /// The addresses at which nodes of other hosts ask for the cluster; the same on all nodes, in the same order. The
+    /// first of these nodes gathers the first view, which more than half of them must be in. Later any of them that is
+    /// a member lets others in, so name three.
     public var seeds: [NodeAddress] = []
     /// The HTTP port for health checks, metrics and the live page; nil for none. It is open while the node joins, too.
     public var monitoring: Monitoring?
-    /// How long ``Node/join(_:logger:progress:)`` waits for the others.
+    /// The time for which ``Node/join(_:logger:progress:)`` waits for the other nodes.
     public var joinTimeout: Duration = .seconds(30)
-    /// How long a call waits for its group to be hosted everywhere, for room in the ring, and for its result.
+    /// The time for which a call waits for its group to be hosted everywhere, for room in the ring, and for its result.
     public var callTimeout: Duration = .seconds(30)
-    /// How long the node's own thread may be at one update, or at one piece of a task that prefers
-    /// ``Node/executor``. If that takes longer, the log names the method, and the node leaves its cluster, so that the others do
-    /// not wait for it for ever. It stays where the other replicas need as long for the update: up to three times the longest time
-    /// of any of them. Updates in a ``GroupOptions/Execution/dedicatedThread`` count only while a change of views waits for a canary.
+    /// The time that the node's own thread may spend on one update, or on one piece of a task that prefers
+    /// ``Node/executor``. If that takes longer, the log names the method, and the node leaves its cluster, so that the
+    /// others do not wait for it for ever. It stays where the other replicas need as long for the update: up to three
+    /// times the longest time of any of them. Updates in a ``GroupOptions/Execution/dedicatedThread`` count only while
+    /// a change of views waits for a canary.
     public var stallTimeout: Duration = .seconds(10)
     /// A member that is not heard for so long is left out of the next view: at least 20 milliseconds. On one host the
     /// death of a process is noticed at once, so this is for processes that hang or are stopped; one that only gets no
@@ -51,7 +52,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The size of each group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message
     /// is a quarter of it.
     public var ringBytes = 1 << 20
-    /// How many threads of the node move messages and run replicas, and where they run.
+    /// The number and location of the node's threads that move messages and run replicas.
     public var pollers = PollerPlan.automatic
     /// The most memory that this node shares with its peers, in bytes: room for the rings of all its groups. It is
     /// taken as groups are hosted, not before.
@@ -181,7 +182,7 @@ public struct NodeConfiguration: Sendable, Hashable {
         )
     }
 
-    /// Whether clusters and nodes may have this name.
+    /// Returns true if clusters and nodes may have this name.
     package static func isName(_ text: String) -> Bool {
         let isAllowed = text.utf8.allSatisfy { byte in
             switch byte {
@@ -207,6 +208,6 @@ public struct NodeConfiguration: Sendable, Hashable {
 }
 
 extension NodeConfiguration {
-    /// How many seeds the first view has at least.
+    /// Returns the least number of seeds in the first view.
     static func quorum(of seeds: [NodeAddress]) -> Int { seeds.count / 2 + 1 }
 }

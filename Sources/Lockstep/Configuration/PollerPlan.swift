@@ -1,7 +1,7 @@
 import CLockstep
 import LockstepFabric
 
-/// How many pollers a node has, and where they run. Each moves the messages of its share of the groups, and runs their
+/// The number and location of a node's pollers. Each moves the messages of its share of the groups, and runs their
 /// replicas; the memory of these groups lies near it.
 ///
 /// Nodes of one cluster may have different plans.
@@ -45,7 +45,7 @@ extension PollerPlan {
         }
     }
 
-    /// Where the pollers run on this host.
+    /// Returns the location of each poller on this host.
     func homes(near device: Int?) throws(LockstepError) -> [PollerHome] {
         let usable = Self.usableNodes
         switch self {

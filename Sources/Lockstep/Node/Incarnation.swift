@@ -16,7 +16,7 @@ final class Incarnation: Sendable {
     /// Nil if the node has no memory limit.
     let memoryWatch: MemoryWatch?
     let clientServer = Mutex<ClientServer?>(nil)
-    /// Why the node has left without the poller.
+    /// The reason why the node has left without the poller.
     private let abandonment = Mutex<LockstepError?>(nil)
     /// Answered when leaving no longer has to wait for the poller.
     private let end = PendingReply(onCancel: .waitsOn)

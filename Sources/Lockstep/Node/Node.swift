@@ -177,7 +177,7 @@ public final class Node: Sendable {
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
     public var status: NodeStatus { get async throws { try await lifecycle.incarnation.status() } }
 
-    /// For how long there may have been a view without this node; zero while there is certainly none.
+    /// The time for which there may have been a view without this node; zero while there is certainly none.
     ///
     /// The other members repeatedly promise not to go on without this node for a while: see ``Consistency/leased``,
     /// also for its assumptions about clocks. In a change of views no member promises anything, until some heartbeats

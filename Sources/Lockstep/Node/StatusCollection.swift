@@ -1,5 +1,5 @@
 extension GroupRegistry {
-    /// How long a thread may take to answer before it counts as busy.
+    /// The time that a thread may take to answer before it counts as busy.
     private static let patience = Duration.seconds(1)
 
     ///

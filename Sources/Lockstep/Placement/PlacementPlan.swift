@@ -66,7 +66,7 @@ extension PlacementPlan: CustomStringConvertible {
 private struct Spreading {
     private let members: [View.Member]
     private(set) var shards: [[View.Member]]
-    /// How many replicas each has, by rank.
+    /// The number of replicas of each member, by rank.
     private var loads: [Int: Int] = [:]
 
     init(_ request: PlacementContext, shards count: Int) {

@@ -7,7 +7,7 @@ struct PlacementPoll: Codable, Sendable {
     private(set) var isOpen = false
     /// The members' answers, by incarnation.
     private var answers: [UInt64: Answer] = [:]
-    /// How often replicas were to move since they last stayed where they were.
+    /// The number of times that replicas were to move since they last stayed in place.
     private var moves = 0
     private static let movesMax = 3
 

@@ -1,4 +1,4 @@
-/// Which of the nodes that host a group have its replicas.
+/// The rule that chooses which of the nodes that host a group have its replicas.
 ///
 /// ```swift
 /// let stock = try await node.host("stock", placement: .replicas(3)) { Stock(actorSystem: $0) }

@@ -6,7 +6,7 @@ public struct RawBatch: ~Copyable {
 
     init(_ messages: UnsafeBufferPointer<OrderedMulticast.Message>) { self.messages = messages }
 
-    /// How many there are: at least one.
+    /// The number of messages: at least one.
     @inlinable public var count: Int { messages.count }
 
     /// Hands over each message, and its bytes in the sender's memory.

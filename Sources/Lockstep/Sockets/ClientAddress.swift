@@ -1,6 +1,6 @@
 import Glibc
 
-/// Where a node of this host is for clients of the same user: an abstract address, as its status has one.
+/// The address of a node of this host for clients of the same user: an abstract address, as its status has one.
 struct ClientAddress: Hashable {
     let cluster: String
     let node: String

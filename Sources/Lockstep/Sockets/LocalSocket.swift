@@ -73,7 +73,7 @@ extension LocalSocket {
     }
 }
 
-/// Why there is no connection.
+/// The reason why a connection could not be made.
 struct SocketFailure: Error {
     let errno: Int32
 }

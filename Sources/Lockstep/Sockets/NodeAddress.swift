@@ -1,4 +1,4 @@
-/// Where a node listens: a name or an address, and a port.
+/// The address at which a node listens: a name or an address, and a port.
 ///
 /// ```swift
 /// let address = NodeAddress("10.0.0.7", port: 7400)

@@ -11,8 +11,8 @@ func pollDescriptors(_ polled: inout [pollfd], until deadline: Int64?) {
     }
 }
 
-/// How long to sleep: -1 for as long as it takes. Rounded up, so that the deadline has passed on waking; a longer sleep is
-/// resumed by the caller.
+/// Returns the time to sleep: -1 for as long as it takes. Rounded up, so that the deadline has passed on waking; a
+/// longer sleep is resumed by the caller.
 func milliseconds(until deadline: Int64?) -> Int32 {
     // The simulation calls again after the next event.
     guard !lockstep_time_is_simulated() else { return 0 }

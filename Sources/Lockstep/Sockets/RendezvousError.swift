@@ -1,6 +1,6 @@
 import Glibc
 
-/// Why a node could not join its cluster.
+/// The reason why a node could not join its cluster.
 package enum RendezvousError: Error {
     /// A living process has joined under the same name.
     case nameTaken(detail: String)

@@ -4,13 +4,13 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let group: GroupID
     /// True if every member hosts the group, so that calls are delivered.
     public let isActive: Bool
-    /// Which of this member's pollers moves the group's messages.
+    /// The poller of this member that moves the group's messages.
     public let poller: Int
     /// The members that do not host it yet, by name.
     public let missing: [String]
     /// The placement of the group's replicas on the members.
     public let placement: Placement
-    /// How this member's replica is given the state; nil if it has it.
+    /// The transfer of the state to this member's replica; nil if the replica has the state.
     public let transfer: Transfer?
     /// The least level of the replicas' releases (``Replicated(level:)``); nil if the group is not active here.
     public let level: Int?
@@ -18,14 +18,14 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let updates: UInt64
     /// A hash of the stored properties. Equal at two members that have executed the same.
     public let stateHash: UInt64
-    /// How many timers wait to come due.
+    /// The number of timers that wait to come due.
     public let timers: Int
-    /// How many calls of other groups and effects outside wait to be done.
+    /// The number of pending calls of other groups and external effects.
     public let outbox: Int
     /// The members that have received or persisted less than others, the furthest behind first. A member that stays in this list
     /// delays the group: no message is delivered before every member has it.
     public let slow: [SlowMember]
-    /// How the replicas came to differ, nil as long as they are equal. Nothing mends itself then: restart the member
+    /// The divergence of the replicas; nil as long as they are equal. Nothing mends itself then: restart the member
     /// whose replica is wrong, and look for code in the executed methods that behaves differently in two processes.
     public let divergence: Divergence?
     /// The group's history in this member's data directory; nil for a group in memory.
@@ -49,7 +49,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
         public let bytes: Int
     }
 
-    /// Where a group is in a view; members by name, in rank order.
+    /// The placement of a group in a view; members by name, in rank order.
     public struct Placement: Sendable, Hashable, Codable {
         /// The placement's own name, such as `3 replicas, at least 2`.
         public let name: String
@@ -59,7 +59,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
         public let restoring: [String]
         /// The members that host the group without a replica, and take over when one is gone.
         public let spares: [String]
-        /// Why calls wait though the group is active; nil if they do not.
+        /// The reason why calls wait though the group is active; nil if they do not.
         public let suspension: String?
         /// The risks of this placement, such as replicas on one host.
         public let warnings: [String]
@@ -69,11 +69,11 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public struct Transfer: Sendable, Hashable, Codable {
         /// The name of the member that sends the state.
         public let source: String
-        /// How much of it has come, encoded.
+        /// The number of encoded bytes that have arrived.
         public let bytes: Int
-        /// How much of the whole that is, about: 0 to 1.
+        /// The approximate fraction of the state that has arrived: 0 to 1.
         public let fraction: Double
-        /// For how long it has been on its way in this view.
+        /// The time for which the state has been on its way in this view.
         public let duration: Duration
     }
 
@@ -81,9 +81,9 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public struct SlowMember: Sendable, Hashable, Codable {
         /// The member's name.
         public let name: String
-        /// How many places of the order it is behind the first; some of them may be empty.
+        /// The number of positions by which the member is behind the first; some of them may be empty.
         public let positions: UInt64
-        /// How long the member has lacked a message that another member has.
+        /// The time for which the member has lacked a message that another member has.
         public let duration: Duration
     }
 }

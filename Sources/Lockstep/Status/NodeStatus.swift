@@ -4,7 +4,7 @@ import LockstepFabric
 public struct NodeStatus: Sendable, Hashable, Codable {
     /// The name of the cluster.
     public let cluster: String
-    /// When the cluster hosted its first group, by the clock of the member that did; nil before.
+    /// The time at which the cluster hosted its first group, by the clock of the member that did; nil before.
     ///
     /// A cluster keeps its state as long as one member lives. If this is later than you expect, all members had ended, and this is
     /// another cluster of the name, which began empty.
@@ -15,7 +15,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     public let rank: Int
     /// The members of that view, in rank order.
     public let members: [Member]
-    /// How the last views began, as the node saw it, the latest last.
+    /// The reports of the last view changes, as the node saw them, the latest last.
     public let changes: [ViewChangeReport]
     /// The node's own threads, which move the messages of its groups: see ``NodeConfiguration/pollers``.
     public let pollers: [Poller]
@@ -40,7 +40,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         public let labels: NodeLabels
         /// The transport to this member; nil for the node itself, and for a member that is not connected.
         public let link: Link?
-        /// Why that does, in words; nil as ``link`` is.
+        /// The reason for the choice of transport, in words; nil if ``link`` is nil.
         public let linkReason: String?
     }
 

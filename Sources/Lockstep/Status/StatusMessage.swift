@@ -1,7 +1,8 @@
 import CLockstep
 import Glibc
 
-/// How the status of a node travels: encoded, in as many messages as it takes, and then the end of the connection.
+/// The format in which the status of a node travels: encoded, in as many messages as it takes, and then the end of the
+/// connection.
 enum StatusMessage {
     private static let partSize = 1 << 14
     /// A status that is longer is no status.

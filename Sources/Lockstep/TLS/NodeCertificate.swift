@@ -1,4 +1,4 @@
-/// Where a node's certificate, its key and the certificate of the cluster's authority are, all in PEM.
+/// The location of a node's certificate, its key and the certificate of the cluster's authority, all in PEM.
 ///
 /// ```swift
 /// var configuration = NodeConfiguration(cluster: "shop", name: "a", expecting: 3)

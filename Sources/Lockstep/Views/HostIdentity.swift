@@ -10,7 +10,7 @@ struct HostIdentity: Sendable, Hashable, Codable {
     /// The identity of a node that shares its memory with no other.
     static let unshared = HostIdentity(value: 0)
 
-    /// Where this process runs.
+    /// The host on which this process runs.
     static let own = HostIdentity(value: digest() ?? 0)
 
     /// True if it is known and the same.

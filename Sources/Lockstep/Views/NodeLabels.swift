@@ -14,7 +14,7 @@ public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLi
 
     /// The longest that all labels of a node may be together, in bytes.
     public static let bytesMax = 256
-    /// How many labels a node may have.
+    /// The largest number of labels that a node may have.
     public static let countMax = 16
 
     /// Labels by their names.
@@ -31,7 +31,7 @@ public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLi
         set { values[name] = newValue }
     }
 
-    /// Where the power and the network fail together.
+    /// The area in which the power and the network fail together.
     public var zone: String? { self["zone"] }
     /// A part of a zone that fails as one.
     public var rack: String? { self["rack"] }

@@ -7,9 +7,9 @@ package struct NodeTraits: Sendable, Hashable, Codable {
     package var labels = NodeLabels()
     /// Nodes with equal hosts can share memory.
     var host = HostIdentity.own
-    /// How RDMA leads to it, if it does.
+    /// The way in which RDMA reaches the node, if it does.
     var rdma: RDMAReach?
-    /// How many pollers it has.
+    /// The number of the node's pollers.
     var pollers = 1
 
     package init() {}

@@ -15,10 +15,10 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
     /// The change from the previous view; nil for the first view of the cluster.
     public let change: Change?
 
-    /// How a view differs from the one before. It is a part of the members' decision, so it is the same on all of them.
-    /// All of it may be empty: a view also begins when a group gets a new replica.
+    /// The difference between a view and the one before. It is a part of the members' decision, so it is the same on
+    /// all of them. All of it may be empty: a view also begins when a group gets a new replica.
     public struct Change: Sendable, Hashable {
-        /// When it was proposed, by the clock of the member that did so.
+        /// The time at which the view was proposed, by the clock of the member that proposed it.
         public let time: Timestamp
         /// The members that are new.
         public let joined: [Member]
@@ -49,7 +49,7 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         let regionSize: Int
         /// The member's place in the fabric's tables, from when it joins until it is gone.
         let peer: Peer
-        /// Where it listens for nodes of other hosts, nil if it does not.
+        /// The address at which the member listens for nodes of other hosts; nil if it does not listen.
         package let address: NodeAddress?
 
         /// The member's role in the cluster.

@@ -1,7 +1,7 @@
 import CLockstep
 import LockstepProtocol
 
-/// How one view became the next, as one node saw it: which members were silent, and how long each phase took.
+/// The report of one view change, as one node saw it: which members were silent, and how long each phase took.
 ///
 /// A node keeps its last reports: ``Membership/changes``. `lockstep status` prints them, and each is a line of the log.
 /// Times and accusations are this node's own; the departed members and the reasons are the same at all members, as in
@@ -9,7 +9,7 @@ import LockstepProtocol
 public struct ViewChangeReport: Sendable, Hashable, Codable {
     /// The number of the view that the change led to.
     public let view: UInt64
-    /// When this node first saw a reason for the change, by its own clock.
+    /// The time at which this node first saw a reason for the change, by its own clock.
     public let began: Timestamp
     /// The reports of members that did not hear another member.
     public let accusations: [Accusation]
@@ -34,11 +34,11 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
         public let accuser: String
         /// The name of the member that it did not hear.
         public let accused: String
-        /// How it knows.
+        /// The accuser's evidence.
         public let reason: Reason
     }
 
-    /// Why a member counts as gone.
+    /// The reason why a member counts as gone.
     public enum Reason: String, Sendable, Hashable, Codable {
         /// The kernel told that its process has ended.
         case died

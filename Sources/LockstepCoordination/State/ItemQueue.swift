@@ -24,7 +24,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
         let caller: Party
         /// The encoded result; nil if the consumer gave none.
         let result: [UInt8]?
-        /// Why the item is dead; nil if it was done.
+        /// The reason why the item is dead; nil if it was done.
         let failure: String?
     }
 

@@ -35,7 +35,7 @@ public struct HistoryOperation<Input: Sendable, Output: Sendable>: Sendable {
     public let input: Input
     /// The result; nil if unknown, and then the operation may have taken effect at any time after it began, or never.
     public let output: Output?
-    /// When the operation began and ended, on one clock for the whole history.
+    /// The times at which the operation began and ended, on one clock for the whole history.
     public let time: ClosedRange<UInt64>
 
     /// Makes an operation, such as one that was read from a log.

@@ -97,7 +97,7 @@ public final class ChildProcess: Sendable {
 
     // MARK: - End
 
-    /// How the process ended, or nothing while it runs.
+    /// The way in which the process ended; nil while it runs.
     public var status: ProcessStatus? {
         state.withLock { state in
             if state.status == nil { reap(into: &state, block: false) }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Why a child process could not be started or watched.
+/// The reason why a child process could not be started or watched.
 public struct ProcessError: Error, CustomStringConvertible, Sendable {
     /// The attempted operation and the system's error.
     public let description: String

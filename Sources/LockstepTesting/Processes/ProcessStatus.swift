@@ -1,6 +1,6 @@
 import Glibc
 
-/// How a process ended.
+/// The way in which a process ended.
 public enum ProcessStatus: Sendable, Hashable {
     /// The process exited with this code.
     case code(Int32)
