@@ -70,10 +70,10 @@ final class CallChannel: Sendable {
     /// The calls of this node to single members.
     var memberCalls: MemberCalls { registry.calls }
 
-    /// How long a call may take.
+    /// The time limit of a call.
     var timeout: Duration { registry.callTimeout }
 
-    /// When a call that begins now must have ended.
+    /// The deadline of a call that begins now.
     var deadline: Int64 { coarseDeadline(after: timeoutNanoseconds) }
 
     /// The deadline of a call that begins now and may take so many nanoseconds, or as long as the node allows if that is `Int64.max`.

@@ -26,7 +26,7 @@ final class GroupRegistry: Sendable {
         var shardsEver = CatalogueShard.index + 1
         /// Memory that was taken and that no member knows of.
         var spare: [(place: ShardPlace, home: PollerHome)] = []
-        /// Why the node is no member any more.
+        /// The reason why the node is no longer a member.
         var departure: LockstepError?
         /// The registry of the node's next incarnation.
         var successor: GroupRegistry?
@@ -127,7 +127,7 @@ final class GroupRegistry: Sendable {
     /// The groups that can be called.
     var hosted: [CallChannel] { state.withLock { Array($0.groups.values) } }
 
-    /// Why nothing can be asked any more.
+    /// The error for requests that come after the node has left.
     private var departure: LockstepError { state.withLock { $0.departure } ?? LockstepError.hasLeft }
 
     private static let isWitness = LockstepError(

@@ -18,7 +18,7 @@ struct CatalogueEntry: Codable, Sendable {
     private(set) var level = 1
     /// The group's replicas in the last view in which it was active, by incarnation; none if it has not been.
     private(set) var former: Set<UInt64> = []
-    /// Why calls wait though the group is active, as readable text.
+    /// The reason why calls wait though the group is active, as readable text.
     private(set) var suspension: String?
     /// The reason that will suspend the group in the next view, as readable text.
     private(set) var objection: String?
@@ -27,7 +27,7 @@ struct CatalogueEntry: Codable, Sendable {
     /// The first update that a replica has refused, in the last view in which one did.
     private(set) var refused: RefusedUpdate?
     private var poll = PlacementPoll()
-    /// Where the rings are, if members read messages in the memory of their senders.
+    /// The places of the rings, if members read messages in the memory of their senders.
     private(set) var rings: RingPlaces?
     /// Nil for a group in memory.
     var durable: DurableEntry?
@@ -56,7 +56,7 @@ struct CatalogueEntry: Codable, Sendable {
         var hasRefused = false
     }
 
-    /// How far a member is with a group that it hosts.
+    /// The stage of a member in a group that it hosts.
     enum ReplicaStage: Codable {
         /// The member has no part in the group in this view.
         case spare
@@ -321,7 +321,7 @@ struct CatalogueEntry: Codable, Sendable {
         view.members.filter { $0.role.hosts && hosts[$0.incarnation] == nil }
     }
 
-    /// Why a member cannot host the group, if its release is of a lower level than the group's.
+    /// Returns the reason why a member whose release is of a lower level than the group's cannot host the group.
     func tooOld(_ schema: ActorSchema, _ node: String) -> String {
         "they are at level \(level), and \(schema.type) is of level \(schema.level) on \(node)"
     }

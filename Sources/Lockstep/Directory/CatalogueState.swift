@@ -11,7 +11,7 @@ struct CatalogueState: Codable, Sendable {
     private var groups: [String: CatalogueEntry] = [:]
     /// The catalogue's own shard ID is 0.
     private var lastShardID = CatalogueShard.id
-    /// When the first group was hosted.
+    /// The time at which the first group was hosted.
     private(set) var began: Timestamp?
 
     // MARK: - Updates
@@ -107,7 +107,7 @@ struct CatalogueState: Codable, Sendable {
     /// True if a group has been active.
     func hasBegun(_ group: GroupID) -> Bool { groups[group.name].map { $0.stage != .waiting } ?? false }
 
-    /// How many members have the state of an active group.
+    /// Returns the number of members that have the state of an active group.
     func replicaCount(of group: GroupID) -> Int {
         guard let entry = groups[group.name], entry.stage == .active else { return 0 }
         return entry.hosts.values.count { $0.status == .whole }
@@ -127,7 +127,7 @@ struct CatalogueState: Codable, Sendable {
         return entry.missing(in: view).map(\.name)
     }
 
-    /// Why the calls of an active group wait, as readable text; nil if they do not.
+    /// Returns the reason why the calls of an active group wait, as readable text; nil if they do not.
     func suspension(of group: GroupID) -> String? {
         groups[group.name].flatMap { $0.suspension ?? $0.durable?.suspension }
     }

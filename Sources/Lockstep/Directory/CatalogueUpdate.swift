@@ -44,7 +44,7 @@ struct Registration: Codable, Sendable {
     let runsInline: Bool
     /// The ``BuildID`` of the member's actor.
     let build: UInt64
-    /// When the member said so, by its clock.
+    /// The time at which the member sent this, by its clock.
     let time: Timestamp?
     /// Nil for a group in memory.
     let directory: DataDirectory?

@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// Where a member keeps its part of a shard in its region: two counter rows, and several places for its ring.
+/// The location of a member's part of a shard in its region: two counter rows, and several places for its ring.
 ///
 /// A view leaves the memory of the one before it readable, because a slower member may still deliver from it. The
 /// counter row has a place for each parity of the view: when that is used again, every member has installed the view in

@@ -62,7 +62,7 @@ final class EffectDriver {
         return !isFull
     }
 
-    /// When the next timer or the end of the next session is due that was not proposed here.
+    /// Returns the due time of the next timer or end of a session that was not proposed here.
     private static func nextDue(_ effects: inout Effects) -> Int64? {
         guard let timer = effects.timers.nextDue() else { return effects.sessions.nextDue() }
         return effects.sessions.nextDue().map { min($0, timer) } ?? timer

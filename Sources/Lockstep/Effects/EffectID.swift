@@ -14,7 +14,7 @@ public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
     /// Such as `orders/812/0`: the group, the version and the index.
     public var description: String { "\(group)/\(place)" }
 
-    /// Where in the history of its group an effect was left.
+    /// The point in its group's history at which an effect was requested.
     struct Place: Sendable, Hashable, Codable, Comparable, CustomStringConvertible {
         let version: UInt64
         let index: Int

@@ -6,13 +6,13 @@ struct EffectWorker: Sendable {
     let group: GroupID
     let queue: SendQueue
     let registry: GroupRegistry
-    /// How often an effect outside is tried, nil for ever.
+    /// The limit of attempts at an external effect; nil for no limit.
     let attemptsMax: Int?
     let logger: Logger
     /// Does an effect outside.
     let perform: @Sendable (_ effect: [UInt8], EffectID) async throws -> Void
 
-    /// Why trying again is of no use.
+    /// An error that makes further attempts useless.
     private struct Hopeless: Error {
         let cause: any Error
     }

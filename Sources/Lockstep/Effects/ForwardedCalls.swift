@@ -15,7 +15,7 @@ struct ForwardedCalls {
     struct Outcome: Codable, Sendable {
         let incarnation: UInt64
         let place: EffectID.Place
-        /// Why it failed. The words of an error may differ from replica to replica.
+        /// The reason why the call failed. The text of an error may differ from replica to replica.
         let failure: String?
     }
 

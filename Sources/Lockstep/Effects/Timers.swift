@@ -64,7 +64,7 @@ struct Timers {
 
     // MARK: - Proposing
 
-    /// When the next timer that was not proposed here is due, on the monotonic clock.
+    /// Returns the due time of the next timer that was not proposed here, on the monotonic clock.
     mutating func nextDue() -> Int64? { nextAlarm()?.due }
 
     /// Proposes the timers that are due and were not proposed here, until `propose` returns false.

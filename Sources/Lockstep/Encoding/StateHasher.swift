@@ -7,7 +7,7 @@ public struct StateHasher: Sendable {
     /// The hash of each property by itself, if that is asked for.
     private(set) var fields: [(name: String, nameHash: UInt64, hash: UInt64)] = []
     private let keepsFields: Bool
-    /// How many more elements it takes; then it is full. There is no limit for most hashers.
+    /// The number of elements that the hasher still takes before it is full. Most hashers have no limit.
     private var elementsLeft = WireWriter.hashElementsMax
     /// True if the state exceeds the hasher's limit, in which case there is no hash.
     private(set) var isFull = false

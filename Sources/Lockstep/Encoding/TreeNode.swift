@@ -1,4 +1,4 @@
-/// Where the values below one `encode(to:)` are written until their order is known.
+/// The buffer that holds the values below one `encode(to:)` until their order is known.
 final class TreeStore {
     private(set) var writer: WireWriter
 

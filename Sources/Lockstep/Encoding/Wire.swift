@@ -31,7 +31,7 @@ public protocol WireWritable: Encodable {
     /// Appends exactly one value.
     func write(to writer: inout WireWriter) throws
 
-    /// How many bytes the value takes; nil if that is as much work as writing it.
+    /// The size of the encoded value in bytes; nil if computing it is as much work as writing the value.
     var encodedSize: Int? { get }
 }
 

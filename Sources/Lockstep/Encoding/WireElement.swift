@@ -1,4 +1,4 @@
-/// How the elements of a collection are written, found once for all of them.
+/// The function that writes the elements of a collection, chosen once for all of them.
 struct WireElementWriter<Element: Encodable> {
     private let path: (inout WireWriter, Element) throws -> Void
 
@@ -14,7 +14,7 @@ struct WireElementWriter<Element: Encodable> {
     func write(_ element: Element, to writer: inout WireWriter) throws { try path(&writer, element) }
 }
 
-/// How the elements of a collection are read, found once for all of them.
+/// The function that reads the elements of a collection, chosen once for all of them.
 struct WireElementReader<Element: Decodable> {
     private let path: (inout WireReader) throws -> Element
 

@@ -1,4 +1,4 @@
-/// Why bytes could not be read, or a value not be written.
+/// An error in reading bytes or writing a value.
 package enum WireError: Error, Hashable {
     /// The bytes end too early.
     case truncated(offset: Int, needed: Int, left: Int)

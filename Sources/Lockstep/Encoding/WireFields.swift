@@ -69,7 +69,7 @@ extension WireWriter {
 ///
 /// Fields that are not requested are skipped, as in keyed containers.
 public struct WireFields {
-    /// How many of them are left.
+    /// The number of fields left to read.
     @usableFromInline var left: Int
     /// The byte range of the last name read; empty before the first.
     @usableFromInline var last: Range<Int>

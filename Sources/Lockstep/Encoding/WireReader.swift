@@ -4,11 +4,11 @@
 public struct WireReader: @unchecked Sendable {
     // Unchecked because it holds a pointer: the memory is only read, and the reader's creator keeps it alive.
 
-    /// Where the memory that is read begins.
+    /// The start of the memory that is read.
     @usableFromInline let base: UnsafeRawPointer
-    /// How many bytes there are.
+    /// The total number of bytes.
     @usableFromInline let count: Int
-    /// How many bytes were read.
+    /// The number of bytes read so far.
     @usableFromInline var offset = 0
     /// The containers around the value that is read next.
     @usableFromInline var depth = 0
@@ -25,7 +25,7 @@ public struct WireReader: @unchecked Sendable {
     /// The memory that is read.
     var buffer: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: base, count: count) }
 
-    /// How many bytes are left.
+    /// The number of bytes left to read.
     @inlinable var left: Int { count &- offset }
 
     /// Checks that everything was read.

@@ -1,7 +1,7 @@
 /// Varints of up to 8 bytes, all of whose bytes are looked at together.
 @usableFromInline
 enum WireVarint {
-    /// How many bytes an integer takes, 1 to 10.
+    /// Returns the number of bytes that an integer takes, 1 to 10.
     @inlinable @inline(__always)
     static func size(_ value: UInt64) -> Int { (70 &- (value | 1).leadingZeroBitCount) / 7 }
 

@@ -32,7 +32,8 @@ public struct WireWriter: ~Copyable, Sendable {
     @usableFromInline var depth = 0
     /// The `encode(to:)` around the value that is written next.
     @usableFromInline var calls = 0
-    /// How many more elements and fields may be written: `hashElementsMax` or fewer in a hash, and as many as there can be elsewhere.
+    /// The number of elements and fields that may still be written: `hashElementsMax` or fewer in a hash, and as many
+    /// as there can be elsewhere.
     ///
     /// The count also encodes a flag, because the compiler passes a writer with one more field in a slower way.
     @usableFromInline var elementsLeft: Int
@@ -69,7 +70,7 @@ public struct WireWriter: ~Copyable, Sendable {
         (depth, calls) = (other.depth, other.calls)
     }
 
-    /// How many bytes a value takes; fewer if it cannot be encoded.
+    /// Returns the number of bytes that a value takes; fewer if it cannot be encoded.
     static func size(of value: some Encodable) -> Int {
         withUnsafeTemporaryAllocation(byteCount: 512, alignment: 8) { scratch in
             var writer = WireWriter(lent: scratch)
@@ -78,7 +79,7 @@ public struct WireWriter: ~Copyable, Sendable {
         }
     }
 
-    /// How many bytes were written so far.
+    /// The number of bytes written so far.
     @inlinable public var count: Int { room.count }
 
     /// A copy of the bytes written so far.

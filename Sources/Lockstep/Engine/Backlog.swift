@@ -8,7 +8,7 @@ import LockstepProtocol
 /// The state is another replica's at one position of one view. This replica still has to execute the messages kept from
 /// there on, through as many views as the transfer takes.
 struct Backlog {
-    /// When so many bytes are kept, no more are taken, and the senders wait.
+    /// The limit of kept bytes. At the limit no more are taken, and the senders wait.
     static let bytesMax = 1 << 28
     /// The memory that a message takes besides its bytes.
     private static let messageOverhead = 64

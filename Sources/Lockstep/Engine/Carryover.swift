@@ -4,7 +4,7 @@ import LockstepProtocol
 /// This node's messages that a view has not delivered, in their order: they are sent again in the next one.
 struct Carryover {
     private var bytes: [UInt8] = []
-    /// Where the first message begins in `bytes`.
+    /// The offset of the first message in `bytes`.
     private var start = 0
     private var messages: Deque<Message> = []
 

@@ -17,10 +17,10 @@ final class ChangeFeed: Sendable {
     fileprivate struct State {
         var kept: Deque<Kept> = []
         var bytes = 0
-        /// How many of the last changes are hidden, and the clients that they concern: nil if one concerns all.
+        /// The number of latest changes that are hidden, and the clients that they concern: nil if one concerns all.
         var hidden: UInt64 = 0
         var hiddenClients: Set<SessionKey>? = []
-        /// How many were published before the first that is kept.
+        /// The number of changes published before the first that is kept.
         var dropped: UInt64 = 0
         /// Changes up to and including this version may be missing.
         var lostVersion: UInt64 = 0
@@ -224,7 +224,7 @@ extension ChangeFeed.State {
         return reply
     }
 
-    /// How many changes a position is behind; nil if some that it lacks are gone.
+    /// Returns the number of changes that precede a position; nil if some of those after it are gone.
     fileprivate func count(at position: ChangeFeed.Position) -> UInt64? {
         switch position {
         case .count(let count):

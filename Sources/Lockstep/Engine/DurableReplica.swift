@@ -33,7 +33,8 @@ final class DurableReplica: Replica {
     var snapshotRequests: [PendingReply] = []
     var snapshotInProgress: [PendingReply]?
 
-    /// When so many bytes wait for the disks or the actor, no more messages are taken, and the senders wait.
+    /// The limit of bytes that wait for the disks or the actor. At the limit no more messages are taken, and the
+    /// senders wait.
     private static let heldBytesMax = 8 << 20
 
     enum Stage {

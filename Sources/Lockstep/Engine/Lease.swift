@@ -1,9 +1,10 @@
 import Synchronization
 
-/// Until when the other members go on without this one in no case, as the membership's thread tells the others.
+/// The time until which the other members do not go on without this one. The membership's thread tells it to the
+/// other threads.
 final class Lease: Sendable {
     private let end = Atomic<Int64>(.min)
-    /// When the last one was over, or given up: since then the others may have gone on.
+    /// The time at which the last lease expired or was given up: since then the others may have gone on.
     private let lastEnd = Atomic<Int64>(now())
     /// True if the poller waits for the lease to begin again.
     private let isAwaited = Atomic<Bool>(false)
@@ -30,7 +31,7 @@ final class Lease: Sendable {
         return now() < end.load(ordering: .sequentiallyConsistent)
     }
 
-    /// For how long there may have been a view without this member, in nanoseconds.
+    /// The time for which there may have been a view without this member, in nanoseconds.
     var age: Int64 {
         let end = end.load(ordering: .acquiring)
         return max(0, now() - (end == .min ? lastEnd.load(ordering: .relaxed) : end))

@@ -163,7 +163,7 @@ extension PollerLoop {
         announce(.unrestored(group: engine.value.group.name, view: view.number))
     }
 
-    /// How the state comes that a shard waits for; nil if it has its state.
+    /// Returns the progress of the state transfer that a shard waits for; nil if the shard has its state.
     func transfer(to shard: Int) -> GroupStatus.Transfer? {
         guard shards.value[shard]?.value.isRestoring == true, let transfer = membership.transfer(to: shard),
             let source = view.members.first(where: { $0.incarnation == transfer.source })
@@ -263,7 +263,7 @@ protocol MembershipPort: Sendable {
     /// A replica needs the state of its group, from any of these.
     func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64)
 
-    /// How the last such request goes.
+    /// Returns the progress of the last request for a shard's state.
     func transfer(to shard: Int) -> StateProgress?
 
     /// This node cannot be a member.

@@ -9,7 +9,7 @@ final class PollerLoop {
     let poller: Poller
     let fabric: any Fabric
     var view: View
-    /// How this view and earlier views differ from the last one in which no group rested.
+    /// The differences of this view and earlier views from the last one in which no group rested.
     var changes: [View.Change] = []
     /// True when the view is over and the next has not begun.
     var isWedged = false
@@ -35,7 +35,7 @@ final class PollerLoop {
     private var leaveWaiters: [PendingReply] = []
     /// Nodes that have ended, as far as groups may still wait for that.
     var ended: Set<UInt64> = []
-    /// Whether this node may leave, as it was told last; nil before that.
+    /// True if this node was last told that it may leave; nil before it is told.
     private var mayLeave: Bool?
     /// Turns without a rest after which deadlines are looked at all the same.
     private let turnsPerExpiryMax = 1024
@@ -45,23 +45,24 @@ final class PollerLoop {
     /// Looks at one shard before others have their turn: half a microsecond. Between some of them it looks for work.
     private let looksAtOnce = 256
     private let looksBetweenWork = 16
-    /// How often a task that helps itself looks for news so. That is some ten microseconds; if they are far, others may
-    /// run.
+    /// The number of looks for news by a task that runs the loop for its own call. They take some ten microseconds; if
+    /// the news is far, others may run.
     private let looksPerHelp = 32
-    /// How often a task that borrows the loop looks for news. For a longer wait, sleeping and being woken costs less.
+    /// The number of looks for news by a task that borrows the loop. For a longer wait, sleeping and being woken costs
+    /// less.
     private let looksWhileBorrowing = 8
     /// The number of busy turns after which a borrowing task wakes the poller's thread to continue.
     private let turnsToRest = 4
     /// The last view that was to end because a shard had used enough of its positions.
     private var requestedView: UInt64?
-    /// Until when the thread sleeps.
+    /// The time until which the thread sleeps.
     private var sleepLimit = Int64.max
 
     /// The state that a turn of one shard needs, besides the shard itself.
     private struct Near {
         /// True while a task runs the loop instead of the poller's thread.
         var isLent = false
-        /// How often tasks may still help themselves before the next turn.
+        /// The number of times that tasks may still run the loop for their own calls before the next turn.
         var helpsLeft = 0
         /// True while a shard delivers.
         var isDelivering = false
@@ -436,7 +437,7 @@ final class PollerLoop {
     /// Runs `body` between two turns, with access to the memory of all members.
     func withFabric<Value>(_ body: (any Fabric, View) -> Value) -> Value { body(fabric, view) }
 
-    /// Whether the thread spins or shares its core when it is idle.
+    /// The mode of the thread when it is idle: it spins, or shares its core.
     var mode: NodeStatus.Mode { spinner.value.core == nil ? .sharing : .spinning }
 
     /// Runs a call of a member to this one alone.

@@ -16,7 +16,7 @@ final class Pollers: Sendable {
     private let tasks: [PollerTasks]
     private let placed = Mutex(Placed())
 
-    /// Where the groups are that this node hosts, or is about to.
+    /// The pollers of the groups that this node hosts, or is about to host.
     private struct Placed {
         var groups: [GroupID: Poller] = [:]
         var shards: [Int: Poller] = [:]

@@ -95,7 +95,7 @@ protocol ReplicaState: AnyObject {
     /// Updates executed since the beginning.
     var updates: UInt64 { get }
 
-    /// Why the replica could not be made anew from a snapshot, if it could not.
+    /// The error that kept the replica from being rebuilt from a snapshot, if any.
     var restoringFailure: (any Error)? { get }
 
     /// Returns the outcome of any member's call; `isOver` is true if the shard delivers nothing more.
@@ -113,13 +113,13 @@ protocol ReplicaState: AnyObject {
     /// Goes on from where another replica was. If it throws, nothing has changed.
     func restore(from snapshot: ReplicaSnapshot) throws
 
-    /// How this replica came to differ from another, if it has.
+    /// The divergence of this replica from another, if there is one.
     var divergence: Divergence? { get }
 
     /// Captures the current state, and returns a closure that hashes it on any thread. Equal states have equal hashes.
     func captureHash() -> @Sendable () -> StateHasher
 
-    /// How much updates have left to be done.
+    /// The numbers of pending timers and outbox entries that updates have requested.
     var effects: (timers: Int, outbox: Int) { get }
 
     /// The numbers that monitoring reads.

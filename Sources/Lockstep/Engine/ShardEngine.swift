@@ -26,7 +26,7 @@ struct ShardEngine: ~Copyable {
     var isRestored = false
     /// The messages to run once the state has arrived; until then the replica sends nothing. Nil once it has the state.
     var backlog: Backlog?
-    /// How often it was given a state, or needed none any more.
+    /// The number of times that the replica was given a state, or no longer needed one.
     var attempt: UInt64 = 0
     /// Calls to this member alone that came before it was where their callers are.
     var early: [MemberCall] = []
@@ -54,7 +54,7 @@ struct ShardEngine: ~Copyable {
         /// The number that all members know the shard by, as far as a doorbell can tell it.
         var doorbell: Int { min(part.shardID, Doorbell.all) }
         var commits: [Commit] = []
-        /// How many have waited at once for messages of this node.
+        /// The largest number of callers that have waited at once for messages of this node.
         var mostWaiting = 0
         /// True if this member is the group's canary and has run updates that the next view may leave out. Their results are held
         /// back until the other members confirm them, or that view begins.
@@ -90,7 +90,7 @@ struct ShardEngine: ~Copyable {
     /// True if a caller or a pending effect waits on this shard.
     var isAwaited: Bool { !hasFailed && (hasWaiters || effectsDue != nil) || queue.hasTakenCallers }
 
-    /// How many have waited at once since the last call.
+    /// Returns the largest number of callers that have waited at once since the last call.
     mutating func takeMostWaiting() -> Int {
         guard let active = active?.place else { return 0 }
         defer { active.value.mostWaiting = 0 }

@@ -54,7 +54,7 @@ public struct ClusterKey: Sendable, Hashable {
 }
 
 extension ClusterKey: CustomStringConvertible, CustomReflectable {
-    /// Where the key comes from, and never the key.
+    /// The source of the key, and never the key itself.
     public var description: String {
         switch source {
         case .ofThisUser: "the key of this user"

@@ -1,11 +1,11 @@
-/// How the two ends of a connection prove to each other that they know the cluster's key, before either says anything
-/// else. `docs/handshake.md` has the bytes and the reasons.
+/// The exchange in which the two ends of a connection prove to each other that they know the cluster's key, before
+/// either says anything else. `docs/handshake.md` has the bytes and the reasons.
 ///
 /// Each end draws a nonce and proves that it knows the key by a code over both nonces (HMAC-SHA256). The signed data
 /// names the role, so that neither end can be sent its own proof, and the address, so that a proof is good for one
 /// place only.
 struct Handshake {
-    /// Which end this is, as the proofs name it.
+    /// An end of the connection, as the proofs name it.
     enum Role: String {
         case caller = "lockstep caller 1"
         case called = "lockstep called 1"

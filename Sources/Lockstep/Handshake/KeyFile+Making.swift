@@ -1,7 +1,7 @@
 import Glibc
 
 extension KeyFile {
-    /// Where the key of the user of this process is.
+    /// Returns the key file of the user of this process.
     static func ofThisUser() throws(LockstepError) -> KeyFile {
         guard let folder = stateFolder() else {
             throw LockstepError(

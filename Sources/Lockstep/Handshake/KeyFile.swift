@@ -3,7 +3,7 @@ import Glibc
 /// A file with a key that only its owner can read.
 struct KeyFile {
     let path: String
-    /// How many bytes it may have.
+    /// The allowed sizes of the key, in bytes.
     let sizes: ClosedRange<Int>
     /// The key's name in errors, and the next step if it cannot be read.
     var title = "The cluster's key"

@@ -1,8 +1,8 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// How a node gets into a cluster that runs: it follows the views of its members, which admit it as soon as all of them
-/// know it.
+/// A node's attempt to join a running cluster. The node follows the views of the members, which admit it as soon as all
+/// of them know it.
 struct Candidacy {
     let inbox: MeshInbox
     let mesh: Mesh

@@ -10,7 +10,7 @@ extension LockstepError {
         """
     )
 
-    /// Why a node is out of its cluster.
+    /// Creates the error that says why a node is out of its cluster.
     init(_ exclusion: Exclusion) {
         switch exclusion {
         case .left:

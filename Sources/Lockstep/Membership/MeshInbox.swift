@@ -15,7 +15,7 @@ final class MeshInbox: Sendable {
         var reasons: [UInt64: String] = [:]
         /// The newest view that a member has told.
         var told: MembershipView?
-        /// Whether members let this node follow their views.
+        /// The members' answers: true if a member lets this node follow its views.
         var answers: [UInt64: Bool] = [:]
         var member: Membership?
         var onRemoval: (@Sendable () -> Void)?
@@ -107,6 +107,6 @@ final class MeshInbox: Sendable {
     /// The newest view that a member has told.
     var told: MembershipView? { state.withLock(\.told) }
 
-    /// Whether a member lets this node follow; nil if it has not said.
+    /// Returns true if a member lets this node follow; nil if the member has not answered.
     func answer(of node: UInt64) -> Bool? { state.withLock { $0.answers[node] } }
 }

@@ -82,9 +82,9 @@ struct MeshPlan: Sendable {
     let handler: Mesh.Handler
     /// Logs rejected peers.
     let logger: Logger
-    /// How nodes of other hosts are reached; nil if all are on this one.
+    /// The network that reaches nodes of other hosts; nil if all are on this one.
     var network: MeshNetwork?
-    /// How long a connection may say nothing before it has greeted; tests shorten it.
+    /// The time that a connection may be silent before it has greeted; tests shorten it.
     var silenceNanoseconds = ControlLimit.silenceNanoseconds
     /// Maps a peer's region; tests make it fail.
     var map = MeshPlan.map
@@ -99,10 +99,10 @@ struct MeshPlan: Sendable {
         return network.sharesMemory && own.traits.host.isShared(with: node.traits.host)
     }
 
-    /// Where a node of this host is called, as the handshake names it.
+    /// Returns the address at which a node of this host is called, as the handshake names it.
     func place(of node: UInt64) -> String { LocalSocket.address(of: cluster, node: node) }
 
-    /// Where a node of another host is called, and for which channel of the fabric, if for one.
+    /// Returns the address at which a node of another host is called, with the channel of the fabric if one is given.
     func placeAbroad(of node: UInt64, for channel: FabricChannel? = nil) -> String {
         let place = "tcp/\(cluster)/\(String(node, radix: 16))"
         return channel.map { "\(place)/\($0)" } ?? place

@@ -12,7 +12,7 @@ package enum MeshEvent: Sendable {
     case failed(MeshNode, MeshFailure)
 }
 
-/// How a connection ended.
+/// The reason why a connection ended.
 package enum GoneReason: Sendable {
     /// The other side said goodbye.
     case left
@@ -20,7 +20,7 @@ package enum GoneReason: Sendable {
     case died
 }
 
-/// Why two nodes are not connected.
+/// The reason why two nodes are not connected.
 package enum MeshFailure: Error {
     /// The node does not answer: it is gone, or stopped.
     case unreachable

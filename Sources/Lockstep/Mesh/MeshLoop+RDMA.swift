@@ -2,12 +2,12 @@ import CLockstep
 import LockstepFabric
 import Logging
 
-/// How two nodes of different hosts agree on a fabric. When they have greeted, both know whether RDMA should lead from
-/// one to the other. If so, the caller makes its queue pairs and says how they are reached; the other connects with
-/// them, and answers with its own. Then the caller connects too, and sends a probe over each, to see whether it
-/// arrives. If anything fails, they use TCP instead, unless one of them must not.
+/// The steps by which two nodes of different hosts agree on a fabric. When they have greeted, both know whether RDMA
+/// should lead from one to the other. If so, the caller makes its queue pairs and says how they are reached; the other
+/// connects with them, and answers with its own. Then the caller connects too, and sends a probe over each, to see
+/// whether it arrives. If anything fails, they use TCP instead, unless one of them must not.
 extension MeshLoop {
-    /// How long a probe may take.
+    /// The time limit of a probe.
     private static let probeNanosecondsMax: Int64 = 1_000_000_000
 
     /// Called when a node that this one has called has greeted.

@@ -14,7 +14,7 @@ enum MeshMessage: Equatable, Codable {
     case attached
     /// The caller has all connections, or has seen that its RDMA probe arrives.
     case whole
-    /// How the sender's queue pairs are reached over RDMA.
+    /// The addresses of the sender's queue pairs for RDMA.
     case rdma([UInt8])
     /// No RDMA leads from one to the other after all.
     case noRDMA(sentence: String)

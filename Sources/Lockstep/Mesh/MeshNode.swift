@@ -7,7 +7,7 @@ package struct MeshNode: Sendable, Hashable, Codable {
     package private(set) var process: Int32
     package let regionSize: Int
     package let traits: NodeTraits
-    /// Where it listens for nodes of other hosts, nil if it does not.
+    /// The address at which the node listens for nodes of other hosts; nil if it does not listen.
     package let address: NodeAddress?
 
     package init(

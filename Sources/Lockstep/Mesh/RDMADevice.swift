@@ -66,7 +66,7 @@ enum RDMAUse: Sendable {
 
     var isRequired: Bool { if case .required = self { true } else { false } }
 
-    /// Why no RDMA leads to a node; nil if it should.
+    /// Returns the reason why RDMA does not reach a node; nil if it should.
     func obstacle(to node: MeshNode) -> String? {
         switch self {
         case .never(let reason): return reason

@@ -66,7 +66,7 @@ struct CallHeader {
     /// The question that an answer is to.
     var answered: UInt64 { UInt64(bitPattern: stampOrQuestion) }
 
-    /// Where the arguments begin.
+    /// The offset of the arguments.
     @inline(__always)
     private var argumentsOffset: Int { Self.size + baggageSize + (kind.isAsked ? Self.questionSize : 0) }
 

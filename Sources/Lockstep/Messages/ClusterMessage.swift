@@ -8,7 +8,7 @@ enum ClusterMessage: Codable, Sendable {
     case view(ViewRecord)
     /// A node outside wants to follow the views at a place in the fabric's tables.
     case follow(NodeRecord)
-    /// Whether it may.
+    /// The answer to `follow`: true if the node may follow the views.
     case following(Bool)
     /// A replica needs the state of a group in a view. The number of the question is in all that follows.
     case giveState(group: String, request: UInt64, view: UInt64, log: LogRequest? = nil)

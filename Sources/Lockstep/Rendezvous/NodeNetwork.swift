@@ -1,4 +1,4 @@
-/// How nodes of several hosts find each other: there is no address that the kernel could keep for all of them.
+/// The means by which nodes of several hosts find each other, since no kernel can keep one address for all of them.
 ///
 /// A node calls the **seeds**. One that is a member of the cluster tells it the members, as the registrar does on one
 /// host. The first view is gathered by the first of the seeds, and has more than half of them in it. When the first

@@ -28,7 +28,7 @@ import LockstepFabric
 /// - A node never installs a proposal that it has given up: the registrar's messages are read in order, and installing
 ///   comes before the end of its connection or not at all.
 package final class Rendezvous: Sendable {
-    /// How a node came into its cluster.
+    /// The way in which a node came into its cluster.
     package enum Outcome: Sendable, Equatable {
         /// The node is in the first view, and connected to the members that are still alive.
         case founded(rank: Int, members: [MeshNode])

@@ -7,7 +7,7 @@ package struct RendezvousRequest: Sendable {
     /// The cluster's name: 1 to 64 bytes of `[A-Za-z0-9._-]`.
     package var cluster: String
     package var name: String
-    /// How many nodes the first view has.
+    /// The number of nodes in the first view.
     package var expected: Int
     /// A random number, new for each start of the process.
     package var incarnation: UInt64
@@ -21,11 +21,11 @@ package struct RendezvousRequest: Sendable {
     /// The properties of the node that other members use to decide on views and placements.
     package var traits = NodeTraits()
     var founding = Founding()
-    /// How the nodes of other hosts are reached; nil if all are on this one.
+    /// The network that reaches nodes of other hosts; nil if all are on this one.
     var network: NodeNetwork?
-    /// How long a connection to the registrar here may say nothing; tests shorten it.
+    /// The time that a connection to the registrar here may be silent; tests shorten it.
     var silenceNanoseconds = ControlLimit.silenceNanoseconds
-    /// How the mesh maps others' memory; tests refuse to.
+    /// The function with which the mesh maps the memory of other nodes; tests refuse to.
     var map = MeshPlan.map
 
     init(
@@ -42,7 +42,7 @@ package struct RendezvousRequest: Sendable {
         self.logger = logger
     }
 
-    /// Where the registrar is, as the handshake names it.
+    /// The address of the registrar, as the handshake names it.
     var place: String { network == nil ? LocalSocket.address(of: cluster) : "tcp/\(cluster)" }
 
     /// The progress of this node before it has met any other.

@@ -3,7 +3,7 @@
     import Logging
     import Synchronization
 
-    /// Which queries are checked for changes of the state.
+    /// The choice of the queries that are checked for changes of the state.
     ///
     /// Where the state is small it is hashed before and after the query, and a query that changed it is refused. Each
     /// method is checked the first 64 times, so that a test finds the same each time it runs, and then for a hundredth of
@@ -37,7 +37,7 @@
 
     /// The checks of one replica whose state is large, one at a time.
     final class LargeStateChecks: Sendable {
-        /// When the next one may begin.
+        /// The earliest time at which the next check may begin.
         private let next = Atomic<Int64>(.min)
 
         /// True if a check may begin. It has to come to its end then.

@@ -209,7 +209,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     /// Goes on with another instance.
     func use(_ other: Actor) { (actor, system) = (other, other.actorSystem) }
 
-    /// Why the replica could not be restored, if it could not.
+    /// The error that kept the replica from being restored, if any.
     var restoringFailure: (any Error)? { restoring.value.failure }
 
     func captureHash() -> @Sendable () -> StateHasher { actor.inIsolation { Self.captureHash(of: $0) } }
@@ -457,7 +457,7 @@ private struct BatchRun<Actor: ReplicatedActor> {
     }
 }
 
-/// When a replica is to be restored, for tests.
+/// The schedule by which a replica is restored, for tests.
 private struct Restoring {
     let oneIn: UInt64
     private(set) var isDue = false

@@ -1,4 +1,4 @@
-/// How the views of a shard ended, so that a call of an earlier one can be looked up.
+/// The record of how the views of a shard ended, in which a call of an earlier view can be looked up.
 struct CallHistory {
     private var views: [Ended] = []
     private static let viewsMax = 64
@@ -11,7 +11,8 @@ struct CallHistory {
 
     private struct Member {
         let incarnation: UInt64
-        /// How many of its messages were delivered. It sends the others again in the next view, in their order.
+        /// The number of the member's messages that were delivered. The member sends the others again in the next view,
+        /// in their order.
         let delivered: UInt64
         /// The numbers of its messages that all replicas have passed over.
         let skipped: [UInt64]
@@ -19,7 +20,7 @@ struct CallHistory {
         var rankAfter: Int?
     }
 
-    /// Where a call is looked for.
+    /// The result of looking up a call.
     enum Trace {
         case ended(CallOutcome)
         /// In the view that goes on, as the call that it has become there.

@@ -11,7 +11,7 @@ struct MethodPace {
     static let limit: Int64 = 100_000
     private static let runsMin = 3
 
-    /// How often each method was short, since it was not.
+    /// The number of short runs of each method since its last long run.
     private var shortRuns: [UInt32: Int] = [:]
     /// The short method that was asked for last: most are asked for many times in a row.
     private var last: UInt32?

@@ -31,7 +31,7 @@ struct StateAudit {
     /// So many of the versions are left out while hashing takes too much of the time, as a power of two.
     private var thinning: UInt64 = 0
     private var lastHashed: Int64 = 0
-    /// For how long the last report kept the replica, in nanoseconds. The next one takes about as long.
+    /// The time for which the last report occupied the replica, in nanoseconds. The next one takes about as long.
     var delay = Int64.max
     let ofLargeState = LargeStateHash()
     /// Reports of other members on versions that this node has still to hash.

@@ -24,7 +24,7 @@ struct TurnWatch {
         }
     }
 
-    /// How long it took, in nanoseconds; nil if there was a word a moment ago.
+    /// Returns the duration of the slow update, in nanoseconds; nil if one was reported a moment ago.
     mutating func takeSlow() -> Int64? {
         guard last >= silentUntil else { return nil }
         silentUntil = last + Self.silence

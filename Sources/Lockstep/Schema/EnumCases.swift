@@ -2,7 +2,7 @@ import CLockstep
 
 /// The cases of an enum, from the metadata that the language keeps while a program runs.
 enum EnumCases {
-    /// How many cases a type has, nil if it is no enum.
+    /// Returns the number of cases of a type; nil if the type is not an enum.
     static func count(of type: Any.Type) -> Int? {
         var payloads = 0
         let count = lockstep_enum_case_count(unsafeBitCast(type, to: UnsafeRawPointer.self), &payloads)

@@ -1,5 +1,5 @@
 extension ActorSchema {
-    /// Why members with these two schemas cannot be in one group, in words; nil if they can.
+    /// Returns the reason why members with these two schemas cannot be in one group, in words; nil if they can.
     ///
     /// A method or a property that only one of them has is no difference.
     func difference(from other: ActorSchema, here: String, there: String) -> String? {

@@ -14,7 +14,7 @@ enum ClientLimit {
     static let watchesMax = 1024
     /// A member has no more clients at a time.
     static let connectionsMax = 1024
-    /// How long a client may say nothing, in nanoseconds.
+    /// The time that a client may be silent, in nanoseconds.
     static let silenceNanoseconds: Int64 = 60_000_000_000
     /// The bytes that may wait for a client that does not read, before it is sent no more changes.
     static let changesBytesMax = 1 << 18

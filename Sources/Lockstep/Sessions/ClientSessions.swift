@@ -14,16 +14,16 @@ struct ClientSessions {
     static let windowMax: UInt64 = 64
     /// Results that take more than this together are not kept.
     static let keptBytesMax = 1 << 18
-    /// How long a session may last without a word, in nanoseconds.
+    /// The allowed timeouts of a silent session, in nanoseconds.
     static let timeouts: ClosedRange<Int64> = 100_000_000...86_400_000_000_000
     private static let name = "lockstep.sessions"
 
     fileprivate struct Session: Codable, Sendable {
         let timeout: Int64
-        /// How often its client was heard.
+        /// The number of times that the session's client was heard.
         var heard: UInt64 = 0
-        /// When the client was last heard, on this node's monotonic clock: no part of the state. A replica that
-        /// receives the state measures anew.
+        /// The time at which the client was last heard, on this node's monotonic clock: no part of the state. A replica
+        /// that receives the state measures anew.
         var heardAt = now()
         /// The client has the outcomes below this.
         var settled: UInt64 = 0
@@ -37,11 +37,12 @@ struct ClientSessions {
         var grace: Int64 { timeout / 8 }
     }
 
-    /// When to look at a session again.
+    /// The time at which a session is checked again.
     private struct Alarm: Comparable {
         let due: Int64
         let key: SessionKey
-        /// How often its client had been heard when a look found it silent, if the next one may end the session.
+        /// The number of times that the client had been heard when a check found it silent, if the next check may end
+        /// the session.
         var heard: UInt64?
 
         /// Alarms with equal times are ordered by key, so that a simulation is reproducible.
@@ -139,7 +140,7 @@ struct ClientSessions {
 
     // MARK: - Proposing
 
-    /// When to call ``proposeDue(at:_:)`` next, on the monotonic clock.
+    /// Returns the time at which to call ``proposeDue(at:_:)`` next, on the monotonic clock.
     mutating func nextDue() -> Int64? { nextAlarm()?.alarm.due }
 
     /// Proposes the ends of sessions whose clients are silent, with how often they were heard; `propose` is false if it has to be

@@ -38,6 +38,6 @@ package final class SimulatedClient {
         step()
     }
 
-    /// When the thread wakes up by itself, by the client's clock; nil if it does not.
+    /// The time at which the thread wakes up by itself, by the client's clock; nil if it does not.
     package var deadline: Int64? { runs ? loop.nextDeadline : nil }
 }

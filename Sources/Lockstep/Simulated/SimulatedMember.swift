@@ -41,7 +41,7 @@ package final class SimulatedMember: @unchecked Sendable {
     /// Messages so small that a state needs several, and waits for room.
     private static let messages = StateChunk.Slots(count: 2, size: 1024)
 
-    /// Where the membership's row lies in each region.
+    /// The location of the membership's row in each region.
     package static let row = MembershipLayout(
         start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * CatalogueShard.ringSize, capacity: 64)
     /// The size of each region.
@@ -112,7 +112,7 @@ package final class SimulatedMember: @unchecked Sendable {
         return state.hasBegun(group)
     }
 
-    /// Why this node cannot go on with a group, if its members do not agree or have damaged its memory.
+    /// Returns the error that stops this node in a group whose members do not agree or have damaged its memory.
     package func damage(to group: GroupID) -> LockstepError? {
         let refusal = loop?.shards.value.engines.lazy.compactMap { $0 }.first { $0.value.group == group }?.value.queue
             .refusal
@@ -328,7 +328,7 @@ package final class SimulatedMember: @unchecked Sendable {
 
     // MARK: - Clients
 
-    /// Where clients reach a node.
+    /// Returns the address at which clients reach a node.
     package static func address(of peer: Peer) -> NodeAddress { NodeAddress("node", port: peer.index + 1) }
 
     /// A client has connected.
@@ -353,7 +353,7 @@ package final class SimulatedMember: @unchecked Sendable {
         if let clients, !clients.loop.turn() { self.clients = nil }
     }
 
-    /// When that thread wakes up by itself, by the node's clock; nil if it does not.
+    /// The time at which the thread that serves clients wakes up by itself, by the node's clock; nil if it does not.
     package var clientDeadline: Int64? { clients?.loop.nextDeadline }
 }
 

@@ -13,9 +13,9 @@ final class OutgoingState: Sendable {
     private let sleeper = Sleeper()
 
     private struct State {
-        /// How many chunks have been taken.
+        /// The number of chunks that have been taken.
         var taken: UInt64 = 0
-        /// How much of the whole was sent, from 0 to 1.
+        /// The fraction of the state that was sent, from 0 to 1.
         var progress = 0.0
         var interruption: StateInterruption?
     }
@@ -39,7 +39,7 @@ final class OutgoingState: Sendable {
         }
     }
 
-    /// How much of the whole was sent, from 0 to 1.
+    /// The fraction of the state that was sent, from 0 to 1.
     var progress: Double { state.withLock(\.progress) }
 
     // MARK: - From the mesh

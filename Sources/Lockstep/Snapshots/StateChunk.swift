@@ -10,7 +10,7 @@ struct StateChunk: Codable, Sendable {
     let goesOn: Bool
     /// True if no other chunk follows.
     let isLast: Bool
-    /// How much of the state has been sent.
+    /// The fraction of the state that has been sent.
     let progress: Double
 
     /// The slots in which chunks travel, one after the other and again from the first: of shared memory, or messages.
@@ -25,7 +25,7 @@ struct StateChunk: Codable, Sendable {
 
         var bytes: Int { count * size }
 
-        /// Where the bytes of a chunk are.
+        /// Returns the byte range of a chunk.
         func range(of number: UInt64, _ size: Int) -> Range<Int> {
             let start = Int(number % UInt64(count)) * self.size
             return start..<start + size
@@ -38,7 +38,7 @@ struct StateChunk: Codable, Sendable {
     }
 }
 
-/// Why a state does not come to its end, though its next part could be read.
+/// The reason why a state transfer ends early, though the next part of the state could be read.
 enum StateInterruption: Error, CustomStringConvertible {
     /// The sender or the receiver of the state is no longer a member.
     case isGone

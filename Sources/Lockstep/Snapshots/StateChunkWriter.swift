@@ -25,7 +25,7 @@ struct StateChunkWriter: ~Copyable {
         slot.map { WireWriter(lent: $0) } ?? WireWriter()
     }
 
-    /// How much fits into the present chunk.
+    /// The number of bytes that still fit into the present chunk.
     var room: Int { outgoing.slots.size - writer.count }
 
     /// Writes values that belong together as one unit.

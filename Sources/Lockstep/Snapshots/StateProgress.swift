@@ -1,11 +1,11 @@
-/// How a replica comes to its state.
+/// The progress of a replica in getting its state.
 struct StateProgress {
     /// The incarnation of the member that was asked last.
     let source: UInt64
-    /// When the search began, on the monotonic clock.
+    /// The time at which the search began, on the monotonic clock.
     let began: Int64
     /// The number of encoded bytes received.
     let bytes: Int
-    /// How much of the whole that is.
+    /// The fraction of the state that was received.
     let fraction: Double
 }

@@ -10,7 +10,7 @@ final class StateExchange: Sendable {
     private let mesh: any MeshPort
     /// The number and the size of the messages in which a state travels.
     private let messages: StateChunk.Slots
-    /// Whether a node can be handed memory; nil if there is no connection to it.
+    /// Returns true if a node can be handed memory; nil if there is no connection to the node.
     private let sharesMemory: @Sendable (_ node: UInt64) -> Bool?
     private let state = Mutex(State())
     /// After a refusal the next one is asked; that one may be a moment away from having it.
@@ -215,7 +215,7 @@ final class StateExchange: Sendable {
         }
     }
 
-    /// How much others have of the states that they are given now, for each from 0 to 1.
+    /// The progress of each state that is being sent to another member, from 0 to 1.
     var given: [Double] { state.withLock { $0.outgoing.values.map(\.progress) } }
 
     /// Gives a member the state of a group as it is now.

@@ -29,7 +29,7 @@ struct StateSearches {
         let view: UInt64
     }
 
-    /// How a search goes on.
+    /// The next step of a search.
     enum Step: Equatable {
         case ask(Question)
         /// No member can send the state.
@@ -56,7 +56,7 @@ struct StateSearches {
         searches.values.filter { !$0.isAnswered && $0.request != 0 && $0.source == source }.map(\.request).sorted()
     }
 
-    /// How the search for a shard goes on.
+    /// Returns the next step of the search for a shard's state.
     mutating func next(_ shard: Int) -> Step {
         guard var search = searches[shard], !search.isAnswered else { return .isOver }
         for _ in search.sources {

@@ -3,7 +3,7 @@ package enum StreamSecurity: Sendable {
     case plaintext
     case tls(any StreamCredentials)
 
-    /// How nodes that differ become alike.
+    /// The advice for nodes whose protection differs.
     package static let mend =
         "leave out `.plaintext` on all nodes, or ask for it on all if nobody else has access to the network."
 }

@@ -1,6 +1,6 @@
 import CLockstep
 
-/// How long others have had the core while the thread that asks was ready to run.
+/// The time for which other threads have had the core while the calling thread was ready to run.
 struct LostTime {
     /// The assumed length of an interruption, in nanoseconds, where the kernel does not report it.
     private static let guess: Int64 = 500_000

@@ -84,7 +84,7 @@ final class PendingReply: @unchecked Sendable {
     /// True if it keeps nothing alive.
     var isPlain: Bool { error == nil && result.box == nil }
 
-    /// Why it failed, if it has.
+    /// The error of the reply, if it has failed.
     var failure: (any Error)? { isAnswered ? error : nil }
 
     func succeed<Value: Sendable>(_ value: Value) { answer { $0.result.put(value) } }

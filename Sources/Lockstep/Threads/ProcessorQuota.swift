@@ -1,6 +1,6 @@
 import Glibc
 
-/// Whether a control group rations the processor time of this process.
+/// The limit that a control group may put on the processor time of this process.
 ///
 /// Under a quota, time spent waiting is missing later: the kernel stops all threads of the group for the rest of the
 /// period. So no thread spins under a quota.
@@ -39,7 +39,7 @@ enum ProcessorQuota {
         }
     }
 
-    /// Whether the text of such a file sets a limit: `50000 100000` does in version 2, `50000` in version 1;
+    /// Returns true if the text of a quota file sets a limit: `50000 100000` does in version 2, `50000` in version 1;
     /// `max 100000` and `-1` do not.
     static func isLimit(_ text: String) -> Bool {
         let words = text.split { $0.isWhitespace }
@@ -47,7 +47,7 @@ enum ProcessorQuota {
         return quota > 0
     }
 
-    /// Where the quotas of a hierarchy are mounted, by its controllers; version 2 names none.
+    /// Returns the mount points of a hierarchy's quotas, by its controllers; version 2 names none.
     private static func hierarchies(of controllers: Substring) -> [(folder: String, file: String)] {
         if controllers.isEmpty { return [("", "cpu.max"), ("/unified", "cpu.max")] }
         guard controllers.split(separator: ",").contains("cpu") else { return [] }

@@ -84,7 +84,7 @@ package final class SimulatedProcess: Sendable {
 
     // MARK: - Timers
 
-    /// When the next task wakes up; nil if none sleeps.
+    /// The time at which the next task wakes up; nil if none sleeps.
     package var deadline: Int64? { state.withLock { $0.alarms.lazy.map(\.deadline).min() } }
 
     /// Wakes the tasks whose time has come.

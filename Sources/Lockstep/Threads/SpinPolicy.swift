@@ -1,8 +1,8 @@
-/// When a thread spins, when it parks, and when it tries to own a core: arithmetic on times that the caller reads, in
+/// The rules for when a thread spins, parks, or tries to own a core: arithmetic on times that the caller reads, in
 /// nanoseconds of the monotonic clock.
 struct SpinPolicy {
-    /// How long a thread spins after its last work: several times the cost of sleeping and being woken. A peer that
-    /// takes longer is late for another reason, and the thread's sleep adds little to the delay.
+    /// The time for which a thread spins after its last work: several times the cost of sleeping and being woken. A
+    /// peer that takes longer is late for another reason, and the thread's sleep adds little to the delay.
     static let spinLimit: Int64 = 100_000
     /// The time between two samples of how undisturbed the core is. A sample costs half a microsecond, and a thread
     /// that shares the core gets it for milliseconds.
@@ -35,7 +35,7 @@ struct SpinPolicy {
         let start: Int64
         var sampledAt: Int64
         var lost: Int64
-        /// How much time may be lost.
+        /// The time that may still be lost.
         var credit = SpinPolicy.lostForgiven
     }
 
@@ -45,7 +45,7 @@ struct SpinPolicy {
     private var backoff = SpinPolicy.backoffMin
     private var claimsAgainAt: Int64 = .min
 
-    /// When a thread that parks must look again, to give back its core; nil if it has none.
+    /// The time at which a parked thread must look again, to give back its core; nil if it owns none.
     var idleDeadline: Int64? { ownership == nil ? nil : lastWork + Self.idleLimit }
 
     /// Returns the next step after an idle turn; `hasWorked` is true if there was work since the last step.

@@ -1,7 +1,7 @@
 import Synchronization
 
-/// How long replicas have been at one update, as the members of a cluster tell each other: a member that is slow where all are
-/// slow is not stuck.
+/// The times that replicas have spent on one update, as the members of a cluster tell each other: a member that is slow
+/// where all are slow is not stuck.
 ///
 /// The group does not matter: two members may run the slow updates of two groups in opposite orders.
 final class StallBoard: Sendable {
@@ -39,7 +39,7 @@ enum StallVerdict {
     /// A canary runs an update before the others, so that they cannot show anything. It gives up after so many limits, and the
     /// others go on without the update.
     private static let canaryPatience = 6
-    /// How much longer than another replica a member may take.
+    /// The factor by which a member may take longer than another replica.
     static let slowness = 3
 
     /// - Parameters:

@@ -40,7 +40,7 @@ final class Watchdog: Sendable {
     }
 }
 
-/// How often in a row a poller was found at the same step.
+/// The number of consecutive looks that found a poller at the same step.
 ///
 /// Looks are counted, and no time: when the whole process was stopped, or the watching thread came late, that is one
 /// look more, and no proof against the poller.

@@ -1,5 +1,5 @@
-/// How often a thread that shares its core lets others run before it parks, and when it parks at once: arithmetic on
-/// times that the caller reads, in nanoseconds of the monotonic clock.
+/// The rules for how often a thread that shares its core lets others run before it parks, and when it parks at once:
+/// arithmetic on times that the caller reads, in nanoseconds of the monotonic clock.
 ///
 /// The awaited thread is often next in line on the same core, and then no thread has to be woken. (Three members on two
 /// cores, 10 KB messages: twice the throughput of parking at once.) But if unrelated work has the core, a yield lasts
