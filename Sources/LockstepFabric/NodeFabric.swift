@@ -133,7 +133,7 @@ package final class NodeFabric: Fabric {
 
     package func mirror(of peer: Peer) -> Mirror { peer == me ? region.mirror : memory(of: peer).mirror }
 
-    /// Whether a connected peer's process lives.
+    /// Returns whether a connected peer's process lives.
     package func life(of peer: Peer) -> Life { memory(of: peer).life(seenBy: me) }
 
     /// True if a connected peer on this host lives and wants to go on, and its host has no processor for it.

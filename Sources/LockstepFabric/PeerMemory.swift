@@ -6,7 +6,7 @@ package protocol PeerMemory: AnyObject, Sendable {
     /// The peer's number of pollers.
     var pollers: Int { get }
 
-    /// Whether the peer lives, as the node that has the place `peer` among the others sees it.
+    /// Returns whether the peer lives, as seen by the node that has the place `peer` among the others.
     func life(seenBy peer: Peer) -> Life
 }
 

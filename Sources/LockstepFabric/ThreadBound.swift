@@ -7,7 +7,7 @@
 /// `@unchecked Sendable` is not said on purpose: it never leaves its thread.
 @usableFromInline
 package final class ThreadBound<Value: ~Copyable> {
-    /// Where the value is.
+    /// The memory that holds the value.
     @usableFromInline package let place: Place
 
     package init(_ value: consuming Value) { place = Place(value) }

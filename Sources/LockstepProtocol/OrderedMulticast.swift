@@ -142,7 +142,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         }
     }
 
-    /// When messages are delivered.
+    /// The rule for when messages are delivered.
     package enum DeliveryOrder: Sendable, Hashable {
         /// In the total order, when stable.
         case total

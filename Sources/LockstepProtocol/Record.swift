@@ -1,7 +1,7 @@
 import LockstepFabric
 
-/// How messages lie in a ring: two words of header, then the payloads of one or more messages of one length, each at a
-/// multiple of 8 bytes, to a multiple of 16.
+/// The format of messages in a ring: two words of header, then the payloads of one or more messages of one length, each
+/// at a multiple of 8 bytes, to a multiple of 16.
 ///
 /// **Long** payloads begin with a cache line each, behind padding if need be, because accessing words that span two
 /// cache lines takes half as long again. Their records go on to where the next such header lies.
@@ -49,7 +49,8 @@ package enum Record {
         count == 0 ? 0 : overhead(payload: length) &+ (stride(payload: length) &* count &+ 15) & ~15
     }
 
-    /// How much padding a record needs before it at a place of a ring, so that it does not wrap, and begins as it has to.
+    /// Returns the padding that a record needs before it at a place of a ring, so that it does not wrap, and begins as
+    /// it has to.
     @inline(__always)
     static func padding(before length: Int, at place: Int, ring size: Int) -> Int {
         let overhead = overhead(payload: length)
@@ -69,7 +70,7 @@ struct RecordHeader {
     /// The round of the first message.
     let round: UInt64
     let kind: Record.Kind
-    /// Where the first payload begins, from the start of the ring; for padding, where it does not matter.
+    /// The offset of the first payload from the start of the ring; for padding, the value does not matter.
     let payload: Int
     let length: Int
     /// The number of messages in the record; 0 for padding.
@@ -115,7 +116,7 @@ struct RecordHeader {
     }
 }
 
-/// Why a shard cannot go on in this view.
+/// The reason why a shard cannot go on in this view.
 package enum ProtocolError: Error, Hashable, CustomStringConvertible {
     /// A peer's memory holds a word that no correct peer writes.
     case corruptRecord(offset: Int, word: UInt64)

@@ -27,7 +27,7 @@ package struct Claim: Hashable, Sendable {
     /// The distance between payloads, in bytes.
     package var stride: Int { Record.stride(payload: payloadSize) }
 
-    /// Where one of the payloads lies in a ring.
+    /// Returns the byte range of one of the payloads in a ring.
     @inline(__always)
     package func payload(_ index: Int, in ring: Range<Int>) -> Range<Int> {
         precondition((0..<count).contains(index), "a payload must belong to the claim")

@@ -79,7 +79,7 @@ struct RingReader {
         left > 0 ? mirror.bytes(Range(uncheckedBounds: (payload, payload &+ length))) : nil
     }
 
-    /// How much of the ring may be free since the last call.
+    /// Returns the number of bytes of the ring that may have become free since the last call.
     mutating func takePassedBytes() -> Int {
         defer { passedBytes = 0 }
         return passedBytes

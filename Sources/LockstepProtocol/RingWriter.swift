@@ -20,7 +20,8 @@ struct RingWriter {
     private var isStartPublished = false
     /// Late payloads that have not been published.
     private var lateUnpublished: [Range<Int>] = []
-    /// When a round has been released, everything below is free, but for the gaps.
+    /// The marks of rounds in the ring. Once a round is released, everything below its mark is free, except for the
+    /// gaps.
     private var marks: Deque<Mark> = []
     private var markedBelow: UInt64 = 0
     private var releasedBelow: UInt64 = 0

@@ -35,7 +35,7 @@ package struct Rules: OptionSet, Sendable {
     package static let trim = Rules(rawValue: 1 << 13)
     /// Decide only on a proposal that a majority accepted in the same ballot.
     package static let sameBallot = Rules(rawValue: 1 << 14)
-    /// When a view ends, drop the messages beyond the trim.
+    /// Drop the messages beyond the trim when a view ends.
     package static let drop = Rules(rawValue: 1 << 15)
     /// Keep a view's decision readable through the next.
     package static let slots = Rules(rawValue: 1 << 16)

@@ -6,7 +6,8 @@ struct RemotePeer {
     let partitions: PartitionShare
     private let own: Region
     private let mirror: Mirror
-    /// Where my doorbells for the peer lie in my region, and where its doorbells for me lie in its own.
+    /// The location of this node's doorbells for the peer in this node's region, and of the peer's doorbells for this
+    /// node in the peer's region.
     private let (doorbells, theirDoorbells): (RemoteDoorbells, RemoteDoorbells)
     private var rung: UInt64 = 0
     private var taken: UInt64 = 0

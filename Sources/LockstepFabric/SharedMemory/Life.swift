@@ -1,6 +1,6 @@
 import CLockstep
 
-/// Whether a peer lives, as the kernel of its host knows. One that is stopped is alive.
+/// The state of a peer's process, as the kernel of its host knows it. A stopped process is alive.
 package enum Life: Sendable {
     case notStarted
     case alive
@@ -45,7 +45,7 @@ extension SharedMemoryRegion {
 }
 
 extension SharedMemoryMirror {
-    /// Whether the owner lives, as the node that has the place `peer` among the others sees it.
+    /// Returns whether the owner lives, as seen by the node that has the place `peer` among the others.
     package func life(seenBy peer: Peer) -> Life {
         switch lockstep_life_state(lifeWord(for: peer)) {
         case LOCKSTEP_LIFE_DIED: .died

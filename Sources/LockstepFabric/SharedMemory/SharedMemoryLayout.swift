@@ -1,6 +1,6 @@
 import CLockstep
 
-/// Where the words of the fabric itself lie in a region; the arena for everything else comes behind them.
+/// The location of the fabric's own words in a region; the arena for everything else comes behind them.
 enum SharedMemoryLayout {
     /// "LOCKSTEP" in little-endian ASCII.
     static let magic: UInt64 = 0x5045_5453_4B43_4F4C

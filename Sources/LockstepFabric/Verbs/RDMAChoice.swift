@@ -1,4 +1,4 @@
-/// Which port and which of its addresses a node uses, and why.
+/// The port and the address of it that a node uses, with the reason for the choice.
 package struct RDMAChoice: Sendable, Equatable {
     package let port: RDMAPort
     package let address: RDMAAddress

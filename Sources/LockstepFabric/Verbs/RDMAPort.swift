@@ -10,7 +10,7 @@ package struct RDMAPort: Sendable, Equatable {
 
     package internal(set) var device: String
     package internal(set) var number: Int
-    /// Whether writes are placed in the order in which they are sent. iWARP does not promise it.
+    /// True if writes are placed in the order in which they are sent. iWARP does not promise it.
     package let isOrdered: Bool
     package let isActive: Bool
     package let linkLayer: LinkLayer

@@ -10,7 +10,7 @@ package struct VerbsEndpoint: Sendable, Equatable {
     var gid: [UInt8]
     var lid: UInt16
     var mtu: UInt32
-    /// Where the peer keeps its mirror of my region, and the key to write there.
+    /// The address of the peer's mirror of this node's region, and the key to write there.
     var mirrorAddress: UInt64
     var mirrorSize: UInt64
     var mirrorKey: UInt32

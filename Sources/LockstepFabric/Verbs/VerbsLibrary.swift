@@ -3,7 +3,7 @@ import Glibc
 
 /// libibverbs, which is opened at run time.
 package enum VerbsLibrary {
-    /// Why RDMA cannot be used; nil if it can.
+    /// The reason why RDMA cannot be used; nil if it can.
     package static var flaw: FabricError? {
         switch lockstep_verbs_load() {
         case 0: nil

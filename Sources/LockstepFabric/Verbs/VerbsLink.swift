@@ -12,7 +12,7 @@ final class VerbsLink: RemoteLink {
     private let mayReadLater: Bool
     private var promise = ParkPromise()
     private var lastWord: UInt64 = 0
-    /// Where the peer's word lies here, and mine there.
+    /// The offsets of the peer's word on this node, and of this node's word on the peer.
     private let wordOffset, ownWordOffset: Int
     private var completed = [lockstep_verbs_completion](
         repeating: lockstep_verbs_completion(), count: VerbsConnection.receives

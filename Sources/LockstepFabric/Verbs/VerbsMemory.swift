@@ -124,7 +124,7 @@ package final class VerbsMemory: AgreedMemory {
     deinit { fence() }
 }
 
-/// Where a peer keeps its mirror of this node's region.
+/// The location of a peer's mirror of this node's region.
 struct VerbsTarget: Sendable {
     let address: UInt64
     let key: UInt32

@@ -1,11 +1,11 @@
-/// How queue pairs are set up.
+/// The settings of queue pairs.
 package struct VerbsSettings: Sendable, Equatable {
     /// The limit of bytes that a request carries inline. Writes above this limit, or the device's, are copied to a slot
     /// of registered memory.
     package var inlineBytes = 128
     /// The limit of writes in flight to one peer.
     package var queueDepth = 512
-    /// How long the device waits for a peer's answer before it sends again: 4.096 µs times 2 to the power of this.
+    /// The time that the device waits for a peer's answer before it sends again: 4.096 µs times 2 to the power of this.
     package var timeout: UInt8 = 12
     /// The number of retransmissions. With the timeout of 17 ms, a dead peer is known after a few tenths of a second. 7
     /// would be for ever on some devices.

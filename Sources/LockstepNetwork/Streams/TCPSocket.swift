@@ -10,7 +10,7 @@ import Synchronization
 final class TCPSocket: StreamSocket {
     /// The limit of bytes waiting for the polling thread, above which reading pauses.
     private static let inboxBytesMax = 1 << 20
-    /// How long the other side may take to read the last messages.
+    /// The time that the other side may take to read the last messages.
     private static let lastWordsMax = TimeAmount.seconds(1)
 
     private struct State {

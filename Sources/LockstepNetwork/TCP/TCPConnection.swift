@@ -118,7 +118,7 @@ final class TCPConnection: Sendable {
 
     // MARK: - The end
 
-    /// When this returns nothing arrives any more, and nothing leaves that was not flushed before.
+    /// Fences the connection: after this returns, nothing more arrives, and nothing leaves that was not flushed before.
     func fence() {
         inbox.fence()
         state.withLock { $0.isFenced = true }

@@ -28,7 +28,7 @@ final class TCPInbox: Sendable {
     /// - Parameter region: The memory behind the mirror.
     init(_ region: Region) { self.region = region }
 
-    /// When this returns, the mirror is not changed any more.
+    /// Fences the inbox: after this returns, the mirror is not changed any more.
     func fence() { state.withLock { $0.isFenced = true } }
 
     /// Stores bytes that the connection's thread has read. Returns whether a frame asks to wake the reader, or nil if no correct

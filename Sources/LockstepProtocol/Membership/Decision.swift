@@ -16,7 +16,7 @@ package struct Decision: Hashable, Sendable {
     /// For each shard, the position up to which every survivor delivers.
     package var trims: [Trim]
 
-    /// How far a shard got in a view: one word.
+    /// The position that a shard reached in a view: one word.
     package struct Trim: Hashable, Sendable {
         package let shard: Int
         package let position: UInt64

@@ -198,13 +198,13 @@ package struct MembershipSettings: Hashable, Sendable {
     package var heartbeatInterval: Int64
     /// A time longer than a ballot takes. An outbid leader waits a multiple of it before trying again.
     package var backoff: Int64
-    /// How much longer a peer may be silent that has just been connected: it may not have begun yet.
+    /// The additional time that a newly connected peer may be silent: it may not have begun yet.
     package var grace: Int64
 
     /// The time that a peer may be silent if it only lacks a processor.
     var starvationMax: Int64 { 20 * timeout }
-    /// How long a lease lasts by its holder's clock: so that it is over, and the grant as well, when the holder has been
-    /// silent for the timeout.
+    /// The duration of a lease by its holder's clock, chosen so that the lease is over, and the grant as well, when the
+    /// holder has been silent for the timeout.
     var leaseTerm: Int64 { timeout - timeout / 4 }
     /// The length of a grant by the grantor's clock, which allows clock rates to differ by a tenth.
     var grantTerm: Int64 { leaseTerm + leaseTerm / 10 }

@@ -9,7 +9,7 @@ import LockstepFabric
 struct Leases {
     private let settings: MembershipSettings
     private var now: Int64
-    /// When this node sent its last heartbeats, the latest last.
+    /// The times at which this node sent its last heartbeats, the latest last.
     private var beats: [(beat: UInt64, at: Int64)] = []
     /// The known grants from and to each peer, by index.
     private var peers: [Grants?] = Array(repeating: nil, count: Peer.countMax)
@@ -18,7 +18,7 @@ struct Leases {
 
     private struct Grants {
         let incarnation: UInt64
-        /// When this node sent the latest heartbeat that the peer has granted.
+        /// The time at which this node sent the latest heartbeat that the peer has granted.
         var taken: Int64?
         /// The latest heartbeat of the peer that this node has granted, and when, at the latest.
         var givenBeat: UInt64 = 0

@@ -15,7 +15,7 @@ package enum MembershipEffect: Hashable, Sendable {
     case formed(view: UInt64)
     /// Stop: the others go on without this incarnation.
     case excluded(Exclusion)
-    /// Whether a majority of the view is heard. Without one, deliver and acknowledge nothing new.
+    /// Reports whether a majority of the view is heard. Without one, deliver and acknowledge nothing new.
     case majority(Bool)
     /// The members of the view that are not heard, reported when the set changes.
     case suspects(PeerSet)
@@ -46,7 +46,7 @@ package struct Installation: Hashable, Sendable {
     }
 }
 
-/// Why a node is out.
+/// The reason why a node is out of the cluster.
 package enum Exclusion: Hashable, Sendable {
     /// The member left at its own request.
     case left

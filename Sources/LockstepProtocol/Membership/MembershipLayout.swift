@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// Where the parts of a membership row lie: at the same place in every node's region.
+/// The location of the parts of a membership row: the same in every node's region.
 package struct MembershipLayout: Hashable, Sendable {
     /// The offset of the row; a multiple of 64.
     package let start: Int

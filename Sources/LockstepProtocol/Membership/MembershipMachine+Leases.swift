@@ -2,8 +2,8 @@ import LockstepFabric
 
 // Leased reads: the rules of `Leases`, in the machine.
 extension MembershipMachine {
-    /// Until when, by the clock of ``step(now:)``, no later view can have begun without this member: `.max` if it is
-    /// alone. A member that has wedged its view must not rely on the lease.
+    /// The time, by the clock of ``step(now:)``, until which no later view can have begun without this member:
+    /// `.max` if it is alone. A member that has wedged its view must not rely on the lease.
     ///
     /// Check this after the read has finished waiting, not before.
     package var leaseEnd: Int64 {

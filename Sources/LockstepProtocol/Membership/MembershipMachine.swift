@@ -9,7 +9,7 @@ import LockstepFabric
 /// The machine is a plain, noncopyable value: it does no I/O, owns no thread and reads no clock. The host calls
 /// ``step(now:)`` when a peer has pushed, when an event was noted, and at the ``deadline``, and performs the effects.
 package struct MembershipMachine: ~Copyable {
-    /// Where a member is in its view.
+    /// The phase of a member in its view.
     enum Phase: Equatable {
         /// The host has not finished installing the view.
         case installing
@@ -74,7 +74,7 @@ package struct MembershipMachine: ~Copyable {
     struct Ballots {
         var tries: Int64 = 0
         var retryAt: Int64 = .min
-        /// Since when members that this one hears have accused each other.
+        /// The time since which members that this one hears have accused each other.
         var accusedSince: Int64?
     }
 
@@ -189,7 +189,7 @@ package struct MembershipMachine: ~Copyable {
 
     // MARK: - Stepping
 
-    /// When to step again if nothing happens, by the clock of ``step(now:)``.
+    /// The time at which to step again if nothing happens, by the clock of ``step(now:)``.
     package var deadline: Int64 { isOut ? .max : min(detector.deadline, grantsEnd ?? .max) }
 
     /// Returns the peers that a step at `now` suspects, unless they are starved.

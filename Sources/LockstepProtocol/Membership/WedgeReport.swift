@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// How far a member got in a shard of a view that it has wedged. That never changes again.
+/// The progress of a member in a shard of a view that it has wedged. That never changes again.
 package struct ReceivedAtWedge: Hashable, Sendable {
     package let shard: Int
     /// All members of the shard in that view.
@@ -9,7 +9,7 @@ package struct ReceivedAtWedge: Hashable, Sendable {
     package let position: UInt64
     package let canary: Canary
 
-    /// How the member found the canary of the shard.
+    /// The state in which the member found the canary of the shard.
     package enum Canary: UInt64, Sendable {
         /// The shard has none.
         case none
