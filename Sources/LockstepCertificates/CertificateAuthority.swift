@@ -120,7 +120,7 @@ package struct CertificateAuthority: Sendable {
 extension CertificateAuthority {
     private typealias Extensions = [(number: Int, value: String)]
 
-    /// Why the library has made nothing.
+    /// The reason why the library has made nothing.
     private enum Refusal: Error {
         case notPEM
         case otherKey

@@ -1,4 +1,4 @@
-/// Why a certificate cannot be made or read, and what to do.
+/// An error that says why a certificate cannot be made or read, and what to do.
 package struct CertificateProblem: Error, CustomStringConvertible {
     package let description: String
 

@@ -23,7 +23,7 @@ enum DemoMessage: MemberMessage {
     }
 }
 
-/// How far a member has come.
+/// The progress of a member.
 struct DemoProgress: Equatable {
     var nanoseconds: UInt64 = 0
     var calls: UInt64 = 0

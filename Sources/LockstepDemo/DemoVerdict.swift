@@ -1,7 +1,7 @@
 import LockstepFleet
 import LockstepTesting
 
-/// Whether a demonstration went well, and the sentences that say so.
+/// The success or failure of a demonstration, and the sentences that report it.
 struct DemoVerdict {
     /// True if every member gave the same result and nothing failed.
     let isGood: Bool

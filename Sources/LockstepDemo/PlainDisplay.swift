@@ -15,7 +15,7 @@ final class PlainDisplay: DemoDisplay {
 
     func finish(_ members: [DemoWatch]) {}
 
-    /// How far all are: `2.0 s  alpha 12,345/s  bravo 12,001/s  updates 48,123`.
+    /// Returns the progress of all members as one line: `2.0 s  alpha 12,345/s  bravo 12,001/s  updates 48,123`.
     static func line(_ members: [DemoWatch]) -> String {
         let seconds = Double(members.compactMap(\.progress?.nanoseconds).max() ?? 0) / 1e9
         let rates = members.map { "\($0.name) \($0.pace)" }

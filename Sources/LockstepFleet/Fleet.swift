@@ -17,7 +17,8 @@ package final class Fleet {
     private var startedEver = 0
     private let setup: Setup
     package let cluster = "fleet-\(getpid())-\(String(UInt16.random(in: 4096...UInt16.max), radix: 16))"
-    /// Where members listen if they are over TCP. The whole network 127.0.0.0/8 is this host, so other programs are elsewhere.
+    /// The address at which members listen if they use TCP. The whole network 127.0.0.0/8 is this host, so other
+    /// programs are elsewhere.
     private let host = "127.\((1...3).map { _ in "\(UInt8.random(in: 1...254))" }.joined(separator: "."))"
     private static let firstPort = 7400
 
@@ -39,7 +40,7 @@ package final class Fleet {
         package var mixesCalls = false
         /// Processes that are clients of the cluster, with as many callers as a member.
         package var clients = 0
-        /// How large the replicated state is besides the account of the callers, in bytes.
+        /// The size of the replicated state besides the account of the callers, in bytes.
         package var stateBytes = 0
         /// True if members reach each other over TCP, as between hosts.
         package var isOverTCP = false
@@ -62,9 +63,9 @@ package final class Fleet {
         }
     }
 
-    /// How long a fleet may take for anything before something must be wrong.
+    /// The time that a fleet may take for anything before something must be wrong.
     private static let patience = Duration.seconds(60)
-    /// How long a member may take to end, once it is told to.
+    /// The time that a member may take to end, once it is told to.
     private static let leaveTime = Duration.seconds(5)
 
     /// Starts the members of the first view.

@@ -13,7 +13,7 @@ struct FleetAccount: Codable {
     /// Results of each caller that are kept. There are more than calls on their way, so some of them were told.
     static let resultsKept = 2 * callsAtOnce
 
-    /// How far a caller is.
+    /// The progress of a caller.
     struct Entry: Codable {
         var sequence: UInt64 = 0
         var attempt: UInt64 = 0

@@ -22,11 +22,11 @@ package struct FleetSheet: Sendable {
     }
     /// The offset of the number of queries with wrong answers.
     fileprivate static let wrongAnswers = result(of: 0, by: callersMax)
-    /// When the last result of any caller came.
+    /// The offset of the time at which the last result of any caller came.
     private static let latest = wrongAnswers + 8
     /// The offset of the number of pauses.
     package static let pauses = latest + 8
-    /// When a pause ended; its length is in the word behind.
+    /// Returns the offset of the time at which a pause ended; the pause's length is in the next word.
     package static func pause(_ number: UInt64) -> Int { pauses + 8 + Int(number % UInt64(pausesMax)) * 16 }
     /// The sheet's size, rounded up to whole cache lines.
     package static let size = (pause(UInt64(pausesMax - 1)) + 16 + 63) & ~63

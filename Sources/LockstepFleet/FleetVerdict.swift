@@ -1,5 +1,5 @@
-/// Whether every update that a caller has the result of is on every replica exactly once, with that result, and all replicas are
-/// equal.
+/// The verdict on whether every update whose result a caller has is on every replica exactly once, with that result,
+/// and all replicas are equal.
 package struct FleetVerdict {
     /// Updates whose result a caller has.
     package let acknowledged: UInt64

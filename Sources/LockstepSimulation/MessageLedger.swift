@@ -46,7 +46,7 @@ package struct MessageLedger {
         sequence < pushedCounts[sender] ? entries[sender][sequence].postedCounts[node] : nil
     }
 
-    /// Which message of a sender these bytes are, the expected one if it is the same.
+    /// Returns the index of the sender's message that has these bytes, preferring the expected one.
     package func identify(_ bytes: UnsafeRawBufferPointer, of sender: Int, expected: Int) -> Int? {
         let sent = entries[sender]
         if expected < sent.count, Self.isEqual(sent[expected].payload, bytes) { return expected }

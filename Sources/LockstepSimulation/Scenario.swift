@@ -5,7 +5,7 @@ package struct Scenario: Sendable {
     package struct Group: Sendable {
         /// The nodes of the members, in rank order.
         package let nodes: [Int]
-        /// Where each member keeps its counter row and ring.
+        /// The location of each member's counter row and ring.
         package let members: [ShardLayout.Member]
         package let view: UInt64
         package let nullWindow: UInt64
@@ -24,7 +24,7 @@ package struct Scenario: Sendable {
         package let sizes: [Int]
     }
 
-    /// How the program at a node writes its messages.
+    /// The way in which the program at a node writes its messages.
     package struct Writing: Sendable {
         /// The longest time from a claim to its commit.
         package let holdMax: Int
@@ -41,7 +41,7 @@ package struct Scenario: Sendable {
         package let duration: Int64
     }
 
-    /// How slow a node is.
+    /// The slowness of a node.
     package struct Pace: Sendable {
         /// The longest delays before a turn and before each step of it.
         package let turn: Int
@@ -67,7 +67,7 @@ package struct Scenario: Sendable {
     package let isCoherent: Bool
     package let delays: SimulatedNetwork.Delays
     package let leftovers: Leftovers
-    /// When all faults end.
+    /// The time at which all faults end.
     package let healTime: Int64
 
     /// The scenario's total numbers of messages and members.

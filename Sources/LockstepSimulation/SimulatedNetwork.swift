@@ -5,17 +5,17 @@ import LockstepTesting
 package final class SimulatedNetwork {
     package let clock: VirtualClock
     package let random: SharedRandom
-    /// How late pushes arrive.
+    /// The delays with which pushes arrive.
     package var delays: Delays
     /// True if all wake-ups are dropped, to see that a lost wake-up is noticed.
     package var losesWakes = false
     /// True if a push is visible to all nodes at once, as in shared memory.
     package let isCoherent: Bool
     private var fabrics: [SimulatedFabric] = []
-    /// When the last push arrives, by sender and receiver.
+    /// The arrival time of the last push, by sender and receiver.
     private var lastArrivals: [[Int64]]
 
-    /// How long pushes take, in nanoseconds, and how they come to pieces on the way.
+    /// The durations of pushes, in nanoseconds, and the way in which pushes are split in transit.
     package struct Delays: Sendable {
         package var least = 1
         package var most = 10
@@ -65,7 +65,7 @@ package final class SimulatedNetwork {
 }
 
 extension SimulatedNetwork.Delays {
-    /// How long a push of a sender takes.
+    /// Returns the duration of one push of a sender.
     func draw(from sender: Int, _ random: SharedRandom) -> Int64 {
         let usual = random.pick(least...most)
         let slow = slowSenders.contains(sender) ? 10 : 1

@@ -2,7 +2,7 @@ import Lockstep
 import LockstepFabric
 import LockstepFleet
 
-/// Where the benchmark's own words lie, at the same place in the region of every member.
+/// The location of the benchmark's own words, the same in the region of every member.
 struct BenchmarkMemory: Sendable {
     /// The benchmark's words. Each has two cache lines, because processors prefetch the adjacent one.
     enum Word: Int, CaseIterable {
@@ -37,7 +37,7 @@ struct BenchmarkMemory: Sendable {
         }
     }
 
-    /// Where a word lies.
+    /// Returns the offset of a word.
     func offset(of word: Word) -> Int { base + word.rawValue * Word.stride }
 
     /// Returns true if all initial members are in the view: a departed member's memory has no mirror.

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Lockstep
 
-/// Where a member makes its calls.
+/// The place from which a member makes its calls.
 enum CallerPlace: String, ExpressibleByArgument, CaseIterable {
     /// On the thread that delivers them.
     case poller

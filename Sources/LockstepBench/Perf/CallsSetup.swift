@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// How a member makes its calls.
+/// The way in which a member makes its calls.
 enum CallMode: String, ExpressibleByArgument, CaseIterable {
     /// Many are on their way at once.
     case pipelined

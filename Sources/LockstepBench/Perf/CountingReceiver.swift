@@ -7,7 +7,7 @@ struct CountingReceiver: RawReceiver {
     private var marksMissing: Int
     /// The messages since the last beginning.
     private(set) var tally = Tally()
-    /// When the last mark came.
+    /// The moment at which the last mark came.
     private(set) var end = Moment.now
 
     /// Messages of another size than `messageSize` are marks; `ended` is told when all that are expected have come.

@@ -1,6 +1,6 @@
 import Lockstep
 
-/// Where all members wait for each other before each part of a measurement.
+/// The barrier at which all members wait for each other before each part of a measurement.
 struct Meeting {
     private let node: Node
     private let memory: BenchmarkMemory

@@ -11,7 +11,7 @@ struct MemberOptions: ParsableArguments {
     @Option var name: String
     @Option var expecting: Int
     @Option var parent: Int32
-    /// Where the cluster is asked for; nil over shared memory.
+    /// The address at which members ask for the cluster; nil over shared memory.
     @Option var seed: NodeAddress?
     @Option var fabric = PerfFabric.sharedMemory
     /// The folder with this member's certificate.

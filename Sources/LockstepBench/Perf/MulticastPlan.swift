@@ -8,7 +8,7 @@ struct MulticastPlan {
     /// A poller that is at one thing for longer could be taken for stuck.
     private static let nanosecondsAtOnceMax: Int64 = 2_000_000_000
 
-    /// How long messages are sent in all rounds.
+    /// The time for which messages are sent, over all rounds.
     let seconds: Double
 
     /// The parts of a round, in nanoseconds.

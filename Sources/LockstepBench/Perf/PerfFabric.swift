@@ -19,7 +19,7 @@ package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
         """
     )
 
-    /// Where the members ask for the cluster, on a port that is free now.
+    /// Returns the address at which the members ask for the cluster, with a port that is free now.
     func seed() throws -> String? {
         switch self {
         case .sharedMemory: nil

@@ -143,10 +143,10 @@ struct IdleFigures: Equatable {
     var ownBytes: UInt64 = 0
 }
 
-/// How long a newcomer waited for its state.
+/// The time that a newcomer waited for its state.
 struct TransferFigures: Equatable {
     var nanoseconds: UInt64 = 0
-    /// How long it took, right before, to fill as much memory that was not in use.
+    /// The time that it took, right before, to fill the same amount of unused memory.
     var memoryNanoseconds: UInt64 = 0
     /// The number of remaining trials.
     var left: UInt64 = 0

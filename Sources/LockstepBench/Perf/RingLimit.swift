@@ -2,7 +2,7 @@ import CLockstep
 import Glibc
 import LockstepFabric
 
-/// How fast a bare ring is between these processes: the first member fills it, the others read it.
+/// Measures the speed of a bare ring between these processes: the first member fills it, the others read it.
 ///
 /// No order, no agreement, no headers: messages of one size, one counter for the writer and one for each reader.
 /// Counters move an eighth of the ring at a time.

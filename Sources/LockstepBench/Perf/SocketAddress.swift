@@ -24,7 +24,7 @@ struct SocketAddress {
         bytes = Array(UnsafeRawBufferPointer(start: start, count: Int(first.ai_addrlen)))
     }
 
-    /// Where a socket of this process is bound; nil if it has no address.
+    /// Creates the address to which a socket of this process is bound; nil if the socket has no address.
     init?(ofSocket descriptor: Int32) {
         var storage = sockaddr_storage()
         var size = socklen_t(MemoryLayout<sockaddr_storage>.size)

@@ -4,7 +4,7 @@ import CLockstep
 struct StreamLimit {
     private let words: BenchmarkWords
     private let messageSize: Int
-    /// Where the writer is reached.
+    /// The host at which the writer is reached.
     private let writerHost: String?
     private let stride: Int
     /// Messages that are sent at once.

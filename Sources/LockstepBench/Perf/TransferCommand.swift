@@ -53,7 +53,7 @@ struct TransferCommand: ParsableCommand {
     }
 }
 
-/// How long a newcomer waited for its state.
+/// The report of the time that a newcomer waited for its state.
 struct TransferReport {
     let shape: TransferShape
     let bytes: Int

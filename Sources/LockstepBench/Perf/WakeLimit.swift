@@ -2,7 +2,7 @@ import CLockstep
 import LockstepFabric
 import LockstepFleet
 
-/// How soon members that sleep can answer: the first gives a token to all others and gets it back from each.
+/// Measures how soon sleeping members can answer: the first gives a token to all others and gets it back from each.
 struct WakeLimit {
     private let words: BenchmarkWords
 

@@ -62,7 +62,7 @@ package struct SoakCommand: ParsableCommand {
     @Flag(help: "Print the result as one line of JSON.")
     var json = false
 
-    /// How long one cluster lasts.
+    /// The lifetime of one cluster.
     private static let seconds = 20.0
 
     private var members: Int { size ?? (durable || rolling ? 3 : 5) }

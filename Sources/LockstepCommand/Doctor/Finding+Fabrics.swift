@@ -19,7 +19,7 @@ extension Finding {
         }
     }
 
-    /// Whether connections between hosts can be protected.
+    /// Checks whether connections between hosts can be protected.
     static func ofTLS() -> [Finding] {
         #if TLS
             []

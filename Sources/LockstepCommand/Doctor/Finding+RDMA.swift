@@ -79,7 +79,7 @@ extension Finding {
             )
     }
 
-    /// Whether this process may open the devices.
+    /// Checks whether this process may open the devices.
     private static func permissions(root: String) -> [Finding] {
         KernelFile.names(in: "\(root)sys/class/infiniband_verbs").filter { $0.hasPrefix("uverbs") }.map { name in
             let path = "\(root)dev/infiniband/\(name)"

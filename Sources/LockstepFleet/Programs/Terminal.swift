@@ -38,7 +38,7 @@ package enum Terminal {
     package static func writeLine(_ line: String = "") { write(line + "\n") }
 }
 
-/// How a text looks on a terminal.
+/// The appearance of text on a terminal.
 package enum Style: String {
     case bold = "1"
     case dim = "2"

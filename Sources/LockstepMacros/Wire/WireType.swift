@@ -28,7 +28,7 @@ struct WireField {
     /// False of a constant that has its value already.
     var isRead = true
 
-    /// Whether the type is optional, so that nothing is written of nil, as far as its spelling tells.
+    /// The optionality of the type, as far as its spelling tells. Nothing is written for nil.
     enum Presence {
         case always, optional, unknown
     }

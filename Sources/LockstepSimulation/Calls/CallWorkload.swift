@@ -50,7 +50,7 @@ final class CallProgram: Program, @unchecked Sendable {
     /// The number of calls in the last answer to a local query.
     private(set) var localCount = 0
     private var isDurable: Bool { options.durability != .inMemory }
-    /// When each open call began, and until when the process was stopped, by its clock.
+    /// The time at which each open call began, and the time until which the process was stopped, by its clock.
     private var openCalls: [UInt64: Int64] = [:]
     private var callsEver: UInt64 = 0
     private var stoppedUntil: Int64 = 0
@@ -67,7 +67,7 @@ final class CallProgram: Program, @unchecked Sendable {
         var wanted: [Call] = []
     }
 
-    /// How much later than its deadline a call may end on a slow node.
+    /// The time by which a call may exceed its deadline on a slow node.
     private static let lateness: Int64 = 10_000
 
     init(

@@ -23,7 +23,7 @@ final class ClusterEngine: @unchecked Sendable {
     /// The time for which the process is stopped in the middle of the next update.
     private var updateInterruption: Int64?
 
-    /// How long a call may take, by the clock of the simulation.
+    /// The time limit of a call, by the clock of the simulation.
     static let callTimeout: Int64 = 20_000
 
     init(_ process: ClusterProcess, _ member: SimulatedMember) { (self.process, self.member) = (process, member) }

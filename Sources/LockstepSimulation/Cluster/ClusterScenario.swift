@@ -51,7 +51,7 @@ package struct ClusterScenario: Sendable {
     /// The length of a cut that breaks a channel; during a shorter cut, pushes are only delayed.
     package let breakAfter: Int64
     package let settings: MembershipSettings
-    /// When all faults end.
+    /// The time at which all faults end.
     package var healTime: Int64
     /// True if the clock of a node stops while it is paused.
     package var clocksStop = false

@@ -6,9 +6,10 @@ final class MeetingBook {
         fileprivate let began: Int64
         fileprivate var generation: UInt64?
         fileprivate var hasFailed = false
-        /// When the party began to work behind a double barrier.
+        /// The time at which the party began to work behind a double barrier.
         fileprivate var startedAt: Int64?
-        /// When the party was let go, or gave up; at a double barrier, when its work was done.
+        /// The time at which the party was released, or gave up; at a double barrier, the time at which its work was
+        /// done.
         fileprivate(set) var endedAt: Int64?
 
         fileprivate init(_ party: CoordinationParty, began: Int64) { (self.party, self.began) = (party, began) }

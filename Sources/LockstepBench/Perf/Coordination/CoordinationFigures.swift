@@ -12,7 +12,8 @@ struct CoordinationFigures: Equatable {
     /// The number of consecutive turns, and their total time.
     var turns: UInt64 = 0
     var nanoseconds: UInt64 = 0
-    /// When the leader killed itself, or the next one was elected, by the monotonic clock of the host; 0 if neither.
+    /// The time at which the leader killed itself, or the next one was elected, by the monotonic clock of the host; 0
+    /// if neither.
     var killed: UInt64 = 0
     var elected: UInt64 = 0
 }

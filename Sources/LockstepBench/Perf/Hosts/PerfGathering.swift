@@ -72,7 +72,7 @@ extension PerfGathering {
     }
 }
 
-/// Why members that were started by hand do not measure together.
+/// The reason why members that were started by hand do not measure together.
 struct PerfDisagreement: Error, CustomStringConvertible {
     let description: String
 

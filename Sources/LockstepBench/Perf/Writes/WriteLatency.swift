@@ -2,7 +2,8 @@ import CLockstep
 import LockstepFabric
 import LockstepFleet
 
-/// How soon a write of the first member is seen by the second: one goes back and forth, and takes half of that time.
+/// Measures how soon a write of the first member is seen by the second: one goes back and forth, and takes half of that
+/// time.
 struct WriteLatency {
     /// The way a member waits for the other member's write.
     enum Waiting {
@@ -13,7 +14,7 @@ struct WriteLatency {
     }
 
     private let words: BenchmarkWords
-    /// Where the write lies, in the region of each.
+    /// The byte range of the write, in the region of each member.
     private let place: Range<Int>
     private let waiting: Waiting
     private let other: PeerSet
