@@ -70,7 +70,7 @@ struct MembersCommand: ParsableCommand {
 
         private func isConfirmed(in cluster: String) -> Bool {
             guard isatty(STDIN_FILENO) == 1 else {
-                Terminal.writeError("Nobody can be asked whether the members have ended. If they have, add --yes.")
+                Terminal.writeError("There is no terminal to confirm that the members ended. If they did, add --yes.")
                 return false
             }
             Terminal.write(

@@ -14,7 +14,7 @@ struct SimCommand: AsyncParsableCommand {
             every delivery; in the end everything must be delivered everywhere, and all nodes must rest.
 
             Without --faults the members stay the same, and links and processors are slow. With it, whole \
-            clusters change their views; when the faults have ended, whoever is alive must come together.
+            clusters change their views; when the faults have ended, the live nodes must come together.
             With --raw their programs send bytes; with --coordination members and clients use locks, barriers,
             elections and values, and what these are told must be what they promise.
             With --durable disks fail too, and all nodes crash and restart; no result may be taken back.

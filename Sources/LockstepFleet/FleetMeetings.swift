@@ -56,7 +56,7 @@ struct FleetMeetings {
         for meeting in meetings {
             moment = max(moment, meeting.lastCame)
             guard moment <= meeting.firstTold else {
-                throw FleetFlaw("Generation \(meeting.generation) let somebody go before its time had come.")
+                throw FleetFlaw("Generation \(meeting.generation) released a party too early.")
             }
         }
     }
@@ -81,13 +81,13 @@ struct FleetMeetings {
                 other.began <= entered && (visits[other.place]?.left ?? .max) >= arrival.began
             }
             guard present >= parties else {
-                throw FleetFlaw("Somebody entered when \(present) of \(parties) had come.")
+                throw FleetFlaw("A party entered when \(present) of \(parties) had come.")
             }
         }
         for visit in visits.values {
             let others = visits.values.filter { $0.entered <= visit.done && visit.entered <= $0.done }
             guard others.allSatisfy({ $0.done <= visit.left }) else {
-                throw FleetFlaw("Somebody left before all were done.")
+                throw FleetFlaw("A party left before all were done.")
             }
             let inside = others.count { $0.entered <= visit.entered }
             guard inside <= parties else { throw FleetFlaw("\(inside) were inside, where \(parties) fit.") }

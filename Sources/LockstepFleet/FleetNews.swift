@@ -23,7 +23,7 @@ struct FleetNews {
             for (one, other) in zip(news, news.dropFirst()) {
                 let (behind, before) = (next.updateValue(other, forKey: one), previous.updateValue(one, forKey: other))
                 guard behind ?? other == other, before ?? one == one else {
-                    throw FleetFlaw("\(one) is followed by \(other), and somebody hears something else there.")
+                    throw FleetFlaw("\(one) is followed by \(other), but a listener hears another item there.")
                 }
             }
         }
@@ -40,7 +40,7 @@ struct FleetNews {
         var (latest, version) = (UInt64.min, UInt64.min)
         for (answer, time) in hearing.answers {
             guard let saying = published[answer.output], saying.began <= time else {
-                throw FleetFlaw("Somebody hears \(answer.output), which nobody has said.")
+                throw FleetFlaw("A listener hears \(answer.output), which was not yet published.")
             }
             guard known.insert(answer.output).inserted else { throw FleetFlaw("\(answer.output) is heard twice.") }
             guard saying.ended.map({ $0 >= latest }) ?? true, answer.version >= version else {
@@ -52,7 +52,7 @@ struct FleetNews {
         guard let last = hearing.answers.last.flatMap({ published[$0.answer.output] }) else { return }
         for (number, saying) in published where saying.began >= hearing.began && !known.contains(number) {
             guard let ended = saying.ended, ended < last.began else { continue }
-            throw FleetFlaw("Somebody has heard what was said behind \(number), and not that.")
+            throw FleetFlaw("A listener missed \(number), but heard an item published after it.")
         }
     }
 }

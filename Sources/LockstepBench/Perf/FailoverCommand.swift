@@ -20,7 +20,7 @@ struct FailoverCommand: ParsableCommand {
     @Option(
         help: """
             What happens: kill -9 of a member, of the leader, or of all-but-one at once; stop, until the others have gone \
-            on without it; leave; join; or freeze: all are stopped for a second, and nobody may go on without anybody.
+            on without it; leave; join; or freeze: all are stopped for a second, and no member may be left out.
             """
     )
     var kind = FailoverKind.kill

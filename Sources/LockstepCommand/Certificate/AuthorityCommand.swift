@@ -9,7 +9,7 @@ struct AuthorityCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "authority",
         abstract: "Make the authority that signs the certificates of a cluster's nodes.",
-        discussion: "Whoever has its key can make nodes of the cluster: keep it away from the nodes' hosts."
+        discussion: "Its key is enough to make nodes of the cluster: keep it away from the nodes' hosts."
     )
 
     @Option(help: "The name of the cluster.")
