@@ -8,7 +8,8 @@ extension RendezvousClient {
     /// Goes through the handshake with the registrar, and introduces this node. Returns nil to try again in a moment.
     func introduce(over socket: any ControlSocket) throws -> Link? {
         let link = Link(socket, Handshake(as: .caller, at: request.place, key: request.key))
-        switch try next(from: link) {
+        // The kernel accepts connections for a stopped process too.
+        switch try next(from: link, until: lockstep_monotonic_ns() + request.silenceNanoseconds) {
         case .proven:
             let hello = RendezvousHello(
                 cluster: request.cluster, expected: request.expected, node: mesh.own, votes: request.founding.votes,

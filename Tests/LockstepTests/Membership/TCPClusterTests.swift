@@ -1,5 +1,7 @@
 import Glibc
 import LockstepFabric
+import NIOCore
+import NIOPosix
 import Testing
 
 @testable import Lockstep
@@ -177,6 +179,16 @@ struct TCPClusterTests {
         let nodes = try await [Node.join(alone, logger: cluster.log.logger), first]
         #expect(nodes[1].names(in: nodes[1].membership.view) == ["b", "a"])
         await leave(nodes)
+    }
+
+    @Test("A seed that accepts connections and never answers does not keep the other nodes from starting")
+    func silentSeed() async throws {
+        let port = try await ServerBootstrap(group: .singletonMultiThreadedEventLoopGroup)
+            .bind(host: cluster.seeds[1].host, port: cluster.seeds[1].port).get()
+        defer { port.close(promise: nil) }
+        var alone = cluster.configuration("a")
+        alone.expecting = 1
+        try await Node.join(alone).leave()
     }
 
     @Test("A restarted first seed joins the running cluster")
