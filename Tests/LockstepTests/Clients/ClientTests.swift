@@ -1,3 +1,4 @@
+import CLockstep
 import LockstepTesting
 import Testing
 
@@ -285,6 +286,26 @@ struct ClientTests {
         #expect(try await sessions(ledgers[1]) == 1)
         await client.close()
         #expect(try await sessions(ledgers[0]) == 0)
+        await leave(nodes)
+    }
+
+    @Test("A client keeps its session when the wall clock of a member steps a day ahead")
+    func sessionsIgnoreTheWallClock() async throws {
+        let nodes = try await cluster.found()
+        let ledgers = try await hostLedger(on: nodes)
+        let client = try await cluster.connect()
+        let ledger = try await client.group(Ledger.self, "ledger")
+        var ahead = CallArguments()
+        let method = try #require(try ledgers[0].group.channel.method(named: "note(_:)"))
+        let tomorrow = Timestamp(nanoseconds: lockstep_realtime_ns()) + .seconds(86_400)
+        ahead.begin(CallHeader(.call, method: method.number, stamp: tomorrow.nanoseconds))
+        try ahead.add("tomorrow")
+        try await ledgers[0].group.queue.call(ahead, deadline: Duration.seconds(30).deadline, returning: Void.self)
+        // A proposal to end the session would be ordered before this member's next update.
+        #expect(try await ledgers[0].deposit(1, to: "x") == 1)
+        #expect(try await ledger.deposit(1, to: "x") == 2)
+        #expect(try await sessions(ledgers[0]) == 1)
+        await client.close()
         await leave(nodes)
     }
 
