@@ -237,6 +237,10 @@ final class NodeLog: Sendable {
             let (turn, isAsleep, groups) = state.withLock { ($0.turns, $0.isAsleep, $0.groups) }
             let sessions = groups.sorted { $0.key.name < $1.key.name }.compactMap(\.value.session)
             for session in sessions where session.log.isSnapshotDue(at: session.persisted) { session.wake() }
+            // Other threads write and load a snapshot. If their disk hangs, this empty change hangs too, and is noticed.
+            if isAsleep, let session = sessions.first(where: \.isBehind) {
+                apply((session.log.group.name, { _ in }), in: session)
+            }
             (lastTurn, looks) = (turn, turn == lastTurn && !isAsleep ? looks + 1 : 0)
             let isAwaited =
                 sessions.contains(where: \.isBehind) || groups.values.contains { $0.owesVote.load(ordering: .relaxed) }

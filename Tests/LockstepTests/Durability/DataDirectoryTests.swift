@@ -93,6 +93,23 @@ struct DataDirectoryTests {
         }
     }
 
+    @Test("A node whose disk hangs while it receives a snapshot leaves, although its log has nothing to write")
+    func hangingDisk() async throws {
+        try await DurableCluster.with { cluster in
+            var configuration = cluster.configuration(of: "a", expecting: 1)
+            configuration.diskTimeout = .milliseconds(20)
+            let disk = HangingDisk(real: LocalDisk(cluster.directory(of: "a")))
+            defer { disk.gate.signal() }
+            let node = try await NodeLog.open(disk, for: configuration, logger: cluster.lines.logger)
+            let log = try GroupLog("diary", Diary.schema, build: 0, SnapshotPolicy(), in: node) { _ in }
+            node["diary"] = log
+            log.beginSession {}.isBehind = true
+            try node.start()
+            while node.ending == nil { try await Task.sleep(for: .milliseconds(10)) }
+            #expect(node.ending?.message.contains("`diskTimeout`") == true)
+        }
+    }
+
     @Test("A node without a durable group writes nothing")
     func unused() async throws {
         try await DurableCluster.with { cluster in
@@ -134,4 +151,24 @@ struct DataDirectoryTests {
             }
         }
     }
+}
+
+/// An empty directory in which the opening of a file blocks until the gate opens, and then fails.
+private struct HangingDisk: Disk {
+    let real: LocalDisk
+    let gate = DispatchSemaphore(value: 0)
+
+    var path: String { real.path }
+    var blockBytes: Int { real.blockBytes }
+
+    func open(_ name: String, forWriting: Bool, isDirect: Bool) throws(LogError) -> any DiskFile {
+        if forWriting { gate.wait() }
+        throw .failed("open", name, errno: EIO)
+    }
+
+    func lock() throws(LogError) -> any Sendable { try real.lock() }
+    func list() throws(LogError) -> [String] { try real.list() }
+    func remove(_ name: String) throws(LogError) { try real.remove(name) }
+    func sync() throws(LogError) { try real.sync() }
+    func directory(at path: String) -> any Disk { real.directory(at: path) }
 }
