@@ -1,3 +1,5 @@
+import Glibc
+
 /// The files of one data directory, real or simulated. Every method may block.
 package protocol Disk: Sendable {
     /// The absolute path of the directory.
@@ -42,16 +44,21 @@ package protocol DiskFile: Sendable {
 }
 
 extension DiskFile {
-    /// Reads a range of the file into a buffer, as far as the file goes.
+    /// Reads a range of the file into a buffer, as far as the file goes. A sector that the disk cannot read is damage.
     func read(_ range: Range<Int>, into buffer: BlockBuffer) throws(LogError) {
         let count = try min(range.upperBound, size()) - range.lowerBound
         buffer.removeAll()
         while buffer.count < count {
             // A direct read asks for whole blocks, also of a file that was cut in the middle of one.
             let room = buffer.room(for: min(range.count, count.roundedUp(to: BlockBuffer.alignment)) - buffer.count)
-            let read = try read(into: room, at: range.lowerBound + buffer.count)
-            guard read > 0 else { return }
-            buffer.count += read
+            do {
+                let read = try read(into: room, at: range.lowerBound + buffer.count)
+                guard read > 0 else { return }
+                buffer.count += read
+            } catch {
+                guard case .failed(_, let path, errno: EIO) = error else { throw error }
+                throw .damaged(path, "the disk cannot read a sector of it")
+            }
         }
     }
 }

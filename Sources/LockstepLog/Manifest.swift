@@ -110,7 +110,12 @@ struct ManifestFiles {
 
     private func read(_ name: String) throws(LogError) -> (manifest: Manifest, revision: UInt64)? {
         let buffer = BlockBuffer()
-        try disk.open(name, forWriting: false, isDirect: false).read(0..<Int.max, into: buffer)
+        do {
+            try disk.open(name, forWriting: false, isDirect: false).read(0..<Int.max, into: buffer)
+        } catch {
+            guard case .damaged = error else { throw error }
+            return nil
+        }
         guard buffer.count >= Self.headerSize, case let size = Int(clamping: buffer[word: 8]),
             (Self.headerSize...buffer.count).contains(size), buffer[word: 0] == buffer.checksum(of: 8..<size)
         else { return nil }

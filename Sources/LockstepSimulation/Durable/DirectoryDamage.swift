@@ -90,11 +90,16 @@ final class DirectoryDamage {
         }
         let (name, bytes) = random.draw { $0.pick(targets) }
         let (offset, other) = (random.pick(ClosedRange(bytes)), random.pick(ClosedRange(bytes)))
-        guard random.oneIn(3) else {
+        switch random.pick(0...3) {
+        case 0:
+            directory.misdirect(in: name, from: offset, to: other)
+            return "\(directory.path)/\(name) has the block of byte \(offset) at byte \(other)"
+        case 1:
+            directory.makeUnreadable(in: name, at: offset)
+            return "\(directory.path)/\(name) has an unreadable block at byte \(offset)"
+        default:
             directory.flipBit(in: name, at: offset)
             return "\(directory.path)/\(name) has a flipped bit at byte \(offset)"
         }
-        directory.misdirect(in: name, from: offset, to: other)
-        return "\(directory.path)/\(name) has the block of byte \(offset) at byte \(other)"
     }
 }

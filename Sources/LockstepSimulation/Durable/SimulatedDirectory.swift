@@ -14,12 +14,15 @@ package final class SimulatedDirectory {
         private var durable: [UInt8] = []
         /// The numbers of the blocks that were written since the last sync.
         private var dirty: Set<Int> = []
+        /// The numbers of the blocks that cannot be read until they are written again.
+        fileprivate(set) var unreadable: Set<Int> = []
 
         func write(_ new: some Collection<UInt8>, at offset: Int) {
             guard case let end = offset + new.count, end > offset else { return }
             bytes += repeatElement(0, count: max(0, end - bytes.count))
             bytes.replaceSubrange(offset..<end, with: new)
             dirty.formUnion(offset / blockBytes...(end - 1) / blockBytes)
+            unreadable.subtract(dirty)
         }
 
         func sync() { (durable, dirty) = (bytes, []) }
@@ -46,7 +49,7 @@ package final class SimulatedDirectory {
 
         fileprivate func copy() -> File {
             let copy = File()
-            (copy.bytes, copy.durable, copy.dirty) = (bytes, durable, dirty)
+            (copy.bytes, copy.durable, copy.dirty, copy.unreadable) = (bytes, durable, dirty, unreadable)
             return copy
         }
     }
@@ -87,6 +90,9 @@ package final class SimulatedDirectory {
         file.write([file.bytes[offset] ^ 1 << UInt8(random.pick(0...7))], at: offset)
         file.sync()
     }
+
+    /// Lets each read of the block at an offset fail.
+    func makeUnreadable(in name: String, at offset: Int) { files[name]?.unreadable.insert(offset / Self.blockBytes) }
 
     /// Leaves a file as if the write of the block at one offset had gone to the block at another.
     func misdirect(in name: String, from source: Int, to target: Int) {

@@ -98,6 +98,8 @@ package struct SimulatedDisk: Disk, @unchecked Sendable {
             var count = min(bytes.count, file.bytes.count - offset)
             guard count > 0 else { return 0 }
             if count > unit, random.oneIn(8) { count = random.pick(1...count / unit) * unit }
+            let blocks = offset / disk.blockBytes...(offset + count - 1) / disk.blockBytes
+            guard !file.unreadable.contains(where: blocks.contains) else { throw .failed("read", path, errno: EIO) }
             file.bytes[offset..<offset + count].withUnsafeBytes { bytes.copyMemory(from: $0) }
             return count
         }

@@ -33,7 +33,7 @@ struct DurableSimulationTests {
     func runsAreWorthIt() {
         var missing = [
             "loses power", "crashes at an access", "cannot write to", "cannot sync", "disk that hangs", "flipped bit",
-            "has the block of", " is lost", "a log is damaged", "a log has caught up",
+            "has the block of", "unreadable block", " is lost", "a log is damaged", "a log has caught up",
         ]
         for seed in 1...200 as ClosedRange<UInt64> where !missing.isEmpty {
             let trace = DurableSimulation(seed: seed, isTraced: true).run().trace
