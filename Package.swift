@@ -287,7 +287,8 @@ let package = Package(
             name: "LockstepCommandTests",
             dependencies: [
                 "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepDemo",
-                "LockstepFleet", "LockstepLog", "LockstepSettings", "LockstepTesting", swiftConfiguration,
+                "LockstepFleet", "LockstepLog", "LockstepNetwork", "LockstepSettings", "LockstepTesting",
+                swiftConfiguration,
             ],
             swiftSettings: swiftSettings
         ),

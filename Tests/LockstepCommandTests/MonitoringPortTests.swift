@@ -3,9 +3,15 @@ import LockstepTesting
 import Testing
 
 @testable import LockstepBench
+@testable import LockstepNetwork
 
 @Suite("The monitoring port and the doctor of a cluster", .timeLimit(.minutes(1)))
 struct MonitoringPortTests {
+    private final class Idle {
+        let socket: PlainSocket
+        init(_ address: NodeAddress) throws { socket = try .connected(to: address) }
+    }
+
     private func withNode(at address: NodeAddress = "127.0.0.1:0", _ body: (Node, NodeAddress) async throws -> Void)
         async throws
     {
@@ -31,15 +37,32 @@ struct MonitoringPortTests {
 
     @Test("A hundred idle connections do not keep a health check out")
     func idleConnections() async throws {
-        final class Idle {
-            let socket: PlainSocket
-            init(_ address: NodeAddress) throws { socket = try .connected(to: address) }
-        }
         try await withNode { node, address in
             let idle = try (0..<100).map { _ in try Idle(address) }
             defer { withExtendedLifetime(idle) {} }
             #expect(try await node.get("/health/live").hasSuffix("ok\n"))
         }
+    }
+
+    @Test("A hundred idle connections do not end a health check that waits for its answer")
+    func idleConnectionsBehindARequest() async throws {
+        let (asked, released) = (AsyncStream<Void>.makeStream(), AsyncStream<Void>.makeStream())
+        let port = try await HTTPPort(at: "127.0.0.1:0") { path, _ in
+            if path == "/slow" {
+                asked.continuation.finish()
+                for await _ in released.stream {}
+            }
+            return HTTPResponse(.ok, "ok\n")
+        }
+        defer { port.close() }
+        async let slow = port.address.answer(to: "GET /slow HTTP/1.1\r\n\r\n")
+        for await _ in asked.stream {}
+        let idle = try (0..<100).map { _ in try Idle(port.address) }
+        defer { withExtendedLifetime(idle) {} }
+        // The port accepts connections in order, so it has all idle ones by now.
+        #expect(try await port.address.answer(to: "GET / HTTP/1.1\r\n\r\n").hasSuffix("ok\n"))
+        released.continuation.finish()
+        #expect(try await slow.hasSuffix("ok\n"))
     }
 
     @Test("A port that is taken fails the join with the name of the setting")

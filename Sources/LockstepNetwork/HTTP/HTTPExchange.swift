@@ -12,7 +12,8 @@ final class HTTPExchange: ChannelInboundHandler {
     /// The request so far, without carriage returns.
     private var head: [UInt8] = []
     private var bytesRead = 0
-    private var isComplete = false
+    /// True once the whole request has arrived.
+    private(set) var isComplete = false
 
     init(_ respond: @escaping HTTPResponder) { self.respond = respond }
 
@@ -49,7 +50,9 @@ final class HTTPExchange: ChannelInboundHandler {
         let name = host.map { (NodeAddress(String($0)) ?? NodeAddress(String($0) + ":80"))?.host ?? "" } ?? "localhost"
         let isLocal = Self.isLoopback(channel.remoteAddress?.ipAddress ?? "") && Self.isLoopback(name)
         Task { [respond] in
-            channel.finish(await respond(String(words[1].prefix { $0 != "?" }), isLocal), hasBody: words[0] == "GET")
+            let response = await respond(String(words[1].prefix { $0 != "?" }), isLocal)
+            // The body may have megabytes. Only the port's thread copies it, and only for the few open connections.
+            channel.eventLoop.execute { if channel.isActive { channel.finish(response, hasBody: words[0] == "GET") } }
         }
     }
 

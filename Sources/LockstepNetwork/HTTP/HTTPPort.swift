@@ -10,11 +10,13 @@ final class HTTPPort: StreamPort {
     /// The time that a client has for sending its request and reading the answer.
     private static let lifetime = TimeAmount.seconds(10)
 
+    private typealias Client = (channel: any Channel, exchange: HTTPExchange)
+
     let address: NodeAddress
     private let port: any Channel
 
     init(at address: NodeAddress, _ respond: @escaping HTTPResponder) async throws {
-        let open = NIOLoopBoundBox.makeBoxSendingValue([any Channel](), eventLoop: Self.thread.next())
+        let open = NIOLoopBoundBox.makeBoxSendingValue([Client](), eventLoop: Self.thread.next())
         let bootstrap = ServerBootstrap(group: Self.thread)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
@@ -22,8 +24,9 @@ final class HTTPPort: StreamPort {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.closeOnExec()
-                    Self.limit(channel, among: open)
-                    try channel.pipeline.syncOperations.addHandler(HTTPExchange(respond))
+                    let exchange = HTTPExchange(respond)
+                    Self.admit((channel, exchange), among: open)
+                    try channel.pipeline.syncOperations.addHandler(exchange)
                 }
             }
         do {
@@ -38,14 +41,18 @@ final class HTTPPort: StreamPort {
 
     func close() { port.close(promise: nil) }
 
-    /// Closes the oldest connection at the limit, so that idle ones cannot keep a health check out.
-    private static func limit(_ channel: any Channel, among open: NIOLoopBoundBox<[any Channel]>) {
-        if open.value.count >= connectionsMax { open.value.removeFirst().close(promise: nil) }
-        open.value.append(channel)
+    /// Closes the oldest idle connection at the limit, so that idle ones cannot end a health check; without one, the oldest.
+    private static func admit(_ client: Client, among open: NIOLoopBoundBox<[Client]>) {
+        if open.value.count >= connectionsMax {
+            let index = open.value.firstIndex { !$0.exchange.isComplete } ?? 0
+            open.value.remove(at: index).channel.close(promise: nil)
+        }
+        open.value.append(client)
+        let channel = client.channel
         let alarm = channel.eventLoop.scheduleTask(in: lifetime) { channel.close(promise: nil) }
         channel.closeFuture.whenComplete { _ in
             alarm.cancel()
-            open.value.removeAll { $0 === channel }
+            open.value.removeAll { $0.channel === channel }
         }
     }
 }
