@@ -81,7 +81,8 @@ struct MonitoringTests {
             let gate = DispatchSemaphore(value: 0)
             defer { gate.signal() }
             nodes[1].lifecycle.incarnation.registry.pollers.poller(of: "diary").run { _ in gate.wait() }
-            try await report(of: nodes[1]) { $0.problems.contains { $0.topic == .poller } }
+            let stuck = try await report(of: nodes[1]) { $0.problems.contains { $0.topic == .poller } }
+            #expect(stuck.notReady?.hasSuffix("does not answer.") == true)
             async let count = diaries[0].add(2)
             try await report(of: nodes[0]) {
                 $0.problems.contains { $0.text.hasPrefix("The member \"b\" has delayed") }

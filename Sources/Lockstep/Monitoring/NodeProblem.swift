@@ -51,7 +51,7 @@ struct Diagnosis {
                 .failure, .node, obstacle,
                 "If this lasts, read the node's log, and check that it reaches the other members.")
         }
-        for (index, poller) in report.pollers.enumerated() where poller.busySeconds >= 0.5 {
+        for (index, poller) in report.pollers.enumerated() where poller.isStuck {
             add(
                 .failure, .poller,
                 "Poller \(index) has been busy for \(text(poller.busySeconds)), and its groups wait.",

@@ -9,6 +9,9 @@ struct NodeReport: Sendable {
         /// The time for which the poller has left a question unanswered.
         var busySeconds = 0.0
         var isWedged = false
+
+        /// True if the poller's groups have waited for it so long that callers notice.
+        var isStuck: Bool { busySeconds >= 0.5 }
     }
 
     struct DiskReport {
@@ -40,7 +43,10 @@ struct NodeReport: Sendable {
     var problems: [NodeProblem] = []
 
     /// The reason why callers should use another node; nil if this one is ready.
-    var notReady: String? { obstacle ?? groups.lazy.compactMap(\.obstacle).first }
+    var notReady: String? {
+        obstacle ?? pollers.firstIndex(where: \.isStuck).map { "Poller \($0) does not answer." }
+            ?? groups.lazy.compactMap(\.obstacle).first
+    }
 
     var locks: [LockStatus] { groups.flatMap(\.replica.locks) }
 
