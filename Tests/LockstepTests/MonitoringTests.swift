@@ -92,6 +92,24 @@ struct MonitoringTests {
         }
     }
 
+    @Test("A member that adds 50 milliseconds to every update is named by the other member")
+    func steadilySlowMember() async throws {
+        try await withCluster(of: 2) { nodes in
+            let diaries = try await hostEverywhere("diary", on: nodes) { Diary(actorSystem: $0) }
+            let poller = nodes[1].lifecycle.incarnation.registry.pollers.poller(of: "diary")
+            let load = Task {
+                while true {
+                    poller.run { _ in usleep(50_000) }
+                    try await diaries[0].add(1)
+                }
+            }
+            defer { load.cancel() }
+            try await report(of: nodes[0]) {
+                $0.problems.contains { $0.text == "The member \"b\" keeps delaying updates by 10 ms or more." }
+            }
+        }
+    }
+
     @Test("A slow disk, a full disk, a quota and a step of the clock are each a problem")
     func diagnosis() throws {
         var before = NodeReport(cluster: "shop", node: "a")

@@ -42,13 +42,12 @@ final class GroupSurvey: Sendable {
     /// Returns the pollers, and the groups in the order of their hosting. One reading may run at a time.
     func read(_ registry: GroupRegistry) async -> ([NodeReport.PollerReport], [GroupReport]) {
         let channels = registry.hosted.sorted { $0.shard < $1.shard }
-        let finished = PendingReply(onCancel: .ends)
-        let free = state.withLock { state in
-            state.finished = finished
-            return registry.pollers.all.filter { state.begin(.poller($0.index)) }
-        }
-        try? await finished.value(as: Void.self, within: Self.patience, or: "") {
-            for poller in free { ask(poller, about: channels.filter { $0.queue.poller === poller }[...]) }
+        await ask(registry.pollers.all, about: channels)
+        // A sleeping poller first notices a lag when it is asked. A second look shows whether the lag lasts.
+        let delayed = state.withLock { state in channels.filter { state.groups[$0.shard]?.delayedBy.isEmpty == false } }
+        if !delayed.isEmpty {
+            try? await sleep(for: GroupReport.shortDelay)
+            await ask(registry.pollers.all, about: delayed)
         }
         let known = state.withLock { $0 }
         let pollers = registry.pollers.all.map { poller in
@@ -66,6 +65,18 @@ final class GroupSurvey: Sendable {
             return group
         }
         return (pollers, groups)
+    }
+
+    /// Asks the pollers that have no open question, and waits for all answers or until the patience ends.
+    private func ask(_ pollers: [Poller], about channels: [CallChannel]) async {
+        let finished = PendingReply(onCancel: .ends)
+        let free = state.withLock { state in
+            state.finished = finished
+            return pollers.filter { state.begin(.poller($0.index)) }
+        }
+        try? await finished.value(as: Void.self, within: Self.patience, or: "") {
+            for poller in free { ask(poller, about: channels.filter { $0.queue.poller === poller }[...]) }
+        }
     }
 
     private func ask(_ poller: Poller, about channels: ArraySlice<CallChannel>) {

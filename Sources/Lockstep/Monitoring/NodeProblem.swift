@@ -89,15 +89,20 @@ struct Diagnosis {
                 .warning, .member, "The view has \(report.members.count) of \(report.expected) expected members.",
                 "Start the missing nodes: `lockstep status` shows why they are gone.")
         }
+        let advice =
+            "Open its page, or run `lockstep doctor --cluster \(report.cluster)` on its host. If it is well, check the network."
         var named: Set<String> = []
         for group in report.groups {
             for slow in group.delayedBy where slow.duration >= .milliseconds(100) && named.insert(slow.name).inserted {
                 add(
                     .warning, .member,
                     "The member \"\(slow.name)\" has delayed the group \"\(group.name)\" for \(text(slow.duration / .seconds(1))).",
-                    "Open its page, or run `lockstep doctor --cluster \(report.cluster)` on its host. If it is well, check the network."
-                )
+                    advice)
             }
+        }
+        let shortDelay = text(GroupReport.shortDelay / .seconds(1))
+        for name in report.oftenLate where !named.contains(name) {
+            add(.warning, .member, "The member \"\(name)\" keeps delaying updates by \(shortDelay) or more.", advice)
         }
     }
 

@@ -40,6 +40,8 @@ struct NodeReport: Sendable {
     var throttledSeconds = 0.0
     /// The size of a step of the wall clock that was noticed in the last ten minutes; otherwise 0.
     var clockStepSeconds = 0.0
+    /// The members that most of the recent readings have found delaying a group by ``GroupReport/shortDelay`` or more.
+    var oftenLate: [String] = []
     var problems: [NodeProblem] = []
 
     /// The reason why callers should use another node; nil if this one is ready.
@@ -65,6 +67,9 @@ struct NodeReport: Sendable {
 /// One reading of a group on a node.
 struct GroupReport: Sendable {
     enum State: String { case active, waiting, restoring, recovering, suspended, spare, failed, busy }
+
+    /// The shortest delay that counts. Under load some member is always microseconds behind.
+    static let shortDelay = Duration.milliseconds(10)
 
     let name: String
     let poller: Int

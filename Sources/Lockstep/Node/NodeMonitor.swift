@@ -24,6 +24,7 @@ actor NodeMonitor {
     private var texts: [String: String] = [:]
     /// Up to two reports, ten seconds or more apart. Counters are compared with the first.
     private var earlier: [NodeReport] = []
+    private var delays = DelayHistory()
     /// The wall clock less the monotonic clock, which only a step changes.
     private var clockOffset = lockstep_realtime_ns() - now()
     private var clockStep = (seconds: 0.0, expiry: Int64.min)
@@ -130,6 +131,7 @@ actor NodeMonitor {
         }
         if time < clockStep.expiry { report.clockStepSeconds = clockStep.seconds }
         earlier.removeAll { time - $0.takenAt > 90 * Self.second || $0.groups.count != report.groups.count }
+        report.oftenLate = delays.note(report.groups)
         report.problems = Diagnosis(report, since: earlier.first).problems
         if earlier.allSatisfy({ time - $0.takenAt >= 10 * Self.second }) { earlier = earlier.suffix(1) + [report] }
     }

@@ -2,7 +2,7 @@ import Glibc
 import Lockstep
 
 extension Finding {
-    /// Asks the nodes of a cluster on this host twice, a second apart, since most faults show in the growth of a counter.
+    /// Asks the nodes of a cluster on this host five times in a second, since most faults show only over several readings.
     static func ofCluster(_ cluster: String) -> [Finding] {
         let addresses = StatusAddress.all().filter { $0.cluster == cluster }
         guard !addresses.isEmpty else {
@@ -12,8 +12,10 @@ extension Finding {
                     mend: "Start one, or ask as the user that runs it.")
             ]
         }
-        for address in addresses { _ = try? NodeProblem.all(at: address) }
-        sleep(1)
+        for _ in 0..<4 {
+            for address in addresses { _ = try? NodeProblem.all(at: address) }
+            usleep(250_000)
+        }
         return addresses.flatMap(ofNode)
     }
 
