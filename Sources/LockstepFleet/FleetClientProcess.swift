@@ -29,8 +29,7 @@ package struct FleetClientProcess {
         let signals = ProgramSignals.sequence(SIGUSR1, SIGTERM)
         let client = try await Client.connect(configuration)
         let load = try FleetLoad(
-            try await client.group(FleetLedger.self, "ledger"), callers: callers, isMixed: true,
-            tolerating: isStrict ? [] : nil)
+            try await client.group(FleetLedger.self, "ledger"), callers: callers, isMixed: true, isStrict: isStrict)
         Terminal.writeLine(FleetMessage.begins(descriptor: UInt64(load.sheet.descriptor)).line)
         let stopper = Task { for await _ in signals { load.stop() } }
         defer { stopper.cancel() }

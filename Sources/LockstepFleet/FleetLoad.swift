@@ -8,8 +8,9 @@ final class FleetLoad: Sendable {
     private let ledger: FleetLedger.Handle
     private let callers: Int
     private let isMixed: Bool
-    /// The only errors that do not end the process; nil for all that faults cause.
-    private let tolerated: Set<LockstepError.Code>?
+    /// True if every error ends the process, except `notMember` once the process leaves.
+    private let isStrict: Bool
+    private let isLeaving = Atomic<Bool>(false)
     private let isOver = Atomic<Bool>(false)
 
     /// The number of updates per query, for a caller that makes queries.
@@ -17,11 +18,8 @@ final class FleetLoad: Sendable {
 
     /// - Parameter isMixed: Every second caller has several updates on their way, and the others also make queries. Else each awaits
     ///   the result of its update before it makes the next.
-    init(_ ledger: FleetLedger.Handle, callers: Int, isMixed: Bool, tolerating tolerated: Set<LockstepError.Code>?)
-        throws
-    {
-        self.tolerated = tolerated
-        (self.ledger, self.callers, self.isMixed) = (ledger, callers, isMixed)
+    init(_ ledger: FleetLedger.Handle, callers: Int, isMixed: Bool, isStrict: Bool) throws {
+        (self.ledger, self.callers, self.isMixed, self.isStrict) = (ledger, callers, isMixed, isStrict)
         sheet = try FleetSheet()
     }
 
@@ -45,6 +43,13 @@ final class FleetLoad: Sendable {
     /// Stops the callers once their current calls finish.
     func stop() { isOver.store(true, ordering: .relaxed) }
 
+    /// Lets calls be refused from now on, because this member leaves.
+    func noteLeaving() { isLeaving.store(true, ordering: .releasing) }
+
+    private func tolerates(_ error: LockstepError) -> Bool {
+        !isStrict || error.code == .notMember && isLeaving.load(ordering: .acquiring)
+    }
+
     private func call(as caller: Int, atOnce callsAtOnce: Int) async throws {
         let id = Self.id(of: caller, in: getpid())
         /// The last update whose result is known.
@@ -66,7 +71,7 @@ final class FleetLoad: Sendable {
                 } else {
                     try await callMany(callsAtOnce, as: caller, id, behind: &known, attempt)
                 }
-            } catch let error as LockstepError where tolerated?.contains(error.code) ?? true {
+            } catch let error as LockstepError where tolerates(error) {
                 switch error.code {
                 case .outcomeUnknown: (attempt, doubted) = (attempt + 1, known)
                 // The update has not run, so the ledger must not have it, unless it ran in an earlier attempt.
@@ -86,7 +91,7 @@ final class FleetLoad: Sendable {
             do {
                 return try await ledger.askForEffect(sequence, of: caller)
             } catch let error as LockstepError
-                where tolerated == nil && [.outcomeUnknown, .replicaCrashed].contains(error.code)
+                where !isStrict && [.outcomeUnknown, .replicaCrashed].contains(error.code)
             {}
         }
     }
@@ -109,7 +114,7 @@ final class FleetLoad: Sendable {
             } while true
         } catch {
             for call in calls {
-                do { _ = try await call.value } catch { if tolerated != nil { throw error } }
+                do { _ = try await call.value } catch { if isStrict { throw error } }
             }
             throw error
         }

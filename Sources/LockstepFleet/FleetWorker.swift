@@ -83,8 +83,7 @@ package struct FleetWorker {
                 [usesCanary] in FleetLedger(refusingGaps: usesCanary, actorSystem: $0)
             }
             try await fill(ledger, node.membership.view)
-            let load = try FleetLoad(
-                ledger, callers: callers, isMixed: mixesCalls, tolerating: isStrict ? [.notMember] : nil)
+            let load = try FleetLoad(ledger, callers: callers, isMixed: mixesCalls, isStrict: isStrict)
             // On the poller's thread, so that the load needs no other.
             let calls = Task(executorPreference: node.executor(for: Self.group)) { try await load.run() }
             let shares = sharesMore ? try await makeMore(node) : nil
@@ -93,7 +92,10 @@ package struct FleetWorker {
             Terminal.writeLine(FleetMessage.begins(descriptor: UInt64(load.sheet.descriptor)).line)
             group.addTask {
                 for await signal in signals {
-                    if signal == SIGTERM { return await node.leave(within: configuration.leaveTimeout) }
+                    if signal == SIGTERM {
+                        load.noteLeaving()
+                        return await node.leave(within: configuration.leaveTimeout)
+                    }
                     if signal == SIGUSR2 {
                         OpenSockets.cutSome()
                         continue
