@@ -105,6 +105,8 @@ struct TCPFabricTests {
                     link.flush(waking: true)
                     rest = rest.dropFirst(64 + round * 48)
                 }
+                // A hangup may cut the stream short, so every second round waits for the last word.
+                while round % 2 == 0, receiver.mirror.loadAcquiring(start + 1 << 15 - 8) == 0 { usleep(100) }
                 sender.close()
             }
             await onThread {
@@ -118,7 +120,7 @@ struct TCPFabricTests {
             await pushing
             let missing = words.drop { receiver.mirror.loadAcquiring($0) == $0 }
             let isPrefix = missing.allSatisfy { receiver.mirror.loadAcquiring($0) == 0 }
-            #expect(isPrefix)
+            #expect(isPrefix && (missing.isEmpty || round % 2 == 1))
         }
     }
 
