@@ -16,7 +16,7 @@ struct CoordinationSimulationTests {
     static let flaws: [(flaw: CoordinationFlaw, seed: UInt64, property: Violation.Property)] = [
         (.twoHolders, 1, .holders), (.sameToken, 1, .tokens), (.newNumber, 3, .progress),
         (.partOfAll, 5, .generations), (.kept, 4, .progress), (.untold, 94, .holders), (.noGrace, 86, .linearizability),
-        (.earlyFinish, 1, .items), (.missedNews, 9, .progress),
+        (.earlyFinish, 1, .items), (.missedNews, 6, .progress),
     ]
 
     @Test("The coordination simulation detects each injected flaw", arguments: flaws)
