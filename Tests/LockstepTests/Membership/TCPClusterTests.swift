@@ -183,12 +183,11 @@ struct TCPClusterTests {
 
     @Test("A seed that accepts connections and never answers does not keep the other nodes from starting")
     func silentSeed() async throws {
+        let cluster = TestCluster(size: 2, seeds: NodeAddress.free(3))
         let port = try await ServerBootstrap(group: .singletonMultiThreadedEventLoopGroup)
-            .bind(host: cluster.seeds[1].host, port: cluster.seeds[1].port).get()
+            .bind(host: cluster.seeds[2].host, port: cluster.seeds[2].port).get()
         defer { port.close(promise: nil) }
-        var alone = cluster.configuration("a")
-        alone.expecting = 1
-        try await Node.join(alone).leave()
+        await leave(try await cluster.found())
     }
 
     @Test("A restarted first seed joins the running cluster")
