@@ -118,7 +118,7 @@ struct TCPFabricTests {
                 }
             }
             await pushing
-            let missing = words.drop { receiver.mirror.loadAcquiring($0) == $0 }
+            let missing = Array(words).drop { receiver.mirror.loadAcquiring($0) == $0 }
             let isPrefix = missing.allSatisfy { receiver.mirror.loadAcquiring($0) == 0 }
             #expect(isPrefix && (missing.isEmpty || round % 2 == 1))
         }
