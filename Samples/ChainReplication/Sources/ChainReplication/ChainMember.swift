@@ -41,38 +41,40 @@ struct ChainMember: Store {
     private func run() async {
         await withDiscardingTaskGroup { group in
             group.addTask {
-                await deliver({ member(link.predecessor) }) { predecessor in
+                await deliver(to: { link.predecessor }) { predecessor in
                     let copy = try await predecessor.copy()
                     try await call(member(link.me)) { try await $0.begin(with: copy) }
                 }
             }
             group.addTask {
                 await link.updates.drain { updates in
-                    await deliver({ member(link.successor) }) { try await $0.extend(updates) }
+                    await deliver(to: { link.successor }) { try await $0.extend(updates) }
                 }
             }
             group.addTask {
                 await link.settled.drain { positions in
-                    await deliver({ member(link.predecessor) }) { try await $0.acknowledge(positions.max() ?? 0) }
+                    await deliver(to: { link.predecessor }) { try await $0.acknowledge(positions.max() ?? 0) }
                 }
             }
             group.addTask {
                 await link.replies.drain { replies in
                     for (client, replies) in Dictionary(grouping: replies, by: \.client) {
-                        await deliver({ member(client) }) { try await $0.finish(replies.map(\.request)) }
+                        await deliver(to: { link.contains(client) ? client : nil }) {
+                            try await $0.finish(replies.map(\.request))
+                        }
                     }
                 }
             }
         }
     }
 
-    /// Calls a neighbour until it has heard, or is one no more.
-    private func deliver(
-        _ neighbour: () -> Chain.Handle.OnMember?, _ body: (Chain.Handle.OnMember) async throws -> Void
-    ) async {
-        while let member = neighbour() {
+    /// Calls a neighbour until it has heard, or the chain has none.
+    ///
+    /// A dead member leaves the group a moment before it leaves the chain. The call is then repeated, at the next neighbour.
+    private func deliver(to neighbour: () -> UInt64?, _ body: (Chain.Handle.OnMember) async throws -> Void) async {
+        while let incarnation = neighbour() {
             do {
-                return try await call(member, body)
+                return try await call(member(incarnation), body)
             } catch {
                 try? await Task.sleep(for: .milliseconds(1))
             }

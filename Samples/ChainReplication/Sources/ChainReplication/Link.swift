@@ -38,6 +38,8 @@ final class Link: Sendable {
 
     var tail: UInt64? { state.withLock(\.members.last) }
 
+    func contains(_ member: UInt64) -> Bool { state.withLock { $0.members.contains(member) } }
+
     /// The one before this member, nil for the head.
     var predecessor: UInt64? { neighbour(behind: -1) }
 
