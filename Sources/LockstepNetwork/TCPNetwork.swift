@@ -4,10 +4,6 @@ import Logging
 import NIOCore
 import NIOPosix
 
-#if TLS
-    import NIOSSL
-#endif
-
 /// Connections to other hosts, made with SwiftNIO. `Lockstep` finds it by ``lockstepNetwork()``.
 package final class TCPNetwork: StreamNetwork {
     package static let shared = TCPNetwork()
@@ -50,7 +46,7 @@ package final class TCPNetwork: StreamNetwork {
     package func connect(
         to address: NodeAddress, for purpose: StreamPurpose, node: String?, _ security: StreamSecurity
     ) throws(RendezvousError) -> any StreamSocket {
-        let socket = try TCPSocket(isPlain: security.isPlain)
+        let socket = try TCPSocket()
         _ = socket.send([purpose.rawValue], numbers: [])
         ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connectTimeout(.nanoseconds(ControlLimit.silenceNanoseconds))
@@ -80,15 +76,14 @@ package final class TCPNetwork: StreamNetwork {
         let whom = "node at \(address)"
         #if TLS
             if let credentials = security.certificate {
-                try channel.pipeline.syncOperations.addHandler(
-                    NIOSSLClientHandler(context: credentials.context, serverHostname: nil))
-                let gate = TLSGate(credentials, whom: whom, expecting: node) { names in
+                let session = try TLSSession(credentials.context, as: .client)
+                let gate = TLSGate(session, credentials, whom: whom, expecting: node) { names in
                     socket.note(names: names)
                     socket.begin(on: channel)
                 } onFlaw: { [weak socket] in
                     socket?.end(because: $0)
                 }
-                try channel.pipeline.syncOperations.addHandler(gate)
+                try channel.pipeline.syncOperations.addHandlers(TLSHandler(session), gate)
             }
         #endif
         let handler = MessageHandler(socket) { [weak socket] in socket?.end(because: "The \(whom) \($0)") }

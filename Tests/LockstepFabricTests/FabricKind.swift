@@ -35,7 +35,7 @@ enum FabricKind: CaseIterable, Sendable {
         return (getenv("LOCKSTEP_TEST_VERBS") == nil ? [.sharedMemory, .copied] + streams : []) + verbs
     }
 
-    private static var streams: [FabricKind] {
+    static var streams: [FabricKind] {
         #if TLS
             [.tcp, .tls]
         #else
@@ -155,7 +155,7 @@ extension TCPMemory {
                     socket.eventLoop.makeCompletedFuture {
                         try ends.prepareCalled(socket)
                         try socket.pipeline.syncOperations.addHandler(Acceptance(isAccepted))
-                        try called.begin(channel, on: socket, of: second, isPlain: ends.isPlain)
+                        try called.begin(channel, on: socket, of: second)
                     }
                 }
                 .bind(host: "127.0.0.1", port: 0).wait()
@@ -166,7 +166,7 @@ extension TCPMemory {
                 }
                 .connect(to: address)
                 .flatMapThrowing { socket in
-                    try caller.begin(channel, on: socket, of: first, isPlain: ends.isPlain)
+                    try caller.begin(channel, on: socket, of: first)
                 }.wait()
             try isAccepted.futureResult.wait()
             try server.close().wait()
@@ -176,23 +176,22 @@ extension TCPMemory {
 }
 
 /// The layer between the bytes of a connection and its two ends.
-private struct StreamEnds: Sendable {
-    var isPlain = true
+struct StreamEnds: Sendable {
     var prepareCalled: @Sendable (any Channel) throws -> Void = { _ in }
     var prepareCaller: @Sendable (any Channel) throws -> Void = { _ in }
 
     #if TLS
         static func tls() throws -> StreamEnds {
             let context = try tlsContext.get()
-            return StreamEnds(isPlain: false) {
-                try $0.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: context))
+            return StreamEnds {
+                try $0.pipeline.syncOperations.addHandler(TLSHandler(TLSSession(context, as: .server)))
             } prepareCaller: {
-                try $0.pipeline.syncOperations.addHandler(NIOSSLClientHandler(context: context, serverHostname: nil))
+                try $0.pipeline.syncOperations.addHandler(TLSHandler(TLSSession(context, as: .client)))
             }
         }
 
         /// That of a node with a certificate of its own.
-        private static let tlsContext = Result {
+        static let tlsContext = Result {
             let folder = FileManager.default.temporaryDirectory
                 .appendingPathComponent("lockstep-fabric-\(getpid())").path
             defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -38,7 +38,7 @@ struct TCPFabricTests {
         let server = try ServerBootstrap(group: group)
             .childChannelInitializer { socket in
                 socket.eventLoop.makeCompletedFuture {
-                    try memory.begin(.polling, on: socket, of: region, isPlain: true)
+                    try memory.begin(.polling, on: socket, of: region)
                 }
             }
             .bind(host: "127.0.0.1", port: 0).wait()
@@ -50,9 +50,9 @@ struct TCPFabricTests {
     }
 
     /// Much leaves on the connection's thread, and little on the one that flushes.
-    @Test("Large and small pushes arrive in order")
-    func keepTheOrderOfMuchAndLittle() async throws {
-        let pair = try Pair(name: "sizes", .tcp)
+    @Test("Large and small pushes arrive in order", arguments: FabricKind.streams)
+    func keepTheOrderOfMuchAndLittle(kind: FabricKind) async throws {
+        let pair = try Pair(name: "sizes", kind)
         let (bulk, flag) = (try pair.regions[0].allocate(1 << 16), try pair.regions[0].allocate(8))
         let words = stride(from: bulk, to: bulk + 1 << 16, by: 8)
         let last = 500 as UInt64
@@ -84,11 +84,11 @@ struct TCPFabricTests {
     }
 
     /// The poller and the connection's thread take turns at the socket, also in the middle of a frame and during a hangup.
-    @Test("Pushes arrive without a gap while a poller reads the socket, until the peer closes it")
-    func lentSocket() async throws {
+    @Test("Pushes arrive without a gap while a poller reads the socket, until the peer closes it", arguments: FabricKind.streams)
+    func lentSocket(kind: FabricKind) async throws {
         for round in 0..<100 {
             let regions = try (0..<2).map { try SharedMemoryRegion(name: "lent-\($0)", size: regionSize) }
-            let memories = try FabricKind.tcp.connect(regions[0], regions[1]).compactMap { $0 as? TCPMemory }
+            let memories = try kind.connect(regions[0], regions[1]).compactMap { $0 as? TCPMemory }
             let start = try regions[0].allocate(1 << 15)
             let words = stride(from: start, to: start + 1 << 15, by: 8)
             for word in words { regions[0].region.storeReleasing(UInt64(word), at: word) }
@@ -140,7 +140,7 @@ struct TCPFabricTests {
         let client = try ClientBootstrap(group: group)
             .channelInitializer { socket in
                 socket.eventLoop.makeCompletedFuture {
-                    try memory.begin(.polling, on: socket, of: region, isPlain: true)
+                    try memory.begin(.polling, on: socket, of: region)
                 }
             }
             .connect(to: #require(server.localAddress)).wait()

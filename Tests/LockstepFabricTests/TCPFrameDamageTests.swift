@@ -19,7 +19,7 @@ struct TCPFrameDamageTests {
         init(_ region: SharedMemoryRegion) throws {
             memory = try TCPMemory(size: regionSize, isCalled: true)
             try socket.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
-            try memory.begin(.polling, on: socket, of: region, isPlain: true)
+            try memory.begin(.polling, on: socket, of: region)
         }
 
         /// Takes bytes in pieces of any size, until it is closed.

@@ -5,10 +5,6 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-#if TLS
-    import NIOSSL
-#endif
-
 /// The port at which a node accepts connections from other hosts. Each must state its purpose promptly.
 final class TCPPort: StreamPort {
     let address: NodeAddress
@@ -77,17 +73,17 @@ final class TCPPort: StreamPort {
             if !isKnown.value.isSet { strangers.remove() }
         }
         try channel.setConnectionOptions()
-        let socket = try TCPSocket(isPlain: security.isPlain)
+        let socket = try TCPSocket()
         let whom = "process at \(channel.remoteAddress.map(NodeAddress.init)?.description ?? "an address unknown")"
         #if TLS
             if let credentials = security.certificate {
-                try channel.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: credentials.context))
-                let gate = TLSGate(credentials, whom: whom, expecting: nil) { [weak socket] names in
+                let session = try TLSSession(credentials.context, as: .server)
+                let gate = TLSGate(session, credentials, whom: whom, expecting: nil) { [weak socket] names in
                     socket?.note(names: names)
                 } onFlaw: {
                     strangers.note($0)
                 }
-                try channel.pipeline.syncOperations.addHandler(gate)
+                try channel.pipeline.syncOperations.addHandlers(TLSHandler(session), gate)
             }
         #endif
         let handler = MessageHandler(socket) { bytes in

@@ -36,13 +36,8 @@ final class TCPSocket: StreamSocket {
     private let state = Mutex(State())
     /// Readable as long as there is data to receive.
     private let wake: PollWake
-    /// True if bytes leave as they are.
-    private let isPlain: Bool
 
-    init(isPlain: Bool) throws(RendezvousError) {
-        self.isPlain = isPlain
-        wake = try PollWake()
-    }
+    init() throws(RendezvousError) { wake = try PollWake() }
 
     // A pending write retains the socket until it is sent. The peer closes when it has read the data: closing first
     // would drop the unread part.
@@ -99,11 +94,10 @@ final class TCPSocket: StreamSocket {
         guard let memory = memory as? TCPMemory else {
             preconditionFailure("a socket's memory must be of its own network")
         }
-        let isPlain = isPlain
         state.withLock { state in
             state.successor = { socket in
                 do {
-                    try memory.begin(channel, on: socket, of: own, isPlain: isPlain)
+                    try memory.begin(channel, on: socket, of: own)
                 } catch {
                     memory.close()
                 }

@@ -5,9 +5,13 @@ import NIOCore
 /// The socket of a connection by a number of its own, for a thread that is not the connection's. It must go when the
 /// connection does, which it would keep.
 ///
-/// Handing bytes to the connection's thread wakes that thread, which takes longer than a small write.
+/// Handing bytes to the connection's thread wakes that thread, which takes longer than a small write. With TLS, the calling thread
+/// also encrypts and decrypts.
 final class DirectSocket: Sendable {
     private let number: Int32
+    #if TLS
+        private let tls: TLSSession?
+    #endif
     /// The flags that keep a call from blocking or raising a signal.
     private static let flags = Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)
     /// `POLLRDHUP`, which Glibc does not export to Swift.
@@ -20,23 +24,49 @@ final class DirectSocket: Sendable {
         }
         guard let copy, copy >= 0 else { return nil }
         number = copy
+        #if TLS
+            tls = channel.pipeline.tlsSession
+        #endif
     }
 
     deinit { Glibc.close(number) }
 
     /// Writes as many bytes as fit. Errors are left for the connection's own thread to detect.
-    func write(_ bytes: inout ByteBuffer) {
+    ///
+    /// - Returns: False if the connection's thread must write the rest of the buffer, even if that is empty.
+    func write(_ bytes: inout ByteBuffer) -> Bool {
+        #if TLS
+            if let tls { return tls.send(&bytes, by: writeUnchanged) }
+        #endif
+        writeUnchanged(&bytes)
+        return bytes.readableBytes == 0
+    }
+
+    private func writeUnchanged(_ bytes: inout ByteBuffer) {
         bytes.readWithUnsafeReadableBytes {
             max(0, Glibc.send(number, $0.baseAddress, $0.count, Self.flags))
         }
     }
 
-    /// Replaces the buffer's contents with bytes that have arrived, and returns their number.
+    /// Replaces the buffer's contents with bytes that have arrived, and returns the number taken from the socket.
     func read(_ bytes: inout ByteBuffer, upTo limit: Int) -> Int {
         bytes.clear()
-        return bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: limit) {
+        let count = bytes.writeWithUnsafeMutableBytes(minimumWritableBytes: limit) {
             max(0, recv(number, $0.baseAddress, limit, Self.flags))
         }
+        #if TLS
+            tls?.decrypt(&bytes)
+        #endif
+        return count
+    }
+
+    /// False once a read has ended the TLS session.
+    var isOpen: Bool {
+        #if TLS
+            tls?.isOpen ?? true
+        #else
+            true
+        #endif
     }
 
     enum Readiness {

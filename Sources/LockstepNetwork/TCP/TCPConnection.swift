@@ -23,8 +23,6 @@ final class TCPConnection: Sendable {
         var isSending = false
         /// False until the other side is known to listen for frames.
         var maySend: Bool
-        /// True if bytes leave as they are.
-        var isPlain = false
         /// The socket for direct writes when no bytes are queued.
         var direct: DirectSocket?
         var isFenced = false
@@ -45,7 +43,7 @@ final class TCPConnection: Sendable {
 
     var waitingBytes: Int { state.withLock { $0.waitingBytes } }
 
-    /// The plain socket, unless the connection's thread writes to it: SwiftNIO reads unasked after a write has failed.
+    /// The socket, unless the connection's thread writes to it: SwiftNIO reads unasked after a write has failed.
     var idleSocket: DirectSocket? { state.withLock { $0.isSending ? nil : $0.direct } }
 
     // MARK: - Sending
@@ -84,7 +82,7 @@ final class TCPConnection: Sendable {
             state.withLock { state in
                 state.reuse(buffers)
                 // All earlier writes have been sent by now.
-                if state.isPlain, !state.isClosed, state.direct == nil { state.direct = DirectSocket(of: channel) }
+                if !state.isClosed, state.direct == nil { state.direct = DirectSocket(of: channel) }
             }
             // Not called here: a write that completes at once would recurse, and overflow the stack.
             channel.eventLoop.execute { self.sendWaiting(on: channel) }
@@ -94,11 +92,9 @@ final class TCPConnection: Sendable {
     // MARK: - The connection's thread
 
     /// The connection is there.
-    ///
-    /// - Parameter isPlain: True if bytes leave as they are, so that any thread may write them.
-    func begin(on channel: any Channel, isPlain: Bool) {
+    func begin(on channel: any Channel) {
         let isLate = state.withLock { state in
-            (state.channel, state.isPlain) = (channel, isPlain)
+            state.channel = channel
             return state.isClosed
         }
         if isLate { return channel.close(promise: nil) }
@@ -156,9 +152,7 @@ extension TCPConnection.State {
 
     /// Sends bytes on the calling thread, if that may be and there is room; some may be left.
     fileprivate func sendNow(_ bytes: inout ByteBuffer) -> Bool {
-        guard let direct, !isSending, waiting.isEmpty else { return false }
-        direct.write(&bytes)
-        guard bytes.readableBytes == 0 else { return false }
+        guard let direct, !isSending, waiting.isEmpty, direct.write(&bytes) else { return false }
         bytes.clear()
         return true
     }

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Stores the frames of one connection in the mirror, in order.
 ///
-/// The connection's thread reads the socket. It may lend a plain socket to the poller, which then receives without a second thread.
+/// The connection's thread reads the socket. It may lend the socket to the poller, which then receives without a second thread.
 final class TCPInbox: Sendable {
     /// The size of a read, in bytes, from which the connection's thread keeps the socket: it copies while the poller delivers.
     static let bulkMin = 4 << 10
@@ -70,7 +70,7 @@ final class TCPInbox: Sendable {
             guard readiness == .readable else { return readiness == .empty }
             let count = socket.read(&bytes, upTo: Self.bulkMin)
             // After a hangup SwiftNIO reads unasked, and may have taken earlier bytes. The stream then ends before both reads.
-            guard socket.readiness != .hungUp, store(&bytes, &state) else {
+            guard socket.readiness != .hungUp, store(&bytes, &state), socket.isOpen else {
                 state.isFenced = true
                 lender.close(promise: nil)
                 return false

@@ -40,18 +40,14 @@ package final class TCPMemory: StreamMemory {
 
     /// Gives a connection its socket. From here on everything that comes on it is frames. On the socket's thread.
     ///
-    /// - Parameters:
-    ///   - own: The region of this node, whose thread is woken.
-    ///   - isPlain: True if bytes go to the network unchanged, without TLS.
-    package func begin(
-        _ channel: FabricChannel, on socket: any Channel, of own: SharedMemoryRegion, isPlain: Bool
-    ) throws {
+    /// - Parameter own: The region of this node, whose thread is woken.
+    package func begin(_ channel: FabricChannel, on socket: any Channel, of own: SharedMemoryRegion) throws {
         let connection = connections[channel.number]
         _ = lockstep_slice(TimeSlice.ofMovers)
         // A busy peer sends much at once.
         try socket.syncOptions?.setOption(
             .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: TCPFrame.readMax))
-        let mayLend = isPlain && channel != .membership
+        let mayLend = channel != .membership
         let receiver = TCPReceiver(connection, own.waker(of: channel), mayLend: mayLend) { [weak self] in
             self?.close()
             // Wake the membership thread, so that it learns of the loss before the failure timeout.
@@ -59,7 +55,7 @@ package final class TCPMemory: StreamMemory {
         }
         try socket.pipeline.syncOperations.addHandler(receiver)
         try socket.syncOptions?.setOption(.autoRead, value: true)
-        connection.begin(on: socket, isPlain: isPlain)
+        connection.begin(on: socket)
     }
 
     package func open(_ channel: FabricChannel, from own: SharedMemoryRegion) -> any RemoteLink {

@@ -23,7 +23,7 @@ final class TCPReceiver: ChannelDuplexHandler {
 
     /// - Parameters:
     ///   - waker: Wakes the thread that the channel belongs to.
-    ///   - mayLend: True if that thread is a poller, and the bytes are plain.
+    ///   - mayLend: True if that thread is a poller.
     init(_ connection: TCPConnection, _ waker: FabricWaker, mayLend: Bool, onEnd: @escaping @Sendable () -> Void) {
         self.connection = connection
         self.waker = waker

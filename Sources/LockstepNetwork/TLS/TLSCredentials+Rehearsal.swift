@@ -1,8 +1,5 @@
 #if TLS
     import Lockstep
-    import NIOCore
-    import NIOEmbedded
-    import NIOSSL
 
     extension TLSCredentials {
         /// Performs a TLS handshake of the node with itself, to detect errors before a peer does.
@@ -11,19 +8,14 @@
         ///   for both sides of a connection.
         func rehearse() throws(LockstepError) {
             do {
-                let ends = (EmbeddedChannel(), EmbeddedChannel())
-                try ends.0.pipeline.syncOperations.addHandler(
-                    NIOSSLClientHandler(context: context, serverHostname: nil))
-                try ends.1.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: context))
-                let address = try SocketAddress(unixDomainSocketPath: "/")
-                for end in [ends.0, ends.1] { end.connect(to: address, promise: nil) }
-                defer {
-                    for end in [ends.0, ends.1] { end.close(promise: nil) }
-                    while (try? Self.carry(ends.0, ends.1)) ?? true {}
-                    // Nothing may be left for later when the two are gone.
-                    for end in [ends.0, ends.1] { end.embeddedEventLoop.advanceTime(by: .minutes(1)) }
+                var (next, other) = (try TLSSession(context, as: .server), try TLSSession(context, as: .client))
+                _ = next.take { $0.activate() }
+                var output = other.take { $0.activate() }
+                while let bytes = output.ciphertext {
+                    output = next.take { $0.decrypt(bytes) }
+                    if let error = output.error { throw error }
+                    swap(&next, &other)
                 }
-                while try Self.carry(ends.0, ends.1) {}
             } catch {
                 throw LockstepError(
                     .invalidConfiguration,
@@ -33,18 +25,6 @@
                     """,
                     cause: error)
             }
-        }
-
-        /// Passes each end's output to the other. Returns false if there was none.
-        private static func carry(_ one: EmbeddedChannel, _ other: EmbeddedChannel) throws -> Bool {
-            var isNews = false
-            for (from, to) in [(one, other), (other, one)] {
-                while let bytes = try from.readOutbound(as: ByteBuffer.self) {
-                    isNews = true
-                    try to.writeInbound(bytes)
-                }
-            }
-            return isNews
         }
     }
 #endif

@@ -38,8 +38,6 @@
             configuration.trustRoots = .certificates(authorities)
             // Nodes are identified by node name, not host name; `TLSGate` checks the node name.
             configuration.certificateVerification = .noHostnameVerification
-            // As long as the last words of a connection without TLS may take.
-            configuration.shutdownTimeout = .seconds(1)
             do {
                 context = try NIOSSLContext(configuration: configuration)
             } catch {

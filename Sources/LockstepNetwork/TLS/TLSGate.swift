@@ -1,7 +1,6 @@
 #if TLS
     import Lockstep
     import NIOCore
-    import NIOSSL
     import NIOTLS
 
     /// Stands behind TLS in a connection's pipeline. It lets nothing through before the other side has shown that it is a
@@ -10,6 +9,7 @@
         typealias InboundIn = ByteBuffer
         typealias InboundOut = ByteBuffer
 
+        private let session: TLSSession
         private let credentials: TLSCredentials
         /// The other side, in words.
         private let whom: String
@@ -24,9 +24,10 @@
         ///   - onOpen: Called with the names that the other side's certificate is for.
         ///   - onFlaw: Called with the description of a problem that an operator must fix.
         init(
-            _ credentials: TLSCredentials, whom: String, expecting expected: String?,
+            _ session: TLSSession, _ credentials: TLSCredentials, whom: String, expecting expected: String?,
             onOpen: @escaping (_ names: Set<String>) -> Void, onFlaw: @escaping (_ sentence: String) -> Void
         ) {
+            self.session = session
             self.credentials = credentials
             self.whom = whom
             self.expected = expected
@@ -53,7 +54,7 @@
         }
 
         func errorCaught(context: ChannelHandlerContext, error: any Error) {
-            if let flaw = credentials.flaw(error, of: peer(context), whom: whom) { onFlaw(flaw) }
+            if let flaw = credentials.flaw(error, of: session.peerCertificate, whom: whom) { onFlaw(flaw) }
             context.fireErrorCaught(error)
         }
 
@@ -65,7 +66,7 @@
 
         private func look(_ context: ChannelHandlerContext) {
             limit?.cancel()
-            guard let onOpen, let peer = peer(context) else { return context.close(promise: nil) }
+            guard let onOpen, let peer = session.peerCertificate else { return context.close(promise: nil) }
             self.onOpen = nil
             if let flaw = credentials.flaw(of: peer, expecting: expected, whom: whom) {
                 onFlaw(flaw)
@@ -73,10 +74,6 @@
             }
             isOpen = true
             onOpen(Set(peer.identities.filter { $0.cluster == credentials.node.cluster }.map(\.name)))
-        }
-
-        private func peer(_ context: ChannelHandlerContext) -> PeerCertificate? {
-            (try? context.pipeline.syncOperations.nioSSL_peerCertificate()).map(PeerCertificate.init)
         }
     }
 #endif
