@@ -24,7 +24,9 @@ final class VerbsLink: RemoteLink {
         own = port.own.region
         ownKey = port.ownKey
         connection = memory.connections[channel.number]
-        sender = VerbsSender(connection, to: target, depth: port.settings.queueDepth, counters: port.counters)
+        sender = VerbsSender(
+            connection, to: target, depth: port.settings.queueDepth, mayWait: channel != .membership,
+            counters: port.counters)
         mayReadLater = channel != .membership
         wordOffset = VerbsMemory.wordOffset(of: channel, behind: memory.mirror.size)
         ownWordOffset = VerbsMemory.wordOffset(of: channel, behind: own.size)
@@ -60,6 +62,7 @@ final class VerbsLink: RemoteLink {
 
     func prepareToPark() -> Bool {
         sender.look()
+        if sender.hasBacklog { sender.post() }
         // A peer that is gone echoes nothing.
         guard !sender.isBroken, memory.isOpen else { return true }
         _ = takeWakes()
@@ -73,7 +76,7 @@ final class VerbsLink: RemoteLink {
         // Messages from before it was armed are not announced.
         guard !takeWakes() else { return false }
         poll()
-        return promise.maySleep
+        return promise.maySleep && !sender.hasBacklog
     }
 
     func close() {

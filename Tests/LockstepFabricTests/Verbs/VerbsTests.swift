@@ -49,6 +49,38 @@ struct VerbsTests {
         #expect((492...500).contains(link.counts.completions))
     }
 
+    @Test("Membership rows that find the send queue full arrive later, in order, and wake a parked peer")
+    func backlog() throws {
+        var settings = VerbsSettings()
+        settings.queueDepth = 8
+        let link = try LinkedPair(settings, channel: .membership)
+        while !link.second.prepareToPark() { link.first.poll() }
+        for value in 1...1000 as ClosedRange<UInt64> {
+            link.own.store(value, at: link.offset)
+            link.first.push(link.offset..<link.offset + 8)
+        }
+        link.first.flush(waking: true)
+        var values = [0 as UInt64]
+        while values.last != 1000 {
+            _ = link.first.prepareToPark()
+            values.append(link.arrived.loadAcquiring(link.offset))
+        }
+        #expect(values == values.sorted())
+        #expect(link.counts.wakes == 1)
+    }
+
+    @Test("The membership's thread does not wait for a peer that takes no writes")
+    func silentPeer() throws {
+        let link = try LinkedPair(VerbsSettings(givingUpAfter: .seconds(20)), channel: .membership)
+        link.second.close()
+        for _ in 0..<2000 {
+            link.first.push(link.offset..<link.offset + 8)
+            link.first.flush(waking: false)
+        }
+        // The pushes have returned while the device is still trying.
+        #expect(!link.first.prepareToPark())
+    }
+
     @Test(
         "Ring bytes are sent in one request, and membership rows are copied in parts",
         arguments: FabricChannel.all(pollers: 1))
