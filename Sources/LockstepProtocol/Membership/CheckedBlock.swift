@@ -19,13 +19,16 @@ struct CheckedBlock {
 
     var range: Range<Int> { start..<start + Self.size(capacity: capacity) }
 
+    /// The part of ``range`` that the last write to this node's own region has filled.
+    func writtenRange(in region: Region) -> Range<Int> { start..<start + Self.size(capacity: Int(region.load(start))) }
+
     /// Writes the words, and returns the range to push.
     func write(_ words: [UInt64], key: Key, to region: Region) -> Range<Int> {
         precondition(words.count <= capacity, "the words must fit into the block")
         region.storeReleasing(UInt64(words.count), at: start)
         region.storeReleasing(Self.checksum(words, key), at: start + 8)
         for (index, word) in words.enumerated() { region.storeReleasing(word, at: start + 16 + index * 8) }
-        return start..<start + Self.size(capacity: words.count)
+        return writtenRange(in: region)
     }
 
     /// The words that were written under a key, nil if not all of them are here.

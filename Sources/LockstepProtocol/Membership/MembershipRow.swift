@@ -147,8 +147,8 @@ struct OwnMembershipRow {
     /// The whole row, for a peer that may have missed some of it.
     func everything(near view: UInt64) -> [Range<Int>] {
         let slots = [layout.slot(view), layout.slot(view + 1)]
-        return [layout.record.range]
-            + slots.flatMap { slot in ([slot.report, slot.decision] + slot.proposals).map(\.range) }
+        let blocks = [layout.record] + slots.flatMap { [$0.report, $0.decision] + $0.proposals }
+        return blocks.map { $0.writtenRange(in: region) }
             + slots.filter { hasPromisedMore(in: $0) }.map(\.acceptance) + slots.map(\.head) + [layout.pulse]
     }
 
