@@ -46,7 +46,7 @@ struct MonitoringTests {
         let monitor = NodeMonitor(configuration)
         #expect(await monitor.respond(to: "/health/live", isLocal: false).status == .ok)
         let ready = await monitor.respond(to: "/health/ready", isLocal: false)
-        #expect(ready.status == .unavailable && ready.body.contains("joining") == areAllowed)
+        #expect(ready.status == .unavailable && ready.body.contains("joining".utf8) == areAllowed)
         for path in ["/", "/metrics", "/status.json"] {
             #expect(await monitor.respond(to: path, isLocal: false).status == (areAllowed ? .ok : .forbidden))
         }
@@ -66,11 +66,55 @@ struct MonitoringTests {
                 #"lockstep_update_duration_seconds_bucket{group="a\"b\\\n",le="+Inf"} 1"#,
                 #"lockstep_log_write_duration_seconds_bucket{le="+Inf"} "#,
             ] {
-                #expect(report.prometheusText.contains(line))
+                #expect(report.prometheusText.contains(line.utf8))
             }
             let json = try JSONSerialization.jsonObject(with: Data(report.json.utf8)) as? [String: Any]
             #expect((json?["groups"] as? [[String: Any]])?.first?["name"] as? String == name)
         }
+    }
+
+    @Test("The metrics are lines of the Prometheus format, without the values that a group lacks")
+    func prometheusLines() {
+        var report = NodeReport(cluster: "shop", node: "a", throttledSeconds: 0.25, clockStepSeconds: -30)
+        report.groups = ["ä", "b"].map { GroupReport(name: $0, poller: 0) }
+        report.groups[1].replica.updates = 1_000_000
+        report.groups[1].latency = .init(buckets: [9, 1] + Array(repeating: 0, count: 16), count: 10, seconds: 0.5)
+        let text = String(decoding: report.prometheusText, as: UTF8.self)
+        for lines in [
+            "\nlockstep_clock_step_seconds -30\n", "\nlockstep_throttled_seconds_total 0.25\n",
+            """
+            # TYPE lockstep_updates_total counter
+            lockstep_updates_total{group="ä"} 0
+            lockstep_updates_total{group="b"} 1000000
+
+            """,
+            """
+            # TYPE lockstep_update_duration_seconds histogram
+            lockstep_update_duration_seconds_bucket{group="b",le="5e-06"} 9
+            lockstep_update_duration_seconds_bucket{group="b",le="1e-05"} 10
+
+            """,
+            """
+            lockstep_update_duration_seconds_bucket{group="b",le="+Inf"} 10
+            lockstep_update_duration_seconds_sum{group="b"} 0.5
+            lockstep_update_duration_seconds_count{group="b"} 10
+
+            """,
+        ] {
+            #expect(text.contains(lines))
+        }
+        #expect(!text.contains("lockstep_log_"))
+    }
+
+    @Test("A text buffer keeps its bytes when it grows")
+    func textBuffer() {
+        var buffer = TextBuffer(capacity: 0)
+        buffer.append("")
+        buffer.append(Int.min)
+        buffer.append(ascii: " ")
+        for _ in 0..<3 { buffer.append(repeating: 0..<buffer.count) }
+        let bytes = buffer.bytes
+        #expect(bytes == Array(String(repeating: "\(Int.min) ", count: 8).utf8))
     }
 
     @Test("A member with a stuck poller says so, and the other member names it")

@@ -7,21 +7,44 @@ struct MetricFamily {
         case durations(DurationHistogram.Counts)
     }
 
+    /// The label that tells the values of a family apart. Several families share one.
+    struct Label {
+        let name: String
+        let values: [String]
+        let escapedValues: [String]
+
+        init(_ name: String, _ values: [String]) {
+            (self.name, self.values, escapedValues) = (name, values, values.map { $0.escaped(forJSON: false) })
+        }
+    }
+
     let name: String
     let kind: Kind
     let help: String
-    /// The name of the label that tells the samples apart; nil for a single sample.
-    var label: String?
-    let samples: [(label: String, value: Value)]
+    /// Nil if the family has a single value.
+    var label: Label?
+    /// One entry for each value of the label; nil where the metric has none, such as the log of a group in memory.
+    let values: [Value?]
 }
 
 extension NodeReport {
-    var metrics: [MetricFamily] { polledMetrics + recordedMetrics }
+    var metrics: [MetricFamily] {
+        let group = groupLabel
+        return polledMetrics(by: group) + recordedMetrics(by: group)
+    }
 
     /// The metrics that are known only from a report.
-    var polledMetrics: [MetricFamily] {
-        let lags = Dictionary(grouping: groups.flatMap(\.delayedBy), by: \.name)
-        let names = members.map(\.member.name)
+    var polledMetrics: [MetricFamily] { polledMetrics(by: groupLabel) }
+
+    private var groupLabel: MetricFamily.Label { .init("group", groups.map { $0.name }) }
+
+    private func polledMetrics(by group: MetricFamily.Label) -> [MetricFamily] {
+        let lags = Dictionary(grouping: groups.flatMap { $0.delayedBy }, by: \.name)
+        let topics = NodeProblem.Topic.allCases
+        let topic = MetricFamily.Label("topic", topics.map(\.rawValue))
+        let poller = MetricFamily.Label("poller", pollers.indices.map { "\($0)" })
+        let member = MetricFamily.Label("member", members.map(\.member.name))
+        let resource = MetricFamily.Label("resource", resources.map(\.kind.rawValue))
         return [
             single("lockstep_ready", "1 if the node is in a view and its groups are active.", notReady == nil ? 1 : 0),
             single("lockstep_view", "The number of the view.", view.map { Double($0) }),
@@ -35,68 +58,69 @@ extension NodeReport {
             single(
                 "lockstep_log_written_bytes_total", "The bytes written to the log.",
                 disk.map { Double($0.writtenBytes) }),
-            family("lockstep_problems", "The problems that the node reports.", "topic", NodeProblem.Topic.allCases) {
-                topic in
-                (topic.rawValue, Double(problems.count { $0.topic == topic }))
+            family("lockstep_problems", "The problems that the node reports.", by: topic) { index in
+                Double(problems.count { $0.topic == topics[index] })
             },
-            family(
-                "lockstep_poller_busy_seconds", "The time that a poller has not answered.", "poller", pollers.indices
-            ) {
-                ("\($0)", pollers[$0].busySeconds)
+            family("lockstep_poller_busy_seconds", "The time that a poller has not answered.", by: poller) {
+                pollers[$0].busySeconds
             },
-            family("lockstep_member_delay_seconds", "The longest that a member is delaying a group.", "member", names) {
-                ($0, (lags[$0]?.map(\.duration).max() ?? .zero) / .seconds(1))
+            family("lockstep_member_delay_seconds", "The longest that a member is delaying a group.", by: member) {
+                (lags[member.values[$0]]?.map(\.duration).max() ?? .zero) / .seconds(1)
             },
-            family("lockstep_member_delayed_groups", "The groups that wait for a member.", "member", names) {
-                ($0, Double(lags[$0]?.count ?? 0))
+            family("lockstep_member_delayed_groups", "The groups that wait for a member.", by: member) {
+                Double(lags[member.values[$0]]?.count ?? 0)
             },
-            family("lockstep_resource_used", "The fill of a resource, in its fullest group.", "resource", resources) {
-                ($0.kind.rawValue, Double($0.used))
+            family("lockstep_resource_used", "The fill of a resource, in its fullest group.", by: resource) {
+                Double(resources[$0].used)
             },
-            family("lockstep_resource_limit", "The limit of a resource.", "resource", resources) {
-                ($0.kind.rawValue, Double($0.limit))
+            family("lockstep_resource_limit", "The limit of a resource.", by: resource) { Double(resources[$0].limit) },
+            family("lockstep_group_ready", "1 if the group is active, or the node its spare.", by: group) {
+                groups[$0].state.isReady ? 1 : 0
             },
-            byGroup("lockstep_group_ready", "1 if the group is active, or the node its spare.") {
-                $0.obstacle == nil ? 1 : 0
+            family("lockstep_waiting_senders", "The tasks that wait for room in the ring.", by: group) {
+                Double(groups[$0].waitingSenders)
             },
-            byGroup("lockstep_waiting_senders", "The tasks that wait for room in the ring.") { $0.waitingSenders },
-            byGroup("lockstep_log_bytes", "The size of the kept snapshots and entries.") { $0.log?.bytes },
+            family("lockstep_log_bytes", "The size of the kept snapshots and entries.", by: group) { index in
+                groups[index].log.map { Double($0.bytes) }
+            },
         ]
     }
 
-    /// The metrics that replicas and histograms pass to swift-metrics themselves.
-    private var recordedMetrics: [MetricFamily] {
+    /// Returns the metrics that replicas and histograms pass to swift-metrics themselves.
+    private func recordedMetrics(by group: MetricFamily.Label) -> [MetricFamily] {
         [
-            byGroup("lockstep_updates_total", "The updates that the replica contains.") {
-                Int(clamping: $0.replica.updates)
+            family("lockstep_updates_total", "The updates that the replica contains.", by: group) {
+                Double(groups[$0].replica.updates)
             },
-            byGroup("lockstep_queries_total", "The queries that the replica has answered.") { $0.replica.queries },
-            byGroup("lockstep_slow_updates_total", "The calls that ran for over 5 ms.") { $0.replica.slowUpdates },
-            byGroup("lockstep_divergences_total", "1 once replicas differ.") { $0.replica.divergence == nil ? 0 : 1 },
+            family("lockstep_queries_total", "The queries that the replica has answered.", by: group) {
+                Double(groups[$0].replica.queries)
+            },
+            family("lockstep_slow_updates_total", "The calls that ran for over 5 ms.", by: group) {
+                Double(groups[$0].replica.slowUpdates)
+            },
+            family("lockstep_divergences_total", "1 once replicas differ.", by: group) {
+                groups[$0].replica.divergence == nil ? 0 : 1
+            },
             MetricFamily(
                 name: DurationHistogram.updatesName, kind: .histogram,
-                help: "The time from the ring to the result, for a sample of this node's updates.", label: "group",
-                samples: groups.compactMap { group in group.latency.map { (group.name, .durations($0)) } }),
+                help: "The time from the ring to the result, for a sample of this node's updates.", label: group,
+                values: groups.map { $0.latency.map { .durations($0) } }),
             MetricFamily(
                 name: DurationHistogram.writesName, kind: .histogram, help: "The time to make one batch durable.",
-                samples: disk.map { [("", .durations($0.writes))] } ?? []),
+                values: [disk.map { .durations($0.writes) }]),
         ]
     }
 
     private func single(_ name: String, _ help: String, _ value: Double?) -> MetricFamily {
-        family(name, help, nil, [value]) { ("", $0) }
+        family(name, help, by: nil) { _ in value }
     }
 
-    private func byGroup(_ name: String, _ help: String, _ value: (GroupReport) -> Int?) -> MetricFamily {
-        family(name, help, "group", groups) { ($0.name, value($0).map { Double($0) }) }
-    }
-
-    private func family<Item>(
-        _ name: String, _ help: String, _ label: String?, _ items: some Sequence<Item>,
-        _ sample: (Item) -> (String, Double?)
+    /// Returns a gauge or a counter. `value` takes an index of the label's values, so that no group is copied for it.
+    private func family(
+        _ name: String, _ help: String, by label: MetricFamily.Label?, _ value: (Int) -> Double?
     ) -> MetricFamily {
         MetricFamily(
             name: name, kind: name.hasSuffix("_total") ? .counter : .gauge, help: help, label: label,
-            samples: items.map(sample).compactMap { label, value in value.map { (label, .number($0)) } })
+            values: (0..<(label?.values.count ?? 1)).map { value($0).map { .number($0) } })
     }
 }

@@ -9,8 +9,9 @@ struct MetricsPublisher {
     mutating func publish(_ families: [MetricFamily]) {
         var former = exchange(&gauges, with: [:])
         for family in families {
-            for case (let label, .number(let value)) in family.samples {
-                let (key, dimensions) = ([family.name, label], family.label.map { [($0, label)] } ?? [])
+            for case (let index, .number(let value)?) in family.values.enumerated() {
+                let dimensions = family.label.map { [($0.name, $0.values[index])] } ?? []
+                let key = [family.name] + dimensions.map(\.1)
                 if family.kind == .gauge {
                     gauges[key] = former.removeValue(forKey: key) ?? Gauge(label: family.name, dimensions: dimensions)
                     gauges[key]?.record(value)

@@ -47,10 +47,10 @@ struct NodeReport: Sendable {
     /// The reason why callers should use another node; nil if this one is ready.
     var notReady: String? {
         obstacle ?? pollers.firstIndex(where: \.isStuck).map { "Poller \($0) does not answer." }
-            ?? groups.lazy.compactMap(\.obstacle).first
+            ?? groups.first { !$0.state.isReady }?.obstacle
     }
 
-    var locks: [LockStatus] { groups.flatMap(\.replica.locks) }
+    var locks: [LockStatus] { groups.flatMap { $0.replica.locks } }
 
     mutating func add(_ uses: [ResourceUse], of group: String? = nil) {
         for var use in uses {
@@ -66,7 +66,11 @@ struct NodeReport: Sendable {
 
 /// One reading of a group on a node.
 struct GroupReport: Sendable {
-    enum State: String { case active, waiting, restoring, recovering, suspended, spare, failed, busy }
+    enum State: String {
+        case active, waiting, restoring, recovering, suspended, spare, failed, busy
+
+        var isReady: Bool { self == .active || self == .spare }
+    }
 
     /// The shortest delay that counts. Under load some member is always microseconds behind.
     static let shortDelay = Duration.milliseconds(10)
@@ -88,7 +92,7 @@ struct GroupReport: Sendable {
 
     /// The reason why the group keeps its node from being ready.
     var obstacle: String? {
-        guard state != .active, state != .spare else { return nil }
+        guard !state.isReady else { return nil }
         return "The group \"\(name)\" is in the state \"\(state.rawValue)\"." + (reason.map { " \($0)" } ?? "")
     }
 }

@@ -21,7 +21,7 @@ actor NodeMonitor {
     private let space = DiskSpace()
     private var reading: (task: Task<NodeReport, Never>, expiry: Int64)?
     /// The texts of the last report, by their paths.
-    private var texts: [String: String] = [:]
+    private var texts: [String: [UInt8]] = [:]
     /// Up to two reports, ten seconds or more apart. Counters are compared with the first.
     private var earlier: [NodeReport] = []
     private var delays = DelayHistory()
@@ -81,14 +81,15 @@ actor NodeMonitor {
             return HTTPResponse(.forbidden, "Ask at localhost, or set `monitoring.allowsStrangers` on this node.\n")
         case "/": return HTTPResponse(.ok, type: "text/html", StatusPage.html)
         case "/metrics":
-            return HTTPResponse(.ok, type: "text/plain; version=0.0.4", await text(at: path, \.prometheusText))
-        case "/status.json": return HTTPResponse(.ok, type: "application/json", await text(at: path, \.json))
+            return HTTPResponse(.ok, type: "text/plain; version=0.0.4", body: await text(at: path, \.prometheusText))
+        case "/status.json":
+            return HTTPResponse(.ok, type: "application/json", body: await text(at: path) { Array($0.json.utf8) })
         default:
             return HTTPResponse(.notFound, "The paths are /, /metrics, /status.json, /health/live and /health/ready.\n")
         }
     }
 
-    private func text(at path: String, _ render: (NodeReport) -> String) async -> String {
+    private func text(at path: String, _ render: (NodeReport) -> [UInt8]) async -> [UInt8] {
         let report = await report()
         let text = texts[path] ?? render(report)
         texts[path] = text
@@ -164,7 +165,11 @@ extension Incarnation {
             ResourceUse(.groups, report.groups.count, of: CatalogueState.groupsMax),
             ResourceUse(.region, region.usedBytes, of: region.region.size),
         ])
-        for group in report.groups { report.add(group.resources + group.replica.resources, of: group.name) }
+        for index in report.groups.indices {
+            let name = report.groups[index].name
+            report.add(report.groups[index].resources, of: name)
+            report.add(report.groups[index].replica.resources, of: name)
+        }
     }
 }
 

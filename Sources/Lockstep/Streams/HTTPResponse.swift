@@ -12,9 +12,14 @@ package struct HTTPResponse: Sendable {
 
     package let status: Status
     package let type: String
-    package let body: String
+    /// The text as UTF-8. A `String` would validate the megabytes of a scrape once more.
+    package let body: [UInt8]
 
-    package init(_ status: Status, type: String = "text/plain", _ body: String) {
+    package init(_ status: Status, type: String = "text/plain", _ text: String) {
+        self.init(status, type: type, body: Array(text.utf8))
+    }
+
+    package init(_ status: Status, type: String, body: [UInt8]) {
         (self.status, self.type, self.body) = (status, type, body)
     }
 }

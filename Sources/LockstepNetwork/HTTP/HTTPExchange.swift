@@ -68,7 +68,7 @@ extension Channel {
             string: """
                 HTTP/1.1 \(response.status.rawValue)\r
                 Content-Type: \(response.type); charset=utf-8\r
-                Content-Length: \(response.body.utf8.count)\r
+                Content-Length: \(response.body.count)\r
                 Content-Security-Policy: default-src 'self' 'unsafe-inline'; img-src data:\r
                 X-Content-Type-Options: nosniff\r
                 Cache-Control: no-store\r
@@ -77,7 +77,7 @@ extension Channel {
                 \r
 
                 """)
-        if hasBody { bytes.writeString(response.body) }
+        if hasBody { bytes.writeBytes(response.body) }
         writeAndFlush(bytes).whenComplete { _ in self.close(promise: nil) }
     }
 }

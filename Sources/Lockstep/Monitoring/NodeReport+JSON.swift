@@ -1,9 +1,4 @@
-// The texts are appended piece by piece: a node with 1,000 groups has 27,000 lines of metrics.
-
 extension NodeReport {
-    /// The metrics in the text format of Prometheus.
-    var prometheusText: String { metrics.reduce(into: "") { $1.write(to: &$0) } }
-
     /// The answer to `/status.json`.
     var json: String {
         let clients = resources.first { $0.kind == .clientConnections }?.used ?? 0
@@ -11,7 +6,7 @@ extension NodeReport {
             {"cluster":\(text: cluster),"node":\(text: node),"time":\(Double(time) / 1e9),"state":\(text: state.rawValue),\
             "ready":\(notReady == nil),"notReady":\(text: notReady),"view":\(number: view),"clients":\(clients),\
             "problems":\(problems, Self.json),"members":\(members, Self.json),"views":\(changes, Self.json),\
-            "pollers":\(pollers, Self.json),"bucketSeconds":\(DurationHistogram.bounds, \.description),\
+            "pollers":\(pollers, Self.json),"bucketSeconds":\(DurationHistogram.bounds, { $0.description }),\
             "groups":\(groups, Self.json),"disk":\(disk.map(Self.json) ?? "null"),"locks":\(locks, Self.json),\
             "resources":\(resources, Self.json)}
 
@@ -64,7 +59,7 @@ extension NodeReport {
     }
 
     private static func json(_ counts: DurationHistogram.Counts) -> String {
-        #"{"counts":\#(counts.buckets, \.description),"sumSeconds":\#(counts.seconds)}"#
+        #"{"counts":\#(numbers: counts.buckets),"sumSeconds":\#(counts.seconds)}"#
     }
 
     private static func json(_ disk: DiskReport) -> String {
@@ -83,54 +78,6 @@ extension NodeReport {
     }
 }
 
-extension MetricFamily {
-    private static let bounds = (DurationHistogram.bounds.map(\.description) + ["+Inf"]).map { "le=\"\($0)\"} " }
-
-    fileprivate func write(to text: inout String) {
-        guard !samples.isEmpty else { return }
-        func line(_ first: String, _ second: String, _ value: String) {
-            text += first
-            text += second
-            text += value
-            text += "\n"
-        }
-        text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n"
-        for sample in samples {
-            let opening = label.map { "{\($0)=\"\(sample.label.escaped(forJSON: false))\"" }
-            let labels = opening.map { $0 + "} " } ?? " "
-            switch sample.value {
-            case .number(let value):
-                line(name, labels, Int(exactly: value)?.description ?? value.description)
-            case .durations(let counts):
-                let start = "\(name)_bucket\(opening ?? "")\(opening == nil ? "{" : ",")"
-                var (total, digits) = (0, "0")
-                for (bound, count) in zip(Self.bounds, counts.buckets) {
-                    total += count
-                    if count > 0 { digits = total.description }
-                    line(start, bound, digits)
-                }
-                line(name + "_sum", labels, counts.seconds.description)
-                line(name + "_count", labels, digits)
-            }
-        }
-    }
-}
-
-extension String {
-    /// Returns the text as it stands between quotation marks. Prometheus escapes no control character but the line feed.
-    fileprivate func escaped(forJSON: Bool) -> String {
-        guard utf8.contains(where: { $0 < 0x20 || $0 == 0x22 || $0 == 0x5C }) else { return self }
-        return unicodeScalars.map { scalar in
-            switch scalar {
-            case "\"", "\\": "\\\(scalar)"
-            case "\n": "\\n"
-            case ..<" " where forJSON: "\\u00\(scalar.value / 16)\(String(scalar.value % 16, radix: 16))"
-            default: String(scalar)
-            }
-        }.joined()
-    }
-}
-
 // The values of JSON.
 extension DefaultStringInterpolation {
     fileprivate mutating func appendInterpolation(text: String?) {
@@ -138,6 +85,15 @@ extension DefaultStringInterpolation {
     }
 
     fileprivate mutating func appendInterpolation(number: UInt64?) { appendLiteral(number?.description ?? "null") }
+
+    fileprivate mutating func appendInterpolation(numbers: [Int]) {
+        var buffer = TextBuffer(capacity: 8 * numbers.count)
+        for number in numbers {
+            if buffer.count > 0 { buffer.append(ascii: ",") }
+            buffer.append(number)
+        }
+        appendLiteral("[\(String(decoding: buffer.bytes, as: UTF8.self))]")
+    }
 
     fileprivate mutating func appendInterpolation<Item>(_ items: [Item], _ json: (Item) -> String) {
         appendLiteral("[\(items.map(json).joined(separator: ","))]")
