@@ -37,10 +37,10 @@ struct MonitoringPortTests {
 
     @Test("A hundred idle connections do not keep a health check out")
     func idleConnections() async throws {
-        try await withNode { node, address in
+        try await withNode { _, address in
             let idle = try (0..<100).map { _ in try Idle(address) }
             defer { withExtendedLifetime(idle) {} }
-            #expect(try await node.get("/health/live").hasSuffix("ok\n"))
+            #expect(try await address.answer(to: "GET /health/live HTTP/1.0\r\n\r\n").hasSuffix("ok\n"))
         }
     }
 
@@ -81,5 +81,12 @@ struct MonitoringPortTests {
             #expect(run.status == .code(1))
             #expect(run.lines.contains { $0.hasSuffix("It waits for b to host it.") }, "\(run.text)")
         }
+    }
+}
+
+extension NodeAddress {
+    /// Sends a request, and returns the answer with its head.
+    fileprivate func answer(to request: String) async throws -> String {
+        String(decoding: try await ask(request, into: [UInt8]()) { $0 += $1 }, as: UTF8.self)
     }
 }

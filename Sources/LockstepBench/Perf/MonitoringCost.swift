@@ -34,27 +34,34 @@ struct MonitoringCost {
         configuration.ringBytes = PerfLimits.idleRingBytes
     }
 
-    /// Measures the whole process, including the reader, with a histogram in every group.
+    /// Measures the scrapes of a node with a histogram in every group, less the time that the process uses while idle.
     private static func measureScrapes(of node: Node) async throws -> [(String, Double, Int)] {
         var counters: [CallCounter.Handle] = []
         for number in 0..<groups {
             counters.append(try await node.host(GroupID("group-\(number)")) { CallCounter(actorSystem: $0) })
         }
-        _ = try await node.get("/metrics")
+        try await node.scrape("/metrics")
         for counter in counters { _ = try await counter.add(1, 2, 3) }
+        let idle = try await processorMilliseconds {}
         var costs: [(String, Double, Int)] = []
         for path in ["/metrics", "/status.json"] {
-            var (start, bytes) = (Moment.now, 0)
-            for scrape in 0...scrapes {
-                // Readers within 200 ms would share a report.
-                try await Task.sleep(for: .milliseconds(250))
-                bytes = try await node.get(path).utf8.count
-                if scrape == 0 { start = .now }
-            }
-            let nanoseconds = Moment.now.processorNanoseconds - start.processorNanoseconds
-            costs.append((path, Double(nanoseconds) / 1e6 / Double(scrapes), bytes))
+            var bytes = 0
+            let milliseconds = try await processorMilliseconds { bytes = try await node.scrape(path) }
+            costs.append((path, milliseconds - idle, bytes))
         }
         return costs
+    }
+
+    /// Returns the mean processor time of the process for a pause and `work`. The first round warms up.
+    private static func processorMilliseconds(of work: () async throws -> Void) async throws -> Double {
+        var start = Moment.now
+        for round in 0...scrapes {
+            // Readers within 200 ms would share a report.
+            try await Task.sleep(for: .milliseconds(250))
+            try await work()
+            if round == 0 { start = .now }
+        }
+        return Double(Moment.now.processorNanoseconds - start.processorNanoseconds) / 1e6 / Double(scrapes)
     }
 
     var text: String {
@@ -83,26 +90,36 @@ struct MonitoringCost {
 }
 
 extension Node {
-    /// Returns the answer of this node's monitoring port, with its head.
-    func get(_ path: String) async throws -> String {
+    /// Reads a path of this node's monitoring port, and returns the size of the answer with its head.
+    @discardableResult
+    func scrape(_ path: String) async throws -> Int {
         guard let monitoringAddress else { throw ProgramFailure("The node has no monitoring port.") }
-        return try await monitoringAddress.answer(to: "GET \(path) HTTP/1.0\r\n\r\n")
+        return try await monitoringAddress.ask("GET \(path) HTTP/1.0\r\n\r\n", into: 0) { $0 += $1.count }
     }
 }
 
 extension NodeAddress {
-    /// Sends a request, and returns all that arrives until the connection ends.
-    func answer(to request: String) async throws -> String {
+    /// Sends a request, and combines the pieces that arrive until the connection ends.
+    func ask<Answer: Sendable>(
+        _ request: String, into empty: Answer, _ add: @escaping @Sendable (inout Answer, ArraySlice<UInt8>) -> Void
+    ) async throws -> Answer {
         try await withCheckedThrowingContinuation { done in
-            DispatchQueue(label: "scrape").async { done.resume(with: Result { try waitForAnswer(to: request) }) }
+            DispatchQueue(label: "scrape").async {
+                var answer = empty
+                done.resume(with: Result { try read(request) { add(&answer, $0) } }.map { answer })
+            }
         }
     }
 
-    private func waitForAnswer(to request: String) throws -> String {
+    /// Reads through one small buffer, so that the reader adds little to the processor time of the node's process.
+    private func read(_ request: String, _ take: (ArraySlice<UInt8>) -> Void) throws {
         let socket = try PlainSocket.connected(to: self)
         try Array(request.utf8).withUnsafeBytes { try socket.send($0) }
-        return try String(unsafeUninitializedCapacity: 1 << 24) {
-            try socket.receive(into: UnsafeMutableRawBufferPointer($0))
+        var piece = [UInt8](repeating: 0, count: 1 << 16)
+        var count = piece.count
+        while count == piece.count {
+            count = try piece.withUnsafeMutableBytes { try socket.receive(into: $0) }
+            take(piece[..<count])
         }
     }
 }

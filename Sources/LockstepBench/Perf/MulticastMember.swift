@@ -27,7 +27,7 @@ struct MulticastMember: AsyncParsableCommand {
         let node = try await member.join(regionBytes: setup.regionBytes)
         let scraping = Task { [use = member.monitoring] in
             while use == .scraped, (try? await Task.sleep(for: .seconds(1))) != nil {
-                _ = try await node.get("/metrics")
+                try await node.scrape("/metrics")
             }
         }
         try await setup.measure(with: node, member.say)
