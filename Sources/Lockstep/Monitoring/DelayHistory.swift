@@ -1,8 +1,8 @@
 /// The members that the last readings have found delaying a group. One short delay means little on a busy host, but a member that
 /// adds one to every update is found in most readings.
-struct DelayHistory {
+package struct DelayHistory {
     /// The number of readings that count.
-    static let length = 5
+    package static let length = 5
 
     private var readings: [Set<String>] = []
 

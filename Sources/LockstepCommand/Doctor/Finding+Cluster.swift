@@ -2,7 +2,7 @@ import Glibc
 import Lockstep
 
 extension Finding {
-    /// Asks the nodes of a cluster on this host five times in a second, since most faults show only over several readings.
+    /// Asks the nodes of a cluster on this host four times a second, since most faults show only over several readings.
     static func ofCluster(_ cluster: String) -> [Finding] {
         let addresses = StatusAddress.all().filter { $0.cluster == cluster }
         guard !addresses.isEmpty else {
@@ -12,7 +12,8 @@ extension Finding {
                     mend: "Start one, or ask as the user that runs it.")
             ]
         }
-        for _ in 0..<4 {
+        // These readings and that of `ofNode` fill a node's history of delays.
+        for _ in 1..<DelayHistory.length {
             for address in addresses { _ = try? NodeProblem.all(at: address) }
             usleep(250_000)
         }
