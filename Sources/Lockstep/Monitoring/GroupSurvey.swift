@@ -19,22 +19,25 @@ final class GroupSurvey: Sendable {
         var pollers: [Int: NodeReport.PollerReport] = [:]
         var groups: [Int: GroupReport] = [:]
         var replicas: [Int: ReplicaFigures] = [:]
-        /// The unanswered questions, with the times at which they were asked.
-        var open: [Question: Int64] = [:]
-        var finished: PendingReply?
+        /// The unanswered questions, with the time at which and the look in which they were asked.
+        var open: [Question: (time: Int64, look: Int)] = [:]
+        /// The present round of questions. It does not wait for those that an earlier look has given up.
+        var look: (number: Int, unanswered: Int, finished: PendingReply?) = (0, 0, nil)
 
         mutating func begin(_ question: Question) -> Bool {
             guard open[question] == nil else { return false }
-            open[question] = now()
+            open[question] = (now(), look.number)
+            look.unanswered += 1
             return true
         }
 
         mutating func end(_ question: Question) {
-            open[question] = nil
-            if open.isEmpty { finished.take()?.succeed(()) }
+            guard open.removeValue(forKey: question)?.look == look.number else { return }
+            look.unanswered -= 1
+            if look.unanswered == 0 { look.finished.take()?.succeed(()) }
         }
 
-        func seconds(of question: Question) -> Double { open[question].map { Double(now() - $0) / 1e9 } ?? 0 }
+        func seconds(of question: Question) -> Double { open[question].map { Double(now() - $0.time) / 1e9 } ?? 0 }
     }
 
     private let state = Mutex(State())
@@ -67,13 +70,14 @@ final class GroupSurvey: Sendable {
         return (pollers, groups)
     }
 
-    /// Asks the pollers that have no open question, and waits for all answers or until the patience ends.
+    /// Asks the pollers that have no open question, and waits for their answers or until the patience ends.
     private func ask(_ pollers: [Poller], about channels: [CallChannel]) async {
         let finished = PendingReply(onCancel: .ends)
         let free = state.withLock { state in
-            state.finished = finished
+            state.look = (state.look.number + 1, 0, finished)
             return pollers.filter { state.begin(.poller($0.index)) }
         }
+        guard !free.isEmpty else { return }
         try? await finished.value(as: Void.self, within: Self.patience, or: "") {
             for poller in free { ask(poller, about: channels.filter { $0.queue.poller === poller }[...]) }
         }
