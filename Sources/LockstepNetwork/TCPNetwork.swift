@@ -33,7 +33,9 @@ package final class TCPNetwork: StreamNetwork {
         try await TCPPort(at: address, security, logger: logger, take: take)
     }
 
-    package func serveHTTP(at address: NodeAddress, _ respond: @escaping HTTPResponder) async throws -> any StreamPort {
+    package func serveHTTP(
+        at address: NodeAddress, _ respond: @escaping HTTPResponder
+    ) async throws -> any MonitoringPort {
         try await HTTPPort(at: address, respond)
     }
 

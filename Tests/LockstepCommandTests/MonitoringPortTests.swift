@@ -61,6 +61,8 @@ struct MonitoringPortTests {
         defer { withExtendedLifetime(idle) {} }
         // The port accepts connections in order, so it has all idle ones by now.
         #expect(try await port.address.answer(to: "GET / HTTP/1.1\r\n\r\n").hasSuffix("ok\n"))
+        // The last request may still be open.
+        #expect([63, 64].contains(port.connections.count))
         released.continuation.finish()
         #expect(try await slow.hasSuffix("ok\n"))
     }

@@ -23,6 +23,52 @@ struct MonitoringTests {
         await leave(nodes)
     }
 
+    @Test("The labels of docs/limits.md are those of the metrics, and no row of its tables lacks its last column")
+    func documentedLimits() throws {
+        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../docs/limits.md")
+        let text = try String(contentsOf: file, encoding: .utf8)
+        #expect(!text.contains("| |\n"))
+        let rows = try #require(text.components(separatedBy: "## Without a metric").first).split(separator: "\n")
+        let labels = rows.filter { $0.hasSuffix("` |") }.flatMap { row in
+            row.split(separator: "|").suffix(1).flatMap { $0.split { "`, ".contains($0) } }
+        }
+        // The memory has a section, and no row.
+        #expect(Set(labels.map(String.init) + ["memory_bytes"]) == Set(ResourceUse.Kind.allCases.map(\.rawValue)))
+    }
+
+    @Test("Every label of a limited resource is reported by some node")
+    func reportedLimits() async throws {
+        var missing = Set(ResourceUse.Kind.allCases)
+        // Names the labels when the time limit ends the wait.
+        defer { #expect(missing == []) }
+        let remote = try await TestCluster(size: 3, seeds: NodeAddress.free(2)).found()
+        let connected = try await report(of: remote[0]) { $0.resources.contains { $0.kind == .linkUnsent } }
+        missing.subtract(connected.resources.map(\.kind))
+        await leave(remote)
+        try await DurableCluster.with { cluster in
+            let node = try await cluster.start("a") { $0.monitoring = Monitoring(listen: "127.0.0.1:0") }[0]
+            var threaded = GroupOptions()
+            threaded.execution = .dedicatedThread
+            for (name, options): (GroupID, _) in [("durable", DurableCluster.options), ("threaded", threaded)] {
+                try await node.host(name, options: options) { Diary(actorSystem: $0) }.add(1)
+            }
+            try await report(of: node) { report in
+                missing.subtract(report.resources.map(\.kind))
+                return missing.isEmpty
+            }
+        }
+    }
+
+    @Test("A reader of views that falls behind shows in the metrics")
+    func unreadViews() async throws {
+        try await withCluster(of: 2) { nodes in
+            let views = nodes[0].views
+            defer { withExtendedLifetime(views) {} }
+            await nodes[1].leave()
+            try await report(of: nodes[0]) { $0.resources.contains { $0.kind == .unreadViews && $0.used >= 2 } }
+        }
+    }
+
     @Test("A node is ready only while its groups are active")
     func readiness() async throws {
         try await withCluster(of: 2) { nodes in
@@ -165,7 +211,7 @@ struct MonitoringTests {
         after.throttledSeconds = try #require(
             ProcessorQuota.throttledSeconds(in: "nr_throttled 3\nthrottled_usec 500000\n"))
         after.clockStepSeconds = -30
-        after.add([ResourceUse(.disk, 100, of: 100), ResourceUse(.ring, 8, of: 8)])
+        after.add([ResourceUse(.disk, 100, of: 100), ResourceUse(.ring, 8, of: 8), ResourceUse(.keptChanges, 8, of: 8)])
         #expect(
             Diagnosis(after, since: before).problems.map(\.text) == [
                 "The wall clock has stepped by -30 s.", "`disk_bytes` is at 100 of 100.",

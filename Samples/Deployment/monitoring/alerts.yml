@@ -65,12 +65,12 @@ groups:
           summary: "A processor quota stops {{ $labels.instance }}."
           reason: All members wait for a stopped one, so one percent of the time decides the 99th percentile.
       - alert: LockstepNearLimit
-        expr: lockstep_resource_used{resource!="ring_bytes"} / lockstep_resource_limit > 0.9
+        expr: lockstep_resource_used{resource!~"ring_bytes|transfer_chunks|kept_.*"} / lockstep_resource_limit > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.resource }} is nearly used up on {{ $labels.instance }}."
-          reason: Five minutes exclude bursts. A ring is full whenever its sender is fast, which is no fault.
+          reason: Five minutes exclude bursts. A ring or a transfer is full whenever its sender is fast, and a history once it is old enough, which is no fault.
       - alert: LockstepDiskFillsUp
         expr: predict_linear(lockstep_resource_used{resource="disk_bytes"}[1h], 4 * 3600) > lockstep_resource_limit
         for: 30m

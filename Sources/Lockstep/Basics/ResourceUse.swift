@@ -1,7 +1,8 @@
 /// The fill of a queue, a buffer or a table that has a limit.
 struct ResourceUse: Sendable {
-    /// The values of the label `resource`.
-    enum Kind: String {
+    /// The values of the label `resource`. A name that begins with `kept_` is a history, which drops its oldest entry: the
+    /// page and the alert rules know it by that.
+    enum Kind: String, CaseIterable {
         case ring = "ring_bytes"
         case backlog = "backlog_bytes"
         case transferBacklog = "transfer_backlog_bytes"
@@ -21,6 +22,16 @@ struct ResourceUse: Sendable {
         case region = "region_bytes"
         case memory = "memory_bytes"
         case disk = "disk_bytes"
+        case unreadViews = "unread_views"
+        case commandConnections = "command_connections"
+        case monitoringConnections = "monitoring_connections"
+        case transferChunks = "transfer_chunks"
+        case skippedUpdates = "skipped_updates"
+        case sessionResults = "session_result_bytes"
+        case keptChanges = "kept_changes"
+        case keptChangeBytes = "kept_change_bytes"
+        case keptOutcomes = "kept_outcome_views"
+        case keptReplicas = "kept_past_replicas"
     }
 
     let kind: Kind

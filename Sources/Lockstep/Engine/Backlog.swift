@@ -14,7 +14,7 @@ struct Backlog {
     private static let messageOverhead = 64
 
     private var entries: Deque<Entry> = []
-    private var bytes = 0
+    private(set) var bytes = 0
     /// True from when the state comes.
     private(set) var hasState = false
     /// True if nothing will be executed, because the state could not be taken.
@@ -29,8 +29,6 @@ struct Backlog {
 
     /// True if it may end with a replica that has the state.
     var isPromising: Bool { hasState && !isDiscarding }
-
-    var use: ResourceUse { ResourceUse(.transferBacklog, bytes, of: Self.bytesMax) }
 
     /// Stores the deliverable messages; returns false if there are none, or there is no room.
     mutating func keep(from core: inout OrderedMulticast, isEnding: Bool = false) throws(ProtocolError) -> Bool {

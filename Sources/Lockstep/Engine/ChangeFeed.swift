@@ -85,6 +85,11 @@ final class ChangeFeed: Sendable {
     /// The position behind everything that was published so far.
     var end: Position { .count(state.withLock(\.shownEver)) }
 
+    var use: (changes: ResourceUse, bytes: ResourceUse) {
+        let (count, bytes) = state.withLock { ($0.kept.count, $0.bytes) }
+        return (ResourceUse(.keptChanges, count, of: keptMax), ResourceUse(.keptChangeBytes, bytes, of: Self.bytesMax))
+    }
+
     // MARK: - The replica
 
     /// Wakes the readers that wait for the feed to begin.

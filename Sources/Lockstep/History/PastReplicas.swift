@@ -16,6 +16,8 @@ final class PastReplicas: Sendable {
         var worker: Worker?
         var unanswered = 0
         var wasUsed = false
+        /// The number of replicas that the worker had after its last query.
+        var replicas = 0
     }
 
     private final class Worker: Sendable {
@@ -30,6 +32,10 @@ final class PastReplicas: Sendable {
 
     var hasThread: Bool { state.withLock { $0.worker != nil } }
 
+    var use: ResourceUse {
+        ResourceUse(.keptReplicas, state.withLock { $0.worker == nil ? 0 : $0.replicas }, of: Self.replicasMax)
+    }
+
     /// Answers a query as of a point that is stable on this node.
     func ask(_ query: OutgoingQuery, at point: PastPoint) throws {
         let worker = try state.withLock { state in
@@ -40,7 +46,9 @@ final class PastReplicas: Sendable {
         }
         worker.thread.command { [self] _ in
             do { try answer(query, at: point, on: worker) } catch { query.reply.fail(LockstepError(storage: error)) }
-            state.withLock { ($0.unanswered, $0.wasUsed) = ($0.unanswered - 1, true) }
+            state.withLock {
+                ($0.unanswered, $0.wasUsed, $0.replicas) = ($0.unanswered - 1, true, worker.replicas.count)
+            }
         }
     }
 

@@ -65,6 +65,7 @@ final class GroupSurvey: Sendable {
             group.busySeconds = max(
                 pollers[group.poller].busySeconds, known.seconds(of: .replica(shard: channel.shard)))
             group.read(channel.queue)
+            if let past = channel.past.withLock({ $0 }) { group.resources.append(past.use) }
             return group
         }
         return (pollers, groups)
@@ -103,8 +104,11 @@ final class GroupSurvey: Sendable {
         var group = GroupReport(channel)
         (group.state, group.reason) = engine.value.state(in: loop.view, catalogue)
         if engine.value.isActive, group.state != .failed { group.delayedBy = engine.value.slowMembers(at: now()) }
-        let early = ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax)
-        group.resources = [early, replica.bufferUse, engine.value.backlog?.use].compactMap { $0 }
+        group.resources = [
+            ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax),
+            ResourceUse(.transferBacklog, engine.value.backlog?.bytes ?? 0, of: Backlog.bytesMax),
+        ]
+        if let buffer = replica.bufferUse { group.resources.append(buffer) }
         let isFree = state.withLock { state in
             state.groups[shard] = group
             return state.begin(.replica(shard: shard))
@@ -151,7 +155,8 @@ extension GroupReport {
             (replicas, waitingSenders) = (state.replicas, state.waiting.count)
             return state.ring.map { ResourceUse(.ring, $0.claims.usedBytes, of: $0.range.count) }
         }
-        if calls > 0 { resources.append(ResourceUse(.waitingCalls, calls, of: CallLimit.waitingMax)) }
+        let kept = queue.changes.use
+        resources += [ResourceUse(.waitingCalls, calls, of: CallLimit.waitingMax), kept.changes, kept.bytes]
         if let ring { resources.append(ring) }
         if case let counts = histogram.counts, counts.count > 0 { latency = counts }
     }

@@ -110,7 +110,9 @@ struct Diagnosis {
         let advice: String
         switch use.kind {
         // A fast sender fills its ring, and members release its space in batches.
-        case .ring: return
+        case .ring, .transferChunks: return
+        // A history is full in a healthy group.
+        case .keptChanges, .keptChangeBytes, .keptOutcomes, .keptReplicas: return
         case .disk: advice = "Free some space, or keep fewer snapshots: a node whose disk is full leaves."
         case .region: advice = "Raise `regionBytes`, or lower `ringBytes`."
         case .memory: advice = "Give the process more memory, or keep less state."

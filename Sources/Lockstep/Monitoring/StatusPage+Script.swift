@@ -259,7 +259,9 @@ extension StatusPage {
 
         function showResources({ resources }) {
           const percent = ({ used, limit }) => Math.floor(100 * used / limit);
-          const fullest = resources.filter(({ limit }) => limit > 0).sort((a, b) => percent(b) - percent(a));
+          // A history is full in a healthy group.
+          const fullest = resources.filter(({ resource, limit }) => limit > 0 && !resource.startsWith("kept_"))
+            .sort((a, b) => percent(b) - percent(a));
           // One row for each kind: the rings of many busy groups would hide a full disk.
           const kinds = new Set();
           const distinct = fullest.filter(({ resource }) => !kinds.has(resource) && kinds.add(resource));

@@ -67,6 +67,7 @@ final class NodeLifecycle: Sendable {
         do {
             let server = try HostServer([status, orders, problems])
             hostServer.withLock { $0 = server }
+            monitor.follow([status, orders, problems])
         } catch {
             logger.warning("`lockstep status` cannot ask this node", metadata: ["reason": "\(error)"])
         }

@@ -13,7 +13,8 @@ actor NodeMonitor {
         var incarnation: Incarnation?
         var progress: JoinProgress?
         var isLeaving = false
-        var port: (any StreamPort)?
+        var port: (any MonitoringPort)?
+        var services: [HostServer.Service] = []
     }
 
     private let configuration: NodeConfiguration
@@ -48,9 +49,15 @@ actor NodeMonitor {
 
     nonisolated func follow(_ incarnation: Incarnation) { subject.withLock { $0.incarnation = incarnation } }
 
+    nonisolated func follow(_ services: [HostServer.Service]) { subject.withLock { $0.services = services } }
+
     nonisolated func noteLeaving() { subject.withLock { $0.isLeaving = true } }
 
-    nonisolated func stop() { subject.withLock { $0.port.take() }?.close() }
+    nonisolated func stop() {
+        // The services retain the node.
+        subject.withLock { $0.services = [] }
+        subject.withLock { $0.port.take() }?.close()
+    }
 
     /// The node's state in its cluster, and the reason why that admits no calls.
     private var readiness: (state: NodeReport.State, obstacle: String?) {
@@ -116,6 +123,11 @@ actor NodeMonitor {
             cluster: configuration.cluster, node: configuration.name, expected: configuration.expecting)
         (report.state, report.obstacle) = readiness
         report.readProcess()
+        let (services, connections) = subject.withLock { ($0.services, $0.port?.connections) }
+        report.add(services.map(\.use))
+        if let connections {
+            report.add([ResourceUse(.monitoringConnections, connections.count, of: connections.limit)])
+        }
         if let path = configuration.dataDirectory { report.add(await space.read(at: path)) }
         if report.state == .member { await subject.withLock { $0.incarnation }?.read(into: &report) }
         return report
@@ -159,8 +171,9 @@ extension Incarnation {
         if let relay = logger.handler as? LogRelay { report.add([relay.use]) }
         report.add(await clientServer.withLock { $0 }?.resources() ?? [])
         report.add(await membership.rendezvous.mesh.resources() ?? [])
+        report.add(membership.exchange.resources)
         report.add([
-            registry.calls.use,
+            registry.calls.use, membership.feed.use,
             ResourceUse(.members, view.members.count, of: ControlLimit.membersMax),
             ResourceUse(.groups, report.groups.count, of: CatalogueState.groupsMax),
             ResourceUse(.region, region.usedBytes, of: region.region.size),

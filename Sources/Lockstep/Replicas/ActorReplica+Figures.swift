@@ -7,6 +7,9 @@ extension ActorReplica {
                 ResourceUse(.timers, effects.timers.count, of: Timers.countMax),
                 ResourceUse(.outbox, effects.outbox.count, of: Outbox.countMax),
                 ResourceUse(.clientSessions, effects.sessions.count, of: ClientSessions.countMax),
+                ResourceUse(.sessionResults, effects.sessions.keptBytes, of: ClientSessions.keptBytesMax),
+                ResourceUse(.skippedUpdates, skippedEntries.count, of: Poison.skipsMax),
+                history.value.use,
             ]
         }
         return ReplicaFigures(

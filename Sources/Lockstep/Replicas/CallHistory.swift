@@ -27,6 +27,8 @@ struct CallHistory {
         case goesOn(MessageID)
     }
 
+    var use: ResourceUse { ResourceUse(.keptOutcomes, views.count, of: Self.viewsMax) }
+
     /// A view ends here.
     mutating func note(_ view: View, _ replicas: [View.Member], _ counts: ReplicaCounts) {
         var members: [Int: Member] = [:]

@@ -73,6 +73,9 @@ struct ClientSessions {
 
     var count: Int { sessions.count }
 
+    /// The size of the kept results in the fullest session.
+    var keptBytes: Int { sessions.values.reduce(0) { max($0, $1.keptBytes) } }
+
     // MARK: - In the order
 
     /// Opens a session; false if there are too many.

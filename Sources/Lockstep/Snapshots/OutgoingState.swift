@@ -15,6 +15,8 @@ final class OutgoingState: Sendable {
     private struct State {
         /// The number of chunks that have been taken.
         var taken: UInt64 = 0
+        /// The number of chunks that are complete, because the writer has asked for room for the next.
+        var written: UInt64 = 0
         /// The fraction of the state that was sent, from 0 to 1.
         var progress = 0.0
         var interruption: StateInterruption?
@@ -42,6 +44,10 @@ final class OutgoingState: Sendable {
     /// The fraction of the state that was sent, from 0 to 1.
     var progress: Double { state.withLock(\.progress) }
 
+    var use: ResourceUse {
+        ResourceUse(.transferChunks, state.withLock { Int($0.written - min($0.taken, $0.written)) }, of: slots.count)
+    }
+
     // MARK: - From the mesh
 
     /// The other node has taken so many chunks.
@@ -63,6 +69,7 @@ final class OutgoingState: Sendable {
     ///
     /// - Throws: ``StateInterruption``.
     func waitForRoom(for number: UInt64) throws {
+        state.withLock { $0.written = number }
         while true {
             let wakes = sleeper.wakes
             let (hasRoom, interruption) = state.withLock {

@@ -218,6 +218,11 @@ final class StateExchange: Sendable {
     /// The progress of each state that is being sent to another member, from 0 to 1.
     var given: [Double] { state.withLock { $0.outgoing.values.map(\.progress) } }
 
+    /// The chunks that other members have still to take, for each transfer; an empty window without one.
+    var resources: [ResourceUse] {
+        [ResourceUse(.transferChunks, 0, of: messages.count)] + state.withLock { $0.outgoing.values.map(\.use) }
+    }
+
     /// Gives a member the state of a group as it is now.
     private func give(_ group: GroupID, _ log: LogRequest?, in view: UInt64, to receiver: Receiver) {
         let refuse: @Sendable (String?) -> Void = { [self] in

@@ -17,6 +17,10 @@ final class HostServer: Sendable {
             (self.address, self.answer) = (address, answer)
         }
 
+        var use: ResourceUse {
+            ResourceUse(.commandConnections, connections.load(ordering: .relaxed), of: Self.connectionsMax)
+        }
+
         fileprivate func serve(_ socket: LocalSocket) {
             guard (try? socket.peer())?.user == getuid() else { return }
             guard connections.wrappingAdd(1, ordering: .relaxed).newValue <= Self.connectionsMax else {

@@ -8,7 +8,7 @@ package struct Poison: Sendable {
     package let method: String
 
     /// The limit of a group's skipped entries, which travel in one message.
-    private static let skipsMax = 256
+    static let skipsMax = 256
 
     /// Finds an entry that a replica would run when it is loaded, by the position behind it. It blocks.
     init?(in reader: HistoryReader, where matches: (LogPosition) -> Bool) throws {

@@ -23,7 +23,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
     /// Answers HTTP requests at an address.
     ///
     /// - Throws: ``LockstepError/Code/invalidConfiguration`` if the address cannot be had.
-    func serveHTTP(at address: NodeAddress, _ respond: @escaping HTTPResponder) async throws -> any StreamPort
+    func serveHTTP(at address: NodeAddress, _ respond: @escaping HTTPResponder) async throws -> any MonitoringPort
 
     /// Connects to another node. Messages sent before the connection is there wait for it; if none can be made, the socket closes.
     ///
@@ -53,6 +53,12 @@ package protocol StreamPort: Sendable {
 
     /// Frees the address.
     func close()
+}
+
+/// An address at which a node answers HTTP requests.
+package protocol MonitoringPort: StreamPort {
+    /// The number of open connections, and their limit.
+    var connections: (count: Int, limit: Int) { get }
 }
 
 /// One end of a connection between hosts.

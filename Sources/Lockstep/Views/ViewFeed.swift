@@ -11,12 +11,16 @@ final class ViewFeed: Sendable {
         var current: View
         var watchers: [Int: AsyncStream<View>.Continuation] = [:]
         var watchersEver = 0
+        /// The unread views of the slowest watcher, at the last view: a stream tells its fill only to its writer.
+        var unread = 0
         var hasEnded = false
     }
 
     init(_ first: View) { state = Mutex(State(current: first)) }
 
     var current: View { state.withLock(\.current) }
+
+    var use: ResourceUse { ResourceUse(.unreadViews, state.withLock { $0.unread }, of: Self.unreadMax) }
 
     /// A stream of its own that begins with the current view and ends when the node has left.
     func stream() -> AsyncStream<View> {
@@ -41,7 +45,14 @@ final class ViewFeed: Sendable {
             state.current = view
             return state.watchers
         }
-        watchers.values.forEach { $0.yield(view) }
+        let unread = watchers.values.map { watcher in
+            switch watcher.yield(view) {
+            case .enqueued(let remaining): Self.unreadMax - remaining
+            case .dropped: Self.unreadMax
+            default: 0
+            }
+        }
+        state.withLock { $0.unread = unread.max() ?? 0 }
     }
 
     /// Ends every stream.
