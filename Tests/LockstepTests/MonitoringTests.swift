@@ -115,7 +115,9 @@ struct MonitoringTests {
                 #expect(report.prometheusText.contains(line.utf8))
             }
             let json = try JSONSerialization.jsonObject(with: Data(report.json.utf8)) as? [String: Any]
-            #expect((json?["groups"] as? [[String: Any]])?.first?["name"] as? String == name)
+            let group = (json?["groups"] as? [[String: Any]])?.first
+            #expect(group?["name"] as? String == name)
+            #expect(group?["shards"] as? [[String: [String]]] == [["replicas": ["a"]]])
         }
     }
 

@@ -42,12 +42,14 @@ extension NodeReport {
 
     private static func json(_ group: GroupReport) -> String {
         let (state, replica) = (group.busySeconds > 0 ? .busy : group.state, group.replica)
+        // `Node.host` accepts placements of one shard only.
+        let shard = #"{"replicas":\#(group.replicas, { json($0.name) })}"#
         let log = group.log.map {
             #"{"version":\#($0.version),"snapshotVersion":\#(number: $0.snapshotVersion),"bytes":\#($0.bytes)}"#
         }
         return """
             {"name":\(text: group.name),"state":\(text: state.rawValue),"reason":\(text: group.reason),\
-            "poller":\(group.poller),"replicas":\(group.replicas.map(\.name), json),"updates":\(replica.updates),\
+            "poller":\(group.poller),"shards":[\(shard)],"updates":\(replica.updates),\
             "queries":\(replica.queries),"slowUpdates":\(replica.slowUpdates),\
             "divergence":\(text: replica.divergence?.description),"latency":\(group.latency.map(json) ?? "null"),\
             "delayedBy":\(group.delayedBy, json),"log":\(log ?? "null")}

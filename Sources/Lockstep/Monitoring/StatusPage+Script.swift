@@ -3,7 +3,7 @@ extension StatusPage {
     static let script = #"""
         const pollMilliseconds = 1000, timeoutMilliseconds = 5000;
         const windowSeconds = 10, slowSeconds = 0.1, lostSeconds = 600;
-        const groupsPerPage = 25, problemsUnfolded = 3, problemsMax = 100, resourcesMax = 6;
+        const groupsPerPage = 25, shardsMax = 4, problemsUnfolded = 3, problemsMax = 100, resourcesMax = 6;
 
         // The answers of the last `windowSeconds`, oldest first.
         let answers = [];
@@ -199,16 +199,17 @@ extension StatusPage {
           show("members", present.length ? [...present, ...lost] : element("li", {}, "This node is in no view."));
         }
 
-        function showTotals({ groups, disk, clients, pollers }) {
+        function showTotals({ groups, disk, clients, pollers, resources }) {
           const tile = (name, figure, ...notes) => element("div", {}, element("dt", {}, name),
             element("dd", {}, element("p", { class: "figure" }, figure), notes.map(note)));
+          const space = resources.find(({ resource }) => resource === "disk_bytes");
           const writes = disk
             ? [...percentiles([[disk.writes, answers[0].disk?.writes]]), `${bytes(disk.writtenBytes)} to ${disk.path}`]
             : [none, "no data directory"];
           show("totals",
             tile("Updates/s", rate(groups, "updates"), `${rate(groups, "queries")} queries/s`),
             tile("Latency, p99", ...latency(groups)),
-            tile("Disk write, p99", ...writes),
+            tile("Disk write, p99", ...writes, space && `${bytes(space.limit - space.used)} free`),
             tile("Clients", whole(clients)),
             tile("Pollers", pollers.length, list([...new Set(pollers.map(poller => poller.mode))], 3)));
         }
@@ -221,11 +222,17 @@ extension StatusPage {
           return { urgency: 0, tone: "good", word: group.state };
         }
 
+        function shardNotes({ shards }) {
+          const notes = shards.slice(0, shardsMax).map(({ replicas }, number) =>
+            note(`shard\u00a0${number} ${replicas.length ? `on ${list(replicas, 5)}` : "without replicas"}`));
+          return [...notes, note(shards.length > shardsMax && `and ${count(shards.length - shardsMax, "more shard")}`)];
+        }
+
         function groupRow({ group, tone, word }) {
           const [p99, p50] = latency([group]), { log } = group;
           const delay = delays(group).map(({ name, seconds }) => `by ${name} for ${duration(seconds)}`).join(", ");
           return [
-            [group.name, note(group.replicas.length && `on ${list(group.replicas, 5)}`)],
+            [group.name, ...shardNotes(group)],
             [badge(tone, word), note(dotted(group.divergence, group.reason, delay))],
             [rate([group], "updates"), note(`${whole(group.updates)} in all`)],
             rate([group], "queries"),
