@@ -1,16 +1,24 @@
 import LockstepTesting
+import Synchronization
 import Testing
 
 @testable import Lockstep
 
 /// A value whose encoding waits at a latch, if it names one.
 struct LatchedValue: Codable, Sendable {
+    /// The latches at which an encoding has blocked a task, and so a thread of Swift's pool.
+    static let blockedTasks = Mutex<Set<String>>([])
+
     var latch = ""
 
     private enum CodingKeys: CodingKey { case latch }
 
     func encode(to encoder: any Encoder) throws {
-        if !latch.isEmpty { Latch.named(latch).pass() }
+        if !latch.isEmpty {
+            let isInTask = withUnsafeCurrentTask { $0 != nil }
+            if isInTask { Self.blockedTasks.withLock { _ = $0.insert(latch) } }
+            Latch.named(latch).pass()
+        }
         var container = encoder.container(keyedBy: CodingKeys.self)
         try container.encode(latch, forKey: .latch)
     }
@@ -60,6 +68,8 @@ struct LargeStateTests {
             #expect(try await handle.grow() == 10_001)
             latch.open()
             try await hashing.value
+            let hasBlockedATask = LatchedValue.blockedTasks.withLock { $0.contains(name) }
+            #expect(!hasBlockedATask)
         }
     }
 }

@@ -56,6 +56,23 @@ struct WatchdogTests {
         }
     }
 
+    @Test("A query that exceeds the stall timeout is logged as a query, with its name")
+    func logsALongQueryAsAQuery() async throws {
+        let log = LogLines()
+        let configure: @Sendable (inout NodeConfiguration) -> Void = { $0.stallTimeout = .milliseconds(200) }
+        try await withCluster(of: 1, logger: log.logger, configure: configure) { nodes in
+            let name = #function
+            let latch = Latch.named(name)
+            defer { latch.open() }
+            let slow = try await nodes[0].host("slow") { Slow(actorSystem: $0) }
+            let query = Task { try await slow.look(name) }
+            try await log.wait(for: "takes long", "look(_:)")
+            #expect(log.lines.contains { $0.contains("a query takes long") })
+            latch.open()
+            _ = try await query.value
+        }
+    }
+
     @Test("No member leaves when an update is slow on all of them", arguments: [1, 2])
     func isNotStuckWhereAllAreSlow(groups: Int) async throws {
         let configure: @Sendable (inout NodeConfiguration) -> Void = {

@@ -3,6 +3,21 @@ import Testing
 
 @testable import Lockstep
 
+/// An actor that publishes changes of any size.
+@Replicated
+distributed actor Megaphone {
+    enum Change: Codable, Sendable, Equatable {
+        case said(String)
+    }
+
+    private var count = 0
+
+    distributed func say(bytes: Int) {
+        count += 1
+        publish(.said(String(repeating: "x", count: bytes)))
+    }
+}
+
 @Suite("Published changes", .timeLimit(.minutes(2)))
 struct ChangesTests {
     private typealias News = Publication<Beacon.Change>
@@ -60,6 +75,25 @@ struct ChangesTests {
             #expect(try await beacon.group.changes(after: 1).first(4) == expected)
             #expect(try await beacon.group.changes(after: 2).first(3) == Array(expected.dropFirst()))
         }
+    }
+
+    @Test("Members and clients keep at most 16 MiB of changes for a slow reader", arguments: [false, true])
+    func areBoundedInBytesForASlowReader(isClient: Bool) async throws {
+        let cluster = TestCluster(size: 1)
+        let nodes = try await cluster.found()
+        var megaphone = try await nodes[0].host("megaphone") { Megaphone(actorSystem: $0) }
+        let client = try await cluster.connect()
+        if isClient { megaphone = try await client.group(Megaphone.self, "megaphone") }
+        let changes = megaphone.group.changes
+        var promptReader = changes.makeAsyncIterator()
+        for _ in 0..<2 {
+            try await megaphone.say(bytes: ChangeFeed.bytesMax / 2 + 1)
+            _ = try await promptReader.next()
+        }
+        let first = try await changes.first(1).first
+        if case .change? = first { Issue.record("the first change is still kept") }
+        await client.close()
+        await leave(nodes)
     }
 
     /// Of a version that is not whole any more, nothing is given.
