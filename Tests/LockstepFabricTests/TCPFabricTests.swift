@@ -84,7 +84,9 @@ struct TCPFabricTests {
     }
 
     /// The poller and the connection's thread take turns at the socket, also in the middle of a frame and during a hangup.
-    @Test("Pushes arrive without a gap while a poller reads the socket, until the peer closes it", arguments: FabricKind.streams)
+    @Test(
+        "Pushes arrive without a gap while a poller reads the socket, until the peer closes it",
+        arguments: FabricKind.streams)
     func lentSocket(kind: FabricKind) async throws {
         for round in 0..<100 {
             let regions = try (0..<2).map { try SharedMemoryRegion(name: "lent-\($0)", size: regionSize) }

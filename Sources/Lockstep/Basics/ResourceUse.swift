@@ -15,6 +15,7 @@ struct ResourceUse: Sendable {
         case clientUnsent = "client_unsent_bytes"
         case nodeConnections = "node_connections"
         case nodeUnsent = "node_unsent_bytes"
+        case nodeUnread = "node_unread_bytes"
         case linkUnsent = "link_unsent_bytes"
         case waitingCalls = "waiting_calls"
         case memberCalls = "member_calls"

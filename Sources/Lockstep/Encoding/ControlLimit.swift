@@ -15,6 +15,8 @@ package enum ControlLimit {
     package static let silenceNanoseconds: Int64 = 5_000_000_000
     /// The most bytes that may wait for a peer that does not read.
     package static let waitingBytesMax = 4 << 20
+    /// The bytes of received messages that may wait for the thread that polls. Above it, reading from TCP pauses.
+    package static let unreadBytesMax = 1 << 20
     /// The pause between two attempts to reach a peer.
     package static let retryNanoseconds: Int64 = 3_000_000
     /// The pause between two checks of an RDMA probe.

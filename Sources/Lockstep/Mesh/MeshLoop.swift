@@ -64,9 +64,11 @@ final class MeshLoop: SocketLoop {
 
     private var resources: [ResourceUse] {
         let links = connections.compactMap { $0.memory as? any StreamMemory }
+        let unread = connections.compactMap { ($0.socket as? any StreamSocket)?.unreadBytes }
         return links.map { ResourceUse(.linkUnsent, $0.waitingBytes, of: $0.waitingBytesMax) } + [
             ResourceUse(.nodeConnections, connections.count { $0.branch == nil }, of: ControlLimit.connectionsMax),
             ResourceUse(.nodeUnsent, connections.map(\.waitingBytes).max() ?? 0, of: MeshMessage.waitingBytesMax),
+            ResourceUse(.nodeUnread, unread.max() ?? 0, of: ControlLimit.unreadBytesMax),
         ]
     }
 

@@ -63,6 +63,9 @@ package protocol MonitoringPort: StreamPort {
 
 /// One end of a connection between hosts.
 package protocol StreamSocket: ControlSocket, Sendable {
+    /// The bytes of the messages that have arrived and were not received yet.
+    var unreadBytes: Int { get }
+
     /// Turns the connection into a channel of the fabric, after a last message.
     func hand(
         to memory: any StreamMemory, for channel: FabricChannel, of own: SharedMemoryRegion, sending message: [UInt8]?)

@@ -8,8 +8,6 @@ import Synchronization
 /// One end of a connection between hosts, for a thread that polls. Messages travel behind their length, in 4 bytes,
 /// little-endian; descriptors cannot.
 final class TCPSocket: StreamSocket {
-    /// The limit of bytes waiting for the polling thread, above which reading pauses.
-    private static let inboxBytesMax = 1 << 20
     /// The time that the other side may take to read the last messages.
     private static let lastWordsMax = TimeAmount.seconds(1)
 
@@ -55,6 +53,8 @@ final class TCPSocket: StreamSocket {
 
     var flaw: String? { state.withLock(\.flaw) }
 
+    var unreadBytes: Int { state.withLock(\.inboxBytes) }
+
     func polled(forRoom wantsRoom: Bool) -> pollfd { pollfd(reading: wake.reader) }
 
     func peer() -> (user: UInt32, process: Int32) { (getuid(), 0) }
@@ -77,7 +77,7 @@ final class TCPSocket: StreamSocket {
         state.withLock { state in
             if let bytes = state.inbox.popFirst() {
                 state.inboxBytes -= bytes.count
-                if state.inboxBytes <= Self.inboxBytesMax { state.channel?.read() }
+                if state.inboxBytes <= ControlLimit.unreadBytesMax { state.channel?.read() }
                 if state.inbox.isEmpty, !state.isClosed { wake.clear() }
                 return .message(bytes, [])
             }
@@ -170,7 +170,7 @@ final class TCPSocket: StreamSocket {
             if state.inbox.isEmpty { wake.wake() }
             state.inbox.append(message)
             state.inboxBytes += message.count
-            return state.inboxBytes <= Self.inboxBytesMax
+            return state.inboxBytes <= ControlLimit.unreadBytesMax
         }
     }
 
