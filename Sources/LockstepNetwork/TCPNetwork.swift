@@ -19,8 +19,8 @@ package final class TCPNetwork: StreamNetwork {
                 """
                 This program was built without TLS, which protects connections between hosts. Add the trait where \
                 Package.swift names the package: `.package(url: …, from: …, traits: ["TLS"])`. Or ask for `.plaintext` by \
-                name, as in `.auto(.plaintext)`, on all nodes and their clients, for a network that nobody else has \
-                access to.
+                name, as in `.auto(.plaintext)`, on all nodes and their clients, for a network that only trusted hosts \
+                can reach.
                 """
             )
         #endif

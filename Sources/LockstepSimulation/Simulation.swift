@@ -44,7 +44,7 @@ package struct Simulation {
         describe(scenario, in: trace)
         schedule(scenario, in: world)
         let violation = runToRest(scenario, world)
-        trace.note(at: world.clock.now, violation.map { "\($0)" } ?? "all is delivered, and everybody rests")
+        trace.note(at: world.clock.now, violation.map { "\($0)" } ?? "all is delivered, and all nodes rest")
         return Result(
             seed: seed, scenario: scenario, violation: violation,
             deliveryCount: world.groups.reduce(0) { $0 + $1.deliveryCount },

@@ -76,5 +76,5 @@ extension Descriptor {
 
 /// The names in one sentence.
 func listed(_ names: [String]) -> String {
-    names.isEmpty ? "nobody" : names.joined(separator: ", ")
+    names.isEmpty ? "none" : names.joined(separator: ", ")
 }

@@ -5,5 +5,5 @@ package enum StreamSecurity: Sendable {
 
     /// The advice for nodes whose protection differs.
     package static let mend =
-        "leave out `.plaintext` on all nodes, or ask for it on all if nobody else has access to the network."
+        "leave out `.plaintext` on all nodes, or ask for it on all if only trusted hosts can reach the network."
 }

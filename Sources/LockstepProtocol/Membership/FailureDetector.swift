@@ -215,7 +215,7 @@ package struct MembershipSettings: Hashable, Sendable {
     ) {
         precondition(
             heartbeatInterval > 0 && timeout >= 4 * heartbeatInterval && backoff > 0,
-            "a timeout must be at least four heartbeats, so that one late heartbeat accuses nobody"
+            "a timeout must be at least four heartbeats, so that one late heartbeat raises no suspicion"
         )
         self.timeout = timeout
         self.heartbeatInterval = heartbeatInterval

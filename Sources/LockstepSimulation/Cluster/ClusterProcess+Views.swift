@@ -16,7 +16,7 @@ extension ClusterProcess {
         case .install(let installation):
             try install(installation)
         case .formed(let view):
-            note("sees that everybody has installed view \(view)")
+            note("sees that all members have installed view \(view)")
             isFormed = true
         case .excluded(let exclusion):
             note("is out: \(exclusion)")

@@ -97,7 +97,7 @@ extension ClusterScenario.Event: CustomStringConvertible {
     package var description: String {
         switch self {
         case .crash(let node, let pushes, let isKnown):
-            "node \(node) will crash after \(pushes) pushes, \(isKnown ? "and everybody will know" : "silently")"
+            "node \(node) will crash after \(pushes) pushes, \(isKnown ? "and all nodes will know" : "silently")"
         case .failInChange(let node, let pushes, let cutOff):
             "node \(node) will \(cutOff == nil ? "crash" : "be cut off") \(pushes) pushes after it wedges"
         case .start(let node): "node \(node) starts"

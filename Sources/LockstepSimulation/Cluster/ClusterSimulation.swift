@@ -85,7 +85,7 @@ package struct ClusterSimulation: Sendable {
         trace.note(at: 0, "\(scenario)")
         let hadMajority = run(world)
         let violation = world.violation
-        trace.note(at: world.clock.now, violation.map { "\($0)" } ?? "everybody is in one view, and all is done")
+        trace.note(at: world.clock.now, violation.map { "\($0)" } ?? "all nodes are in one view, and done")
         return Result(
             seed: seed, scenario: scenario, violation: violation, eventCount: world.clock.eventCount,
             viewCount: Int(world.history.latest?.number ?? 1), hadMajority: hadMajority,

@@ -13,7 +13,7 @@ struct CoordinationCommand: ParsableCommand {
     )
 
     @Option(
-        help: "What is measured: lock, a lock that nobody else wants; handover, one that all want; barrier; election.")
+        help: "What is measured: lock, an uncontended lock; handover, one that all want; barrier; election.")
     var primitive = Primitive.lock
 
     @Option(help: CallerPlace.help)

@@ -91,7 +91,7 @@ extension CoordinationReport {
         switch primitive {
         case .lock:
             """
-            One of the members takes locks that nobody else wants, \(caller.note); then \(clients.grouped) clients hold \
+            One of the members takes uncontended locks, \(caller.note); then \(clients.grouped) clients hold \
             10,000 others.
             """
         case .handover: "All members want one lock, \(caller.note)."
