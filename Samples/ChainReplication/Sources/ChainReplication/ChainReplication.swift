@@ -43,7 +43,8 @@ struct ChainReplication {
 extension ChildProcess {
     /// Starts a member, which dies with this process.
     static func member(_ work: String, _ name: String, of count: Int) throws -> ChildProcess {
-        try ChildProcess(ExecutableFolder.runningProgram, [work, name, "chain-\(work)-\(getpid())", "\(count)"])
+        let command = [ExecutableFolder.runningProgram, work, name, "chain-\(work)-\(getpid())", "\(count)"]
+        return try ChildProcess("/usr/bin/setpriv", ["--pdeathsig", "KILL"] + command)
     }
 }
 
