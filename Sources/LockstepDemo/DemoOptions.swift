@@ -33,7 +33,7 @@ struct DemoOptions: Equatable {
         compared. The exit code is 0 if all are equal and every call was answered.
 
         To see a failure, end a process with 'kill -9' while it runs: its number is in the output. With --kill or
-        --durable, every update whose result anybody has must in the end be on every copy exactly once.
+        --durable, every update that was answered must in the end be on every copy exactly once.
 
         """
 

@@ -267,7 +267,9 @@ final class DurableReplica: Replica {
         log.endSession()
         flush()
         failCallers(.undelivered, queries: .unanswered)
-        for case .call(let call) in steps { call.refuse("The member has no replica of the group any more.") }
+        for case .call(let call) in steps {
+            call.refuse("The member has no replica of the group any more. Ask another member.")
+        }
         for reply in exchange(&snapshotRequests, with: []) + (snapshotInProgress.take() ?? []) {
             reply.fail(LockstepError.unanswered)
         }

@@ -169,7 +169,7 @@ protocol RunnerHost: Replica {
 }
 
 extension MessageRunner {
-    func serve(_ call: MemberCall) { call.refuse("The group has no methods.") }
+    func serve(_ call: MemberCall) { call.refuse("The group has no methods. Call a group that hosts an actor.") }
 }
 
 extension Replica {
@@ -192,7 +192,7 @@ extension Replica {
 
     func answer(_ queries: [OutgoingQuery]) {}
 
-    func serve(_ call: MemberCall) { call.refuse("The group has no methods.") }
+    func serve(_ call: MemberCall) { call.refuse("The group has no methods. Call a group that hosts an actor.") }
 
     var isBusy: Bool { false }
 

@@ -12,7 +12,8 @@ extension ActorReplica {
     /// Runs a call to this member alone, when the replica has executed the updates that the call has to see.
     func serve(_ call: MemberCall, on actor: isolated Actor) {
         guard let place = epoch?.replicas.firstIndex(where: { $0.incarnation == call.caller }) else {
-            return call.refuse("The member that called has no replica of the group any more.")
+            return call.refuse(
+                "The calling member has no replica of the group any more. Call from a member that has one.")
         }
         call.payload.withUnsafeBytes { payload in
             // An update runs on every replica or on none, whatever a caller sends.
@@ -52,5 +53,7 @@ extension ActorReplica {
         }
     #endif
 
-    private static var noAnswer: EncodedAnswer { .failure(LockstepError(.noAnswer, "The method gave no answer.")) }
+    private static var noAnswer: EncodedAnswer {
+        .failure(LockstepError(.noAnswer, "The member's replica returned no result for the call. Ask another member."))
+    }
 }

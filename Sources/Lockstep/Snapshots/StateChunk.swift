@@ -53,10 +53,10 @@ enum StateInterruption: Error, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .isGone: "The member on the other side is gone."
+        case .isGone: "The state's sender or receiver has left the view. The transfer begins again with another member."
         case .cannotBeGiven(let reason): reason
-        case .isNotWanted: "The rest is not wanted."
-        case .isNotReady: "The state cannot be given now."
+        case .isNotWanted: "The receiver needs no more of the state."
+        case .isNotReady: "The sender is not ready to give the state. The receiver asks again."
         case .hasEnded: "This node is out of the cluster."
         }
     }

@@ -35,11 +35,12 @@ public struct StateReader: Sendable {
     ///
     /// - Throws: ``LockstepError/Code/decodingFailed`` if a newer release wrote it.
     public func check(level: Int) throws {
-        guard self.level > level else { return }
+        let written = self.level
+        guard written > level else { return }
         throw LockstepError(
             .decodingFailed,
-            "The snapshot is of level \(self.level), and this release reads no newer one than level \(level). Run a "
-                + "release of level \(self.level) here.")
+            "The snapshot is of level \(written), and this release reads no newer one than level \(level). Run a "
+                + "release of level \(written) here.")
     }
 
     /// Runs a migration if the snapshot is of a lower level.

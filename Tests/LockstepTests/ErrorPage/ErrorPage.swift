@@ -7,6 +7,9 @@ struct ErrorPage {
         "LockstepServiceLifecycle", "LockstepSettings", "LockstepTesting",
     ]
 
+    /// The files whose sentences are help texts.
+    private static let helpFiles = ["Lockstep/Monitoring/MetricFamily.swift", "LockstepSettings/Setting.swift"]
+
     /// The heading for literals whose enclosing code contains a marker. The first match wins.
     private static let headings: KeyValuePairs = [
         "require(": "LockstepError.invalidConfiguration",
@@ -87,6 +90,7 @@ struct ErrorPage {
             return "\(type).\(context[call.upperBound...].prefix(while: \.isLetter))"
         }
         if let match = headings.first(where: { context.contains($0.key) }) { return match.value }
+        if helpFiles.contains(path) { return nil }
         guard literal.text.hasSuffix(".") || context.contains("Error(") || context.contains(".lost(") else {
             return nil
         }
