@@ -13,26 +13,27 @@ public struct RawBatch: ~Copyable {
     /// Hands over each message, and its bytes in the sender's memory.
     @inlinable
     public func forEach(_ body: (RawMessage, RawSpan) -> Void) {
-        var ahead = firstToPrefetch
-        for message in messages {
-            if ahead < messages.count {
-                prefetch(ahead)
-                ahead &+= 1
+        var start = 0
+        while start < count {
+            let end = prefetch(from: start)
+            for index in start..<end {
+                let message = messages[index]
+                body(RawMessage(sender: message.sender, position: message.position), message.payload.bytes)
             }
-            body(RawMessage(sender: message.sender, position: message.position), message.payload.bytes)
+            start = end
         }
     }
 
-    /// The index of the message that is prefetched while the first is read; ``count`` if the messages are short.
+    /// Prefetches the first KiB of the second message after `start`, if that is long. Returns the index up to which to read before the
+    /// next call: the end of the batch if the messages are short.
     ///
-    /// Long messages of several senders are in other cores' caches, and the processor's own prefetching does not follow the jumps
-    /// between their rings.
-    @inlinable var firstToPrefetch: Int { count > 2 && messages[2].payload.count >= 512 ? 2 : count }
-
-    /// Prefetches the first KiB of a message.
+    /// Messages lie in other cores' caches, and the processor's own prefetching does not follow the jumps between the senders' rings.
     @usableFromInline
-    func prefetch(_ index: Int) {
-        let payload = messages[index].payload
+    func prefetch(from start: Int) -> Int {
+        guard start + 2 < count, case let payload = messages[start + 2].payload, payload.count >= 512 else {
+            return count
+        }
         lockstep_fetch_to_read(payload.baseAddress, min(payload.count, 1024))
+        return start + 1
     }
 }
