@@ -20,7 +20,8 @@ extension NodeStatus {
         let silence =
             hearsMajority
             ? "" : "  no majority is heard: bring the silent members back, or see `lockstep members forget`\n"
-        return head + silence + links + (rdma?.text ?? "") + changes.map(\.text).joined() + groups.map(\.text).joined()
+        let hosted = groups.map { $0.text(on: members[rank].name) }.joined()
+        return head + silence + links + (rdma?.text ?? "") + changes.map(\.text).joined() + hosted
     }
 }
 
@@ -100,12 +101,13 @@ extension JoinProgress {
 }
 
 extension NodeStatus.Group {
-    fileprivate var text: String {
-        let lines = ["  \(id): \(summary)"] + notes.map { "    \($0)" } + methods.map { "    \($0)" }
+    /// Returns the group's lines in the status of a node.
+    func text(on node: String) -> String {
+        let lines = ["  \(id): \(summary(on: node))"] + notes.map { "    \($0)" } + methods.map { "    \($0)" }
         return lines.map { $0 + "\n" }.joined()
     }
 
-    private var summary: String {
+    private func summary(on node: String) -> String {
         guard let status else { return "\(schema.type), busy with an update" }
         let state =
             if !status.missing.isEmpty {
@@ -114,6 +116,8 @@ extension NodeStatus.Group {
                 "recovering"
             } else if status.placement.suspension != nil {
                 "suspended"
+            } else if status.placement.restoring.contains(node) {
+                "restoring"
             } else {
                 status.isActive ? "active" : "no replica here"
             }
@@ -132,16 +136,20 @@ extension NodeStatus.Group {
         let places = parts.filter { !$1.isEmpty }.map { "\($0) \($1.joined(separator: ", "))" }.joined(separator: "; ")
         let transfers = [status.transfer].compactMap {
             $0.map {
-                "the state comes from \($0.source): \($0.bytes.grouped) bytes, \(Int($0.fraction * 100)) %, for \($0.duration)"
+                "the state comes from \($0.source): \($0.bytes.grouped) bytes, \(Int($0.fraction * 100)) %, for \(time($0.duration))"
             }
         }
-        let slow = status.slow.map { "\($0.name) is behind by \($0.positions) places, for \($0.duration)" }
+        let slow = status.slow.map { "\($0.name) has been behind the others for \(time($0.duration))" }
         let head: [String?] = [
             "placement \(placement.name)\(places.isEmpty ? "" : ", \(places)")", status.storage?.text,
             placement.suspension.map { "calls wait: \($0)" },
         ]
         return head.compactMap(\.self)
             + transfers + placement.warnings + slow + (status.divergence.map { ["\($0)"] } ?? [])
+    }
+
+    private func time(_ duration: Duration) -> String {
+        duration < .milliseconds(1) ? "under 1 ms" : "\(Int(duration / .milliseconds(1)).grouped) ms"
     }
 
     private var methods: [String] {

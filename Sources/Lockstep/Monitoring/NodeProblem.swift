@@ -90,7 +90,7 @@ struct Diagnosis {
                 "Start the missing nodes: `lockstep status` shows why they are gone.")
         }
         let advice =
-            "Open its page, or run `lockstep doctor --cluster \(report.cluster)` on its host. If it is well, check the network."
+            "Open its page, or run `lockstep doctor --cluster \(report.cluster)` on its host. If it is well, check for pauses of its process, and the network."
         var named: Set<String> = []
         for group in report.groups {
             for slow in group.delayedBy where slow.duration >= .milliseconds(100) && named.insert(slow.name).inserted {
