@@ -30,6 +30,27 @@ package struct Mirror: @unchecked Sendable {
         return UnsafeRawBufferPointer(start: base + range.lowerBound, count: range.upperBound &- range.lowerBound)
     }
 
+    /// Hands over `count` pieces of `length` bytes that lie `stride` apart, as ``bytes(_:)`` would give them.
+    ///
+    /// A simulation may pause the thread before each piece. The loop of other programs has no call for that, which would cost it
+    /// its registers: a tenth of the rate of short messages.
+    @inlinable @inline(__always)
+    package func forEachPiece(
+        from start: Int, count: Int, length: Int, stride: Int, _ body: (UnsafeRawBufferPointer) -> Void
+    ) {
+        if count > 1, lockstep_counts_accesses() == 0 {
+            check(start, (count - 1) * stride + length)
+            for index in 0..<count {
+                body(UnsafeRawBufferPointer(start: base + (start &+ index &* stride), count: length))
+            }
+        } else {
+            for index in 0..<count {
+                let offset = start &+ index &* stride
+                body(bytes(Range(uncheckedBounds: (offset, offset &+ length))))
+            }
+        }
+    }
+
     /// A word on which this node may sleep.
     func watchedWord(_ offset: Int) -> WatchedWord {
         check(offset, 4)

@@ -62,10 +62,7 @@ struct RingReader {
     @inline(__always)
     mutating func take(upTo count: Int, _ body: (UnsafeRawBufferPointer) -> Void) -> Int {
         let taken = min(count, left)
-        for index in 0..<taken {
-            let start = payload &+ index &* stride
-            body(mirror.bytes(Range(uncheckedBounds: (start, start &+ length))))
-        }
+        mirror.forEachPiece(from: payload, count: taken, length: length, stride: stride, body)
         payload &+= taken &* stride
         round &+= UInt64(taken)
         left &-= taken

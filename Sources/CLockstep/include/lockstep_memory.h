@@ -52,8 +52,12 @@ extern int lockstep_interruptions;
 
 void lockstep_count_access(void);
 
+static inline int lockstep_counts_accesses(void) {
+    return __builtin_expect(__atomic_load_n(&lockstep_interruptions, __ATOMIC_RELAXED), 0);
+}
+
 static inline void lockstep_note_access(void) {
-    if (__builtin_expect(__atomic_load_n(&lockstep_interruptions, __ATOMIC_RELAXED), 0)) lockstep_count_access();
+    if (lockstep_counts_accesses()) lockstep_count_access();
 }
 
 #endif
