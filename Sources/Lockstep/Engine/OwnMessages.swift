@@ -46,6 +46,10 @@ struct OwnMessages {
     /// Takes the calls that wait for a batch of raw messages. Each is answered when its message is stable, as every
     /// position below `stable` is.
     mutating func take(_ messages: UnsafeBufferPointer<OrderedMulticast.Message>, stable: UInt64) {
+        guard callers.awaitsDelivery else {
+            delivered += UInt64(messages.count { [member] in $0.sender == member })
+            return
+        }
         for message in messages where message.sender == member {
             guard case .reply(let reply) = take(message) else { continue }
             if message.position < stable {

@@ -73,6 +73,9 @@ final class WaitingCallers: @unchecked Sendable {
 
     func releaseForgotten() { if !forgotten.isEmpty { forgotten.removeAll(keepingCapacity: true) } }
 
+    /// True if a caller waits for a message that is sent and not yet delivered.
+    var awaitsDelivery: Bool { delivered < sent.count }
+
     /// Returns the callers of the message that is delivered next; nil if it has none.
     func peek(_ number: UInt64) -> InFlight? {
         delivered < sent.count && sent[delivered].number == number ? sent[delivered].waiting : nil
