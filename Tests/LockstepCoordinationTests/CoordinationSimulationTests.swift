@@ -15,7 +15,7 @@ struct CoordinationSimulationTests {
     /// Each flaw, a seed that shows it, and the guarantee that it breaks.
     static let flaws: [(flaw: CoordinationFlaw, seed: UInt64, property: Violation.Property)] = [
         (.twoHolders, 1, .holders), (.sameToken, 1, .tokens), (.newNumber, 3, .progress),
-        (.partOfAll, 5, .generations), (.kept, 4, .progress), (.untold, 94, .holders), (.noGrace, 86, .linearizability),
+        (.partOfAll, 4, .generations), (.kept, 4, .progress), (.untold, 94, .holders), (.noGrace, 86, .linearizability),
         (.earlyFinish, 1, .items), (.missedNews, 6, .progress),
     ]
 

@@ -15,7 +15,7 @@ struct DurableSimulationTests {
     @Test(
         "The durable simulation finds a violation when a rule is disabled",
         arguments: [
-            ("write-ahead", 1), ("persisted-before-published", 1), ("torn-or-damaged", 2), ("void-beyond-trim", 11),
+            ("write-ahead", 1), ("persisted-before-published", 3), ("torn-or-damaged", 54), ("void-beyond-trim", 11),
         ] as [(String, UInt64)])
     func everyRuleIsNeeded(name: String, seed: UInt64) throws {
         let rules = try #require(Rules.without(name))

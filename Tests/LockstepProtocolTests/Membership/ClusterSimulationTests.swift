@@ -26,10 +26,10 @@ struct ClusterSimulationTests {
 
     /// The seeds that `docs/membership.md` names.
     static let brokenRules: [(name: String, seed: UInt64)] = [
-        ("hearing", 1959), ("stop", 11), ("majority", 11), ("wedge", 1), ("promise", 1613), ("quorum", 76), ("trim", 1),
-        ("same-ballot", 76), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 588), ("grant", 1383),
+        ("hearing", 1959), ("stop", 11), ("majority", 2), ("wedge", 1), ("promise", 1613), ("quorum", 19), ("trim", 1),
+        ("same-ballot", 240), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 1447), ("grant", 2129),
         ("query", 7),
-        ("votes", 85), ("state", 76), ("place", 560), ("canary", 25), ("clear", 53), ("announce", 27), ("screen", 2),
+        ("votes", 85), ("state", 370), ("place", 560), ("canary", 25), ("clear", 53), ("announce", 27), ("screen", 2),
     ]
 
     @Test("The cluster simulation finds a violation when a rule is disabled", arguments: brokenRules)
