@@ -18,7 +18,9 @@ extension HistoryReader {
                 guard position == end else { throw missing(behind: position) }
             }
         }
-        return damage + (history.isDamaged ? [missing(behind: history.end)] : [])
+        if history.isDamaged { damage.append(missing(behind: history.end)) }
+        // The entries behind several snapshots may lie in one damaged file.
+        return damage.indices.filter { !damage[..<$0].contains(damage[$0]) }.map { damage[$0] }
     }
 
     /// Returns the position with an index; nil if the history does not keep it.

@@ -24,8 +24,9 @@ struct LogBackupCommand: ParsableCommand {
     func run() throws {
         var manifest = Manifest(owner: try LogCommand.open(directory).manifest.owner, identity: .random(in: 1 ... .max))
         manifest.backupTime = lockstep_realtime_ns()
-        let copy = try DirectoryCopy(on: LocalDisk(to))
-        try LogCommand.retrying { try copy.fill(from: LogCommand.open(directory), as: manifest, coding: .wire) }
+        try LogCommand.copy(to: to) { copy in
+            try LogCommand.retrying { try copy.fill(from: LogCommand.open(directory), as: manifest, coding: .wire) }
+        }
         Terminal.write("The backup in \"\(to)\" is complete and verified.\n\(try LogCommand.open(to).manifest.summary)")
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import Lockstep
+import LockstepFleet
 import LockstepLog
 
 /// The commands for data directories.
@@ -34,6 +35,14 @@ struct LogCommand: ParsableCommand {
         try retrying(
             { try LogStore.open(LocalDisk(path), .read) },
             until: { !$0.manifest.groups.values.contains(where: \.isDamaged) })
+    }
+
+    /// Fills a new directory. The error of a failed copy also names the files that it leaves.
+    static func copy(to path: String, _ fill: (DirectoryCopy) throws -> Void) throws {
+        let copy = try DirectoryCopy(on: LocalDisk(path))
+        do { try fill(copy) } catch {
+            throw ProgramFailure("\(error)\nThe copy in \"\(path)\" is unfinished: remove it before you try again.")
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 import Foundation
 import Lockstep
+import LockstepLog
 import Testing
 
 @Suite("The log command")
@@ -40,6 +41,21 @@ struct LogCommandTests {
         }
         try logs.alter("Notebook", in: "a", files: file)
         try await logs.expect("verify @a", code: 2, says: "/a/\(file)")
+    }
+
+    @Test("A missing segment with the entries of several snapshots is reported once")
+    func reportsDamageOnce() async throws {
+        try await logs.run("a") { notes in
+            for note in ["first", "second"] {
+                try await notes[0].add(note)
+                try await notes[0].group.takeSnapshot()
+            }
+            try await notes[0].add("third")
+        }
+        let disk = LocalDisk(logs["a"])
+        for name in try disk.list() where name.hasPrefix("segment") { try disk.remove(name) }
+        let lines = try await logs.expect("verify @a", code: 2, says: "/a/segment")
+        #expect(Set(lines).count == lines.count)
     }
 
     @Test("Verifying several directories finds chains that differ")
@@ -89,7 +105,8 @@ struct LogCommandTests {
         let error = await #expect(throws: LockstepError.self) { try await logs.run("archive") }
         #expect(error?.message.contains("is a backup") == true)
         try logs.alter("first", in: "a", files: "segment")
-        try await logs.expect("backup @a --to @broken", code: 1, says: "/a/segment")
+        let lines = try await logs.expect("backup @a --to @broken", code: 1, says: "/a/segment")
+        #expect(lines.last?.hasSuffix("/broken\" is unfinished: remove it before you try again.") == true)
         try await logs.expect("restore @broken --to @a2 --cluster c --name a", code: 1, says: "unfinished")
     }
 }
