@@ -78,14 +78,13 @@ package final class TCPNetwork: StreamNetwork {
         let whom = "node at \(address)"
         #if TLS
             if let credentials = security.certificate {
-                let session = try TLSSession(credentials.context, as: .client)
-                let gate = TLSGate(session, credentials, whom: whom, expecting: node) { names in
+                let gate = try TLSGate(as: .client, credentials, whom: whom, expecting: node) { names in
                     socket.note(names: names)
                     socket.begin(on: channel)
                 } onFlaw: { [weak socket] in
                     socket?.end(because: $0)
                 }
-                try channel.pipeline.syncOperations.addHandlers(TLSHandler(session), gate)
+                try gate.install(on: channel)
             }
         #endif
         let handler = MessageHandler(socket) { [weak socket] in socket?.end(because: "The \(whom) \($0)") }

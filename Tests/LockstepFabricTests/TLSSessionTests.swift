@@ -8,18 +8,7 @@
     struct TLSSessionTests {
         private let client, server: TLSSession
 
-        init() throws {
-            let context = try StreamEnds.tlsContext.get()
-            (client, server) = (try TLSSession(context, as: .client), try TLSSession(context, as: .server))
-            _ = server.take { $0.activate() }
-            var (sender, receiver) = (client, server)
-            var output = client.take { $0.activate() }
-            while let bytes = output.ciphertext {
-                sender.noteWritten()
-                output = receiver.take { $0.decrypt(bytes) }
-                swap(&sender, &receiver)
-            }
-        }
+        init() throws { (client, server) = try TLSSession.connectedPair(StreamEnds.tlsContext.get()) }
 
         /// Sends text as a poller does, into a socket with room for some bytes.
         private func send(_ text: String, to wire: inout ByteBuffer, room: Int = .max) -> Bool {

@@ -77,13 +77,12 @@ final class TCPPort: StreamPort {
         let whom = "process at \(channel.remoteAddress.map(NodeAddress.init)?.description ?? "an address unknown")"
         #if TLS
             if let credentials = security.certificate {
-                let session = try TLSSession(credentials.context, as: .server)
-                let gate = TLSGate(session, credentials, whom: whom, expecting: nil) { [weak socket] names in
+                let gate = try TLSGate(as: .server, credentials, whom: whom, expecting: nil) { [weak socket] names in
                     socket?.note(names: names)
                 } onFlaw: {
                     strangers.note($0)
                 }
-                try channel.pipeline.syncOperations.addHandlers(TLSHandler(session), gate)
+                try gate.install(on: channel)
             }
         #endif
         let handler = MessageHandler(socket) { bytes in

@@ -8,14 +8,7 @@
         ///   for both sides of a connection.
         func rehearse() throws(LockstepError) {
             do {
-                var (next, other) = (try TLSSession(context, as: .server), try TLSSession(context, as: .client))
-                _ = next.take { $0.activate() }
-                var output = other.take { $0.activate() }
-                while let bytes = output.ciphertext {
-                    output = next.take { $0.decrypt(bytes) }
-                    if let error = output.error { throw error }
-                    swap(&next, &other)
-                }
+                _ = try TLSSession.connectedPair(context)
             } catch {
                 throw LockstepError(
                     .invalidConfiguration,

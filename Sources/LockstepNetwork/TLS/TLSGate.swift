@@ -20,19 +20,26 @@
         private var isOpen = false
         private var limit: Scheduled<Void>?
 
+        /// Begins a TLS session.
+        ///
         /// - Parameters:
         ///   - onOpen: Called with the names that the other side's certificate is for.
         ///   - onFlaw: Called with the description of a problem that an operator must fix.
         init(
-            _ session: TLSSession, _ credentials: TLSCredentials, whom: String, expecting expected: String?,
+            as role: TLSSession.Role, _ credentials: TLSCredentials, whom: String, expecting expected: String?,
             onOpen: @escaping (_ names: Set<String>) -> Void, onFlaw: @escaping (_ sentence: String) -> Void
-        ) {
-            self.session = session
+        ) throws {
+            session = try TLSSession(credentials.context, as: role)
             self.credentials = credentials
             self.whom = whom
             self.expected = expected
             self.onOpen = onOpen
             self.onFlaw = onFlaw
+        }
+
+        /// Adds the session's handler to a connection, and the gate behind it.
+        func install(on channel: any Channel) throws {
+            try channel.pipeline.syncOperations.addHandlers(TLSHandler(session), self)
         }
 
         func channelActive(context: ChannelHandlerContext) {

@@ -27,6 +27,21 @@
             state = Mutex(State(channel: try MemoryChannel(handler)))
         }
 
+        /// Returns two sessions that have shaken hands with each other, in memory.
+        static func connectedPair(_ context: NIOSSLContext) throws -> (client: TLSSession, server: TLSSession) {
+            let (client, server) = (try TLSSession(context, as: .client), try TLSSession(context, as: .server))
+            _ = server.take { $0.activate() }
+            var (sender, receiver) = (client, server)
+            var output = client.take { $0.activate() }
+            while let bytes = output.ciphertext {
+                sender.noteWritten()
+                output = receiver.take { $0.decrypt(bytes) }
+                if let error = output.error { throw error }
+                swap(&sender, &receiver)
+            }
+            return (client, server)
+        }
+
         deinit { state.withLock { $0.channel.dismantle() } }
 
         /// False once the peer has closed the session, or has sent bytes that are not valid.
