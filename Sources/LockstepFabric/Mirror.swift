@@ -33,7 +33,7 @@ package struct Mirror: @unchecked Sendable {
     /// Hands over `count` pieces of `length` bytes that lie `stride` apart, as ``bytes(_:)`` would give them.
     ///
     /// A simulation may pause the thread before each piece. The loop of other programs has no call for that, which would cost it
-    /// its registers: a tenth of the rate of short messages.
+    /// its registers.
     @inlinable @inline(__always)
     package func forEachPiece(
         from start: Int, count: Int, length: Int, stride: Int, _ body: (UnsafeRawBufferPointer) -> Void

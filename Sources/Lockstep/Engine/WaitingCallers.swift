@@ -78,7 +78,7 @@ final class WaitingCallers: @unchecked Sendable {
 
     /// Returns the callers of the message that is delivered next; nil if it has none.
     func peek(_ number: UInt64) -> InFlight? {
-        delivered < sent.count && sent[delivered].number == number ? sent[delivered].waiting : nil
+        awaitsDelivery && sent[delivered].number == number ? sent[delivered].waiting : nil
     }
 
     /// Notes that a message is delivered, and returns its callers.
