@@ -5,21 +5,24 @@ import Lockstep
 @main
 enum Member {
     static func main() async throws {
-        guard CommandLine.arguments.count == 3 else {
-            print("Give the member's name and its data directory, such as: a data/a")
+        let words = CommandLine.arguments
+        let page = words.dropFirst(3).first.flatMap { NodeAddress($0) }
+        guard words.count == (page == nil ? 3 : 4) else {
+            print("Give the member's name, its data directory, and any address for its page: a data/a 127.0.0.1:9401")
             exit(64)
         }
         do {
-            try await run(as: CommandLine.arguments[1], in: CommandLine.arguments[2])
+            try await run(as: words[1], in: words[2], page: page)
         } catch let error as LockstepError {
             print(error)
             exit(error.exitCode)
         }
     }
 
-    private static func run(as name: String, in directory: String) async throws {
+    private static func run(as name: String, in directory: String, page: NodeAddress?) async throws {
         var configuration = NodeConfiguration(cluster: "journal", name: name, expecting: 3, dataDirectory: directory)
         configuration.failureTimeout = .seconds(2)
+        configuration.monitoring = page.map { Monitoring(listen: $0) }
         let node = try await Node.join(configuration)
         let journal = try await node.host("journal", options: GroupOptions(durability: .everyMember)) {
             Journal(actorSystem: $0)
