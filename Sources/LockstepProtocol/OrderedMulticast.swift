@@ -707,4 +707,7 @@ extension OrderedMulticast {
         all.insert(row.received, at: layout.me)
         return all
     }
+
+    /// True if all numbers of ``receivedByMember`` are equal. It allocates nothing.
+    package var haveAllReceivedAlike: Bool { others.allSatisfy { count($0.load(CounterRow.received)) == row.received } }
 }

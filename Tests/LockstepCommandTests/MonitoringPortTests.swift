@@ -89,6 +89,6 @@ struct MonitoringPortTests {
 extension NodeAddress {
     /// Sends a request, and returns the answer with its head.
     fileprivate func answer(to request: String) async throws -> String {
-        String(decoding: try await ask(request, into: [UInt8]()) { $0 += $1 }, as: UTF8.self)
+        String(decoding: try await ask(request, into: [UInt8]()) { $0 += $1 }.answer, as: UTF8.self)
     }
 }

@@ -126,7 +126,7 @@ struct MonitoringTests {
         var report = NodeReport(cluster: "shop", node: "a", throttledSeconds: 0.25, clockStepSeconds: -30)
         report.groups = ["ä", "b"].map { GroupReport(name: $0, poller: 0) }
         report.groups[1].replica.updates = 1_000_000
-        report.groups[1].latency = .init(buckets: [9, 1] + Array(repeating: 0, count: 16), count: 10, seconds: 0.5)
+        report.groups[1].latency = .init(buckets: .init { [0: 9, 1: 1][$0] ?? 0 }, count: 10, seconds: 0.5)
         let text = String(decoding: report.prometheusText, as: UTF8.self)
         for lines in [
             "\nlockstep_clock_step_seconds -30\n", "\nlockstep_throttled_seconds_total 0.25\n",
@@ -154,6 +154,53 @@ struct MonitoringTests {
         #expect(!text.contains("lockstep_log_"))
     }
 
+    @Test("The groups behind the first hundred share one histogram, and keep their own counters")
+    func histogramsAreLimited() {
+        var report = NodeReport(cluster: "shop", node: "a")
+        report.groups = (0..<103).map { GroupReport(name: "g\($0)", poller: 0) }
+        for index in [99, 100, 102] {
+            report.groups[index].latency = .init(buckets: .init { $0 == 0 ? 2 : 0 }, count: 2, seconds: 0.25)
+        }
+        let lines = String(decoding: report.prometheusText, as: UTF8.self).split(separator: "\n")
+        #expect(
+            lines.filter { $0.hasPrefix("lockstep_update_duration_seconds_") && !$0.contains("_bucket") } == [
+                #"lockstep_update_duration_seconds_sum{group="g99"} 0.25"#,
+                #"lockstep_update_duration_seconds_count{group="g99"} 2"#,
+                #"lockstep_update_duration_seconds_sum{group=""} 0.5"#,
+                #"lockstep_update_duration_seconds_count{group=""} 4"#,
+            ])
+        #expect(lines.contains(#"lockstep_updates_total{group="g102"} 0"#))
+    }
+
+    @Test("Among many groups at rest, the next reading shows an update, a query and a member that has left")
+    func manyGroups() async throws {
+        try await withCluster(of: 3, configure: { $0.ringBytes = 1 << 14 }) { nodes in
+            var diaries: [Diary.Handle] = []
+            for number in 0...GroupSurvey.fewGroups {
+                diaries.append(try await hostEverywhere(GroupID("d\(number)"), on: nodes) { Diary(actorSystem: $0) }[0])
+            }
+            for diary in diaries { try await diary.add(1) }
+            let survey = GroupSurvey()
+            // A reading that has had to give a busy poller up is repeated.
+            func groups() async -> [GroupReport] {
+                while true {
+                    var report = NodeReport(cluster: "shop", node: "a")
+                    await survey.read(nodes[0].lifecycle.incarnation.registry, into: &report)
+                    if report.groups.allSatisfy({ $0.busySeconds == 0 }) { return report.groups }
+                }
+            }
+            #expect(await groups().map(\.replica.updates) == diaries.map { _ in 1 })
+            try await diaries[7].add(2)
+            _ = try await diaries[8].all()
+            let later = await groups()
+            #expect(later.filter { $0.replica.updates == 2 && $0.latency?.count == 1 }.map(\.name) == ["d7"])
+            #expect(later.filter { $0.replica.queries == 1 }.map(\.name) == ["d8"])
+            await nodes[2].leave()
+            try await diaries[0].add(2)
+            #expect(await groups().allSatisfy { $0.replicas.count == 2 })
+        }
+    }
+
     @Test("A text buffer keeps its bytes when it grows")
     func textBuffer() {
         var buffer = TextBuffer(capacity: 0)
@@ -170,11 +217,13 @@ struct MonitoringTests {
         try await withCluster(of: 2, configure: { $0.stallTimeout = .seconds(60) }) { nodes in
             let diaries = try await hostEverywhere("diary", on: nodes) { Diary(actorSystem: $0) }
             try await diaries[0].add(1)
+            try await report(of: nodes[1]) { $0.resources.contains { $0.kind == .timers } }
             let gate = DispatchSemaphore(value: 0)
             defer { gate.signal() }
             nodes[1].lifecycle.incarnation.registry.pollers.poller(of: "diary").run { _ in gate.wait() }
             let stuck = try await report(of: nodes[1]) { $0.problems.contains { $0.topic == .poller } }
             #expect(stuck.notReady?.hasSuffix("does not answer.") == true)
+            #expect(stuck.resources.contains { $0.kind == .timers }, "The poller's last numbers stay.")
             async let count = diaries[0].add(2)
             try await report(of: nodes[0]) {
                 $0.problems.contains { $0.text.hasPrefix("The member \"b\" has delayed") }

@@ -48,7 +48,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Updates of {{ $labels.group }} are slow on {{ $labels.instance }}."
+          summary: "Updates of {{ or $labels.group `the groups behind the first 100` }} are slow on {{ $labels.instance }}."
           reason: 100 ms is many times a round trip and a write to an SSD. Use your own goal if you have one.
       - alert: LockstepSlowDisk
         expr: histogram_quantile(0.5, sum by (instance, le) (rate(lockstep_log_write_duration_seconds_bucket[5m]))) > 0.02

@@ -45,3 +45,14 @@ struct ResourceUse: Sendable {
 
     var fraction: Double { Double(used) / Double(max(limit, 1)) }
 }
+
+extension [ResourceUse] {
+    /// Adds a resource, unless the list has one of its kind that is as full. A fuller one replaces that.
+    mutating func keepFullest(_ use: ResourceUse, of group: String?) {
+        let index = indices.first { self[$0].kind == use.kind }
+        if let index, self[index].fraction >= use.fraction { return }
+        var use = use
+        use.group = group
+        if let index { self[index] = use } else { append(use) }
+    }
+}

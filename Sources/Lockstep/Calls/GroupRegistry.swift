@@ -20,6 +20,8 @@ final class GroupRegistry: Sendable {
 
     private struct State {
         var groups: [GroupID: CallChannel] = [:]
+        /// The values of `groups`, in the order of their shards.
+        var hosted: [CallChannel] = []
         /// The groups that this node is about to host.
         var reserved: Set<GroupID> = []
         /// The catalogue is the first.
@@ -102,7 +104,10 @@ final class GroupRegistry: Sendable {
     func publish(_ channel: CallChannel) {
         state.withLock { state in
             state.reserved.remove(channel.group)
-            if state.departure == nil { state.groups[channel.group] = channel }
+            guard state.departure == nil else { return }
+            state.groups[channel.group] = channel
+            let previous = state.hosted.lastIndex { $0.shard < channel.shard } ?? -1
+            state.hosted.insert(channel, at: previous + 1)
         }
     }
 
@@ -116,16 +121,16 @@ final class GroupRegistry: Sendable {
     func leave(because error: LockstepError) -> [CallChannel] {
         state.withLock { state in
             state.departure = state.departure ?? error
-            defer { state.groups = [:] }
-            return Array(state.groups.values)
+            state.groups = [:]
+            return exchange(&state.hosted, with: [])
         }
     }
 
     /// References that were made through this one find the groups of another from now on.
     func supersede(by registry: GroupRegistry) { state.withLock { $0.successor = registry } }
 
-    /// The groups that can be called.
-    var hosted: [CallChannel] { state.withLock { Array($0.groups.values) } }
+    /// The groups that can be called, in the order of their shards.
+    var hosted: [CallChannel] { state.withLock { $0.hosted } }
 
     /// The error for requests that come after the node has left.
     private var departure: LockstepError { state.withLock { $0.departure } ?? LockstepError.hasLeft }

@@ -177,7 +177,8 @@ struct CatalogueState: Codable, Sendable {
     /// - Parameter changes: How the views have changed since the group was active; nil if it was in the view before.
     func part(in group: GroupID, of view: View, after changes: [View.Change]? = nil) -> GroupPart? {
         guard let entry = groups[group.name], entry.stage == .active else { return nil }
-        let members = view.members.filter { entry.isReplica($0) }
+        // The groups that are on all members share the view's array.
+        let members = view.members.allSatisfy(entry.isReplica) ? view.members : view.members.filter(entry.isReplica)
         guard let me = members.firstIndex(where: { $0.rank == view.rank }) else { return nil }
         let hosts = members.compactMap { entry.hosts[$0.incarnation] }
         let ring = entry.rings?.present

@@ -124,6 +124,9 @@ protocol ReplicaState: AnyObject {
 
     /// The numbers that monitoring reads.
     var figures: ReplicaFigures { get }
+
+    /// The fill of the replica's tables that have a limit.
+    var resources: [ResourceUse] { get }
 }
 
 /// A replica that can run on a dedicated thread.
@@ -243,6 +246,8 @@ extension ReplicaState {
     var effects: (timers: Int, outbox: Int) { (0, 0) }
 
     var figures: ReplicaFigures { ReplicaFigures(updates: updates) }
+
+    var resources: [ResourceUse] { [] }
 }
 
 /// The status of a replica, taken between two updates.

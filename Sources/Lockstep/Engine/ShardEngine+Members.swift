@@ -6,6 +6,7 @@ extension ShardEngine {
     ///
     /// - Parameter present: The node's view.
     mutating func serve(_ call: MemberCall, in present: UInt64) {
+        restingView = nil
         if let reason = queue.refusal, hasFailed || call.view <= present { return call.refuse(reason.message) }
         guard let active, backlog == nil, !active.value.isSuspended, !isHeld, active.value.view.number >= call.view
         else {

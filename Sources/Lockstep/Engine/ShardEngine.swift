@@ -20,6 +20,8 @@ struct ShardEngine: ~Copyable {
     /// True if nothing more is delivered.
     private(set) var hasFailed = false
     var lags = LagWatch()
+    /// The view in which ``GroupSurvey`` has found the shard at rest; nil once the shard has had any work since.
+    var restingView: UInt64?
     /// The time at which the replica's effects must next be driven, on the monotonic clock.
     private var effectsDue: Int64?
     /// True once the replica was given its state: the others may not know that yet.
@@ -140,6 +142,7 @@ struct ShardEngine: ~Copyable {
     ///   - isLent: True if a task turns the loop: then only methods that have proved short run.
     mutating func turn(_ fabric: any Fabric, looksForAnswers: Int = 0, isLent: Bool = false) -> Bool {
         guard !hasFailed else { return false }
+        restingView = nil
         guard let active = active?.place else {
             hasWaiters = queue.look()
             return false
@@ -179,6 +182,7 @@ struct ShardEngine: ~Copyable {
     /// Ends all calls: calls in flight have an unknown outcome, queued calls were not executed, and new calls are
     /// refused.
     mutating func endCalls(because error: LockstepError) {
+        restingView = nil
         queue.close(because: error)
         for (_, waiting) in queue.takeUndelivered() { waiting.fail(because: error) }
         for query in active?.value.own.unordered.takeAll() ?? [] { query.reply.fail(error) }
@@ -224,6 +228,10 @@ struct ShardEngine: ~Copyable {
 
     /// Returns the members that delay delivery, the furthest behind first.
     mutating func slowMembers(at now: Int64) -> [GroupStatus.SlowMember] {
+        if durable == nil, active?.value.core.haveAllReceivedAlike == true {
+            lags = LagWatch()
+            return []
+        }
         noteLags(at: now)
         let members = active?.value.part.members
         return lags.lags(at: now).map { lag in

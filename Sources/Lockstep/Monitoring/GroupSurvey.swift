@@ -5,10 +5,16 @@ import Synchronization
 /// Asks the pollers and the dedicated threads of a node about their groups, and keeps the last answers.
 ///
 /// A thread gets no second question before it has answered the first, so questions do not pile up at a stuck one.
+///
+/// Groups at rest are in no processor's cache, and reading one takes about 5 µs. So a node with many groups passes over those
+/// that have had no work since they were read, apart from a complete reading every ten seconds.
 final class GroupSurvey: Sendable {
     private static let patience = Duration.milliseconds(100)
     /// The groups that a poller reads between two turns, so that updates wait for microseconds only.
     private static let groupsPerTurn = 32
+    /// The number of groups up to which every reading is complete.
+    static let fewGroups = 100
+    private static let completeInterval: Int64 = 10_000_000_000
 
     private enum Question: Hashable {
         case poller(Int)
@@ -17,8 +23,14 @@ final class GroupSurvey: Sendable {
 
     private struct State {
         var pollers: [Int: NodeReport.PollerReport] = [:]
-        var groups: [Int: GroupReport] = [:]
-        var replicas: [Int: ReplicaFigures] = [:]
+        /// The last answers about each group, by its shard.
+        var groups: [GroupReport?] = []
+        /// The shards that pollers have read since the last reading, and those of them in which a member was behind.
+        var (fresh, delayed) = ([Int](), [Int]())
+        /// The resources that were read since the last reading, and those of that reading.
+        var resources = (new: [ResourceUse](), last: [ResourceUse]())
+        /// The time from which the next reading is complete.
+        var completeAt = Int64.min
         /// The unanswered questions, with the time at which and the look in which they were asked.
         var open: [Question: (time: Int64, look: Int)] = [:]
         /// The present round of questions. It does not wait for those that an earlier look has given up.
@@ -37,42 +49,58 @@ final class GroupSurvey: Sendable {
             if look.unanswered == 0 { look.finished.take()?.succeed(()) }
         }
 
+        /// Returns the fullest resources. The former ones stay unless all groups have been read again.
+        mutating func takeResources(isComplete: Bool) -> [ResourceUse] {
+            if isComplete, open.isEmpty { resources.last = [] }
+            for use in exchange(&resources.new, with: []) { resources.last.keepFullest(use, of: use.group) }
+            return resources.last
+        }
+
         func seconds(of question: Question) -> Double { open[question].map { Double(now() - $0.time) / 1e9 } ?? 0 }
     }
 
     private let state = Mutex(State())
 
-    /// Returns the pollers, and the groups in the order of their hosting. One reading may run at a time.
-    func read(_ registry: GroupRegistry) async -> ([NodeReport.PollerReport], [GroupReport]) {
-        let channels = registry.hosted.sorted { $0.shard < $1.shard }
-        await ask(registry.pollers.all, about: channels)
-        // A sleeping poller first notices a lag when it is asked. A second look shows whether the lag lasts.
-        let delayed = state.withLock { state in channels.filter { state.groups[$0.shard]?.delayedBy.isEmpty == false } }
-        if !delayed.isEmpty {
-            try? await sleep(for: GroupReport.shortDelay)
-            await ask(registry.pollers.all, about: delayed)
+    /// Adds the pollers, the groups in the order of their hosting, and their resources. One reading may run at a time.
+    func read(_ registry: GroupRegistry, into report: inout NodeReport) async {
+        let (pollers, channels) = (registry.pollers.all, registry.hosted)
+        let shards = CatalogueShard.index + 1..<(channels.last?.shard ?? CatalogueShard.index) + 1
+        let isComplete = state.withLock { state in
+            while state.groups.count < shards.upperBound { state.groups.append(nil) }
+            guard channels.count <= Self.fewGroups || now() >= state.completeAt else { return false }
+            state.completeAt = now() + Self.completeInterval
+            return true
         }
-        let known = state.withLock { $0 }
-        let pollers = registry.pollers.all.map { poller in
+        await ask(pollers, about: Array(shards), isComplete: isComplete)
+        // A sleeping poller first notices a lag when it is asked. A second look shows whether the lag lasts.
+        if case let delayed = state.withLock({ $0.delayed }), !delayed.isEmpty {
+            try? await sleep(for: GroupReport.shortDelay)
+            await ask(pollers, about: delayed, isComplete: isComplete)
+        }
+        let (fresh, isAnswered) = state.withLock { state in
+            state.delayed = []
+            return (Set(exchange(&state.fresh, with: [])), state.open.isEmpty)
+        }
+        // The queue of a stuck poller still grows.
+        for channel in channels where fresh.contains(channel.shard) || isComplete || !isAnswered { read(channel) }
+        let (resources, known) = state.withLock { ($0.takeResources(isComplete: isComplete), $0) }
+        for use in resources { report.resources.keepFullest(use, of: use.group) }
+        report.pollers = pollers.map { poller in
             var report = known.pollers[poller.index] ?? NodeReport.PollerReport()
             report.busySeconds = known.seconds(of: .poller(poller.index))
             if report.busySeconds > 0 { report.mode = .busy }
             return report
         }
-        let groups = channels.map { channel in
+        report.groups = channels.map { channel in
             var group = known.groups[channel.shard] ?? GroupReport(channel)
-            group.replica = known.replicas[channel.shard] ?? group.replica
             group.busySeconds = max(
-                pollers[group.poller].busySeconds, known.seconds(of: .replica(shard: channel.shard)))
-            group.read(channel.queue)
-            if let past = channel.past.withLock({ $0 }) { group.resources.append(past.use) }
+                report.pollers[group.poller].busySeconds, known.seconds(of: .replica(shard: channel.shard)))
             return group
         }
-        return (pollers, groups)
     }
 
     /// Asks the pollers that have no open question, and waits for their answers or until the patience ends.
-    private func ask(_ pollers: [Poller], about channels: [CallChannel]) async {
+    private func ask(_ pollers: [Poller], about shards: [Int], isComplete: Bool) async {
         let finished = PendingReply(onCancel: .ends)
         let free = state.withLock { state in
             state.look = (state.look.number + 1, 0, finished)
@@ -80,16 +108,20 @@ final class GroupSurvey: Sendable {
         }
         guard !free.isEmpty else { return }
         try? await finished.value(as: Void.self, within: Self.patience, or: "") {
-            for poller in free { ask(poller, about: channels.filter { $0.queue.poller === poller }[...]) }
+            for poller in free { ask(poller, about: shards[...], isComplete: isComplete) }
         }
     }
 
-    private func ask(_ poller: Poller, about channels: ArraySlice<CallChannel>) {
+    /// The poller passes over the shards of the others.
+    private func ask(_ poller: Poller, about shards: ArraySlice<Int>, isComplete: Bool) {
         poller.run { [self] loop in
             let catalogue = loop.catalogue.state
-            for channel in channels.prefix(Self.groupsPerTurn) { read(channel, in: loop, catalogue) }
-            let rest = channels.dropFirst(Self.groupsPerTurn)
-            guard rest.isEmpty else { return ask(poller, about: rest) }
+            for shard in shards.prefix(Self.groupsPerTurn)
+            where isComplete || loop.shards.value[shard]?.value.restingView != loop.view.number {
+                read(shard, in: loop, of: poller, catalogue)
+            }
+            let rest = shards.dropFirst(Self.groupsPerTurn)
+            guard rest.isEmpty else { return ask(poller, about: rest, isComplete: isComplete) }
             let report = NodeReport.PollerReport(mode: loop.mode, isWedged: loop.isWedged)
             state.withLock { state in
                 state.pollers[poller.index] = report
@@ -98,43 +130,75 @@ final class GroupSurvey: Sendable {
         }
     }
 
-    private func read(_ channel: CallChannel, in loop: PollerLoop, _ catalogue: CatalogueState) {
-        let shard = channel.shard
+    private func read(_ shard: Int, in loop: PollerLoop, of poller: Poller, _ catalogue: CatalogueState) {
         guard let replica = loop.replica(shard: shard), let engine = loop.shards.value[shard] else { return }
-        var group = GroupReport(channel)
-        (group.state, group.reason) = engine.value.state(in: loop.view, catalogue)
-        if engine.value.isActive, group.state != .failed { group.delayedBy = engine.value.slowMembers(at: now()) }
-        group.resources = [
-            ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax),
-            ResourceUse(.transferBacklog, engine.value.backlog?.bytes ?? 0, of: Backlog.bytesMax),
-        ]
-        if let buffer = replica.bufferUse { group.resources.append(buffer) }
+        let name = engine.value.group.name
+        let (groupState, reason) = engine.value.state(in: loop.view, catalogue)
+        let delayedBy = engine.value.isActive && !engine.value.hasFailed ? engine.value.slowMembers(at: now()) : []
+        let early = ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax)
+        let backlog = ResourceUse(.transferBacklog, engine.value.backlog?.bytes ?? 0, of: Backlog.bytesMax)
+        let buffer = replica.bufferUse
+        // A dedicated thread and a log work on without a turn.
+        let isResting = groupState == .active && delayedBy.isEmpty && buffer == nil && engine.value.durable == nil
+        engine.value.restingView = isResting ? loop.view.number : nil
         let isFree = state.withLock { state in
-            state.groups[shard] = group
+            state.fresh.append(shard)
+            if state.groups[shard] == nil { state.groups[shard] = GroupReport(name: name, poller: poller.index) }
+            state.groups[shard]?.note(groupState, reason, delayedBy)
+            if !delayedBy.isEmpty { state.delayed.append(shard) }
+            state.resources.new.keepFullest(early, of: name)
+            state.resources.new.keepFullest(backlog, of: name)
+            if let buffer { state.resources.new.keepFullest(buffer, of: name) }
             return state.begin(.replica(shard: shard))
         }
         guard isFree else { return }
         replica.inspect { [self] replica in
-            let figures = replica?.figures
+            let (figures, resources) = (replica?.figures ?? ReplicaFigures(), replica?.resources ?? [])
             state.withLock { state in
-                state.replicas[shard] = figures
+                state.groups[shard]?.replica = figures
+                for use in resources { state.resources.new.keepFullest(use, of: name) }
                 state.end(.replica(shard: shard))
             }
+        }
+    }
+
+    /// Reads the numbers that need no poller, and lets the queue measure updates from now on.
+    private func read(_ channel: CallChannel) {
+        let (queue, shard, name) = (channel.queue, channel.shard, channel.group.name)
+        let histogram =
+            queue.state.withLock { $0.sampler.histogram }
+            ?? DurationHistogram(DurationHistogram.updatesName, [("group", name)])
+        let (failure, replicas, senders, queries, ring) = queue.state.withLock { state in
+            state.sampler.resume(into: histogram)
+            let ring = state.ring.map { ResourceUse(.ring, $0.claims.usedBytes, of: $0.range.count) }
+            return (
+                state.failure, state.replicas, state.waiting.count, state.queries.count + state.unordered.count, ring
+            )
+        }
+        let calls = ResourceUse(.waitingCalls, max(senders, queries, queue.waiters.count), of: CallLimit.waitingMax)
+        let (kept, counts) = (queue.changes.use, histogram.counts)
+        let uses = [calls, kept.changes, kept.bytes, ring, channel.past.withLock { $0 }?.use]
+        state.withLock { state in
+            var group = state.groups[shard].take() ?? GroupReport(channel)
+            (group.replicas, group.waitingSenders) = (replicas, senders)
+            if counts.count > 0 { group.latency = counts }
+            if let failure { group.note(.failed, failure.message, []) }
+            state.groups[shard] = group
+            for case let use? in uses { state.resources.new.keepFullest(use, of: name) }
         }
     }
 }
 
 extension ShardEngine {
+    /// Returns the state of the group, apart from a failure, which its queue knows.
     fileprivate func state(in view: View, _ catalogue: CatalogueState) -> (GroupReport.State, reason: String?) {
-        let (failure, refusal) = queue.state.withLock { ($0.failure, $0.refusal) }
-        if let failure { return (.failed, failure.message) }
         if let suspension = catalogue.suspension(of: group) {
             return (.suspended, LockstepError.suspended(group, suspension).message)
         }
         if backlog != nil { return (.restoring, nil) }
         if isActive { return (durable?.isLive == false ? .recovering : .active, nil) }
         if catalogue.durable(group)?.stage == .recovering { return (.recovering, nil) }
-        if refusal != nil { return (.spare, nil) }
+        if queue.refusal != nil { return (.spare, nil) }
         let missing = catalogue.missing(in: group, of: view)
         return (.waiting, missing.isEmpty ? nil : "It waits for \(missing.joined(separator: ", ")) to host it.")
     }
@@ -143,21 +207,7 @@ extension ShardEngine {
 extension GroupReport {
     fileprivate init(_ channel: CallChannel) { self.init(name: channel.group.name, poller: channel.queue.poller.index) }
 
-    /// Adds the numbers that need no poller, and lets the queue measure updates from now on.
-    fileprivate mutating func read(_ queue: SendQueue) {
-        let histogram =
-            queue.state.withLock { $0.sampler.histogram }
-            ?? DurationHistogram(DurationHistogram.updatesName, [("group", name)])
-        var calls = queue.waiters.count
-        let ring = queue.state.withLock { state in
-            calls = max(calls, state.waiting.count, state.queries.count + state.unordered.count)
-            state.sampler.resume(into: histogram)
-            (replicas, waitingSenders) = (state.replicas, state.waiting.count)
-            return state.ring.map { ResourceUse(.ring, $0.claims.usedBytes, of: $0.range.count) }
-        }
-        let kept = queue.changes.use
-        resources += [ResourceUse(.waitingCalls, calls, of: CallLimit.waitingMax), kept.changes, kept.bytes]
-        if let ring { resources.append(ring) }
-        if case let counts = histogram.counts, counts.count > 0 { latency = counts }
+    fileprivate mutating func note(_ state: State, _ reason: String?, _ delayedBy: [GroupStatus.SlowMember]) {
+        (self.state, self.reason, self.delayedBy) = (state, reason, delayedBy)
     }
 }

@@ -1,10 +1,10 @@
-// A node with 1,000 groups has 27,000 lines of metrics, so no line makes a string of its own.
+// A node with 1,000 groups has 9,000 lines of metrics, so they are written into one buffer.
 
 extension NodeReport {
     /// The metrics in the text format of Prometheus, as UTF-8.
     var prometheusText: [UInt8] {
-        // A group has 27 lines of about 60 bytes and its name.
-        var buffer = TextBuffer(capacity: groups.reduce(1 << 14) { $0 + 27 * (64 + $1.name.utf8.count) })
+        // A group has 7 lines and a histogram 20, of about 64 bytes each.
+        var buffer = TextBuffer(capacity: 64 * (256 + 7 * groups.count + 20 * min(groups.count, Self.histogramsMax)))
         for family in metrics { family.write(to: &buffer) }
         return buffer.bytes
     }
@@ -18,55 +18,58 @@ extension MetricFamily {
     fileprivate func write(to buffer: inout TextBuffer) {
         guard values.contains(where: { $0 != nil }) else { return }
         buffer.append("# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n")
+        let (plain, bucket, sum, count) = (opening(""), opening("_bucket"), opening("_sum"), opening("_count"))
+        let labelValues = label?.escapedValues
         for index in values.indices {
+            let labelValue = labelValues?[index]
             switch values[index] {
             case .number(let number):
-                beginLine(of: index, in: &buffer)
+                buffer.beginLine(plain, labelValue)
                 if let whole = Int(exactly: number) { buffer.append(whole) } else { buffer.append(number.description) }
                 buffer.append(ascii: "\n")
-            case .durations(let counts): write(counts, of: index, to: &buffer)
+            case .durations(let counts):
+                let total = Self.write(counts, bucket, labelValue, to: &buffer)
+                buffer.beginLine(sum, labelValue)
+                buffer.append(counts.seconds.description)
+                buffer.append(ascii: "\n")
+                buffer.beginLine(count, labelValue)
+                buffer.append(total)
+                buffer.append(ascii: "\n")
             case nil: break
             }
         }
     }
 
-    private func write(_ counts: DurationHistogram.Counts, of index: Int, to buffer: inout TextBuffer) {
+    /// Returns the text of a line up to the value of its label.
+    private func opening(_ suffix: String) -> String { name + suffix + (label.map { "{\($0.name)=\"" } ?? "") }
+
+    /// Writes the lines of a histogram's buckets, and returns the number of its durations.
+    private static func write(
+        _ counts: DurationHistogram.Counts, _ opening: String, _ labelValue: String?, to buffer: inout TextBuffer
+    ) -> Int {
         let start = buffer.count
-        writeName(of: index, suffix: "_bucket", to: &buffer)
-        buffer.append(ascii: label == nil ? "{" : ",")
-        let opening = start..<buffer.count
+        buffer.append(opening)
+        buffer.append(labelValue ?? "")
+        buffer.append(labelValue == nil ? "{" : "\",")
+        let beginning = start..<buffer.count
         var total = 0
-        for (bucket, bound) in Self.bounds.enumerated() {
+        for (bucket, bound) in bounds.enumerated() {
             total += counts.buckets[bucket]
-            if bucket > 0 { buffer.append(repeating: opening) }
+            if bucket > 0 { buffer.append(repeating: beginning) }
             buffer.append(bound)
             buffer.append(total)
             buffer.append(ascii: "\n")
         }
-        beginLine(of: index, suffix: "_sum", in: &buffer)
-        buffer.append(counts.seconds.description)
-        buffer.append(ascii: "\n")
-        beginLine(of: index, suffix: "_count", in: &buffer)
-        buffer.append(total)
-        buffer.append(ascii: "\n")
+        return total
     }
+}
 
-    /// Writes a line up to its value.
-    private func beginLine(of index: Int, suffix: String = "", in buffer: inout TextBuffer) {
-        writeName(of: index, suffix: suffix, to: &buffer)
-        if label != nil { buffer.append(ascii: "}") }
-        buffer.append(ascii: " ")
-    }
-
-    /// Writes the name and the label, and leaves the braces open.
-    private func writeName(of index: Int, suffix: String, to buffer: inout TextBuffer) {
-        buffer.append(name)
-        buffer.append(suffix)
-        guard let label else { return }
-        buffer.append(ascii: "{")
-        buffer.append(label.name)
-        buffer.append("=\"")
-        buffer.append(label.escapedValues[index])
-        buffer.append(ascii: "\"")
+extension TextBuffer {
+    /// Writes a line up to its number.
+    fileprivate mutating func beginLine(_ opening: String, _ labelValue: String?) {
+        append(opening)
+        guard let labelValue else { return append(ascii: " ") }
+        append(labelValue)
+        append("\"} ")
     }
 }

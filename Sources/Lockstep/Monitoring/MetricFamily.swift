@@ -4,7 +4,7 @@ struct MetricFamily {
 
     enum Value {
         case number(Double)
-        case durations(DurationHistogram.Counts)
+        indirect case durations(DurationHistogram.Counts)
     }
 
     /// The label that tells the values of a family apart. Several families share one.
@@ -28,6 +28,9 @@ struct MetricFamily {
 }
 
 extension NodeReport {
+    /// The limit of groups with a histogram of their own in the metrics. Each histogram is 20 time series in Prometheus.
+    static let histogramsMax = 100
+
     var metrics: [MetricFamily] {
         let group = groupLabel
         return polledMetrics(by: group) + recordedMetrics(by: group)
@@ -101,14 +104,25 @@ extension NodeReport {
             family("lockstep_divergences_total", "1 once replicas differ.", by: group) {
                 groups[$0].replica.divergence == nil ? 0 : 1
             },
-            MetricFamily(
-                name: DurationHistogram.updatesName, kind: .histogram,
-                help: "The time from the ring to the result, for a sample of this node's updates.", label: group,
-                values: groups.map { $0.latency.map { .durations($0) } }),
+            updateDurations,
             MetricFamily(
                 name: DurationHistogram.writesName, kind: .histogram, help: "The time to make one batch durable.",
                 values: [disk.map { .durations($0.writes) }]),
         ]
+    }
+
+    /// The histograms of the first groups, and the sum of all others under an empty name.
+    private var updateDurations: MetricFamily {
+        let first = groups.prefix(Self.histogramsMax)
+        var others = DurationHistogram.Counts()
+        for index in first.count..<groups.count {
+            if let counts = groups[index].latency { others.add(counts) }
+        }
+        return MetricFamily(
+            name: DurationHistogram.updatesName, kind: .histogram,
+            help: "The time from the ring to the result, for a sample of this node's updates.",
+            label: .init("group", first.map(\.name) + [""]),
+            values: (first.map(\.latency) + [others.count > 0 ? others : nil]).map { $0.map { .durations($0) } })
     }
 
     private func single(_ name: String, _ help: String, _ value: Double?) -> MetricFamily {

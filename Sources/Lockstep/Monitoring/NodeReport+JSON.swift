@@ -88,11 +88,11 @@ extension DefaultStringInterpolation {
 
     fileprivate mutating func appendInterpolation(number: UInt64?) { appendLiteral(number?.description ?? "null") }
 
-    fileprivate mutating func appendInterpolation(numbers: [Int]) {
+    fileprivate mutating func appendInterpolation<let count: Int>(numbers: InlineArray<count, Int>) {
         var buffer = TextBuffer(capacity: 8 * numbers.count)
-        for number in numbers {
-            if buffer.count > 0 { buffer.append(ascii: ",") }
-            buffer.append(number)
+        for index in numbers.indices {
+            if index > 0 { buffer.append(ascii: ",") }
+            buffer.append(numbers[index])
         }
         appendLiteral("[\(String(decoding: buffer.bytes, as: UTF8.self))]")
     }

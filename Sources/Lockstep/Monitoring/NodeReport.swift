@@ -52,15 +52,9 @@ struct NodeReport: Sendable {
 
     var locks: [LockStatus] { groups.flatMap { $0.replica.locks } }
 
-    mutating func add(_ uses: [ResourceUse], of group: String? = nil) {
-        for var use in uses {
-            use.group = group
-            if let index = resources.firstIndex(where: { $0.kind == use.kind }) {
-                if use.fraction > resources[index].fraction { resources[index] = use }
-            } else {
-                resources.append(use)
-            }
-        }
+    /// Adds resources of the node itself.
+    mutating func add(_ uses: [ResourceUse]) {
+        for use in uses { resources.keepFullest(use, of: nil) }
     }
 }
 
@@ -87,7 +81,6 @@ struct GroupReport: Sendable {
     var latency: DurationHistogram.Counts?
     var waitingSenders = 0
     var delayedBy: [GroupStatus.SlowMember] = []
-    var resources: [ResourceUse] = []
     var log: (version: UInt64, snapshotVersion: UInt64?, bytes: Int)?
 
     /// The reason why the group keeps its node from being ready.

@@ -14,8 +14,8 @@ struct TextBuffer: ~Copyable {
 
     @inline(__always)
     mutating func append(_ text: String) {
-        var text = text
-        text.withUTF8 { utf8 in
+        let bytes = text.utf8.span
+        bytes.withUnsafeBufferPointer { utf8 in
             if let first = utf8.baseAddress { extend(by: utf8.count).initialize(from: first, count: utf8.count) }
         }
     }

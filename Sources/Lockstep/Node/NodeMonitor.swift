@@ -152,7 +152,7 @@ actor NodeMonitor {
 
 extension Incarnation {
     fileprivate func read(into report: inout NodeReport) async {
-        (report.pollers, report.groups) = await survey.read(registry)
+        await survey.read(registry, into: &report)
         let (view, region) = (membership.view, membership.resources.region)
         report.view = view.number
         report.members = view.members.map { ($0, membership.inbox.link(to: $0.incarnation)?.0) }
@@ -178,11 +178,6 @@ extension Incarnation {
             ResourceUse(.groups, report.groups.count, of: CatalogueState.groupsMax),
             ResourceUse(.region, region.usedBytes, of: region.region.size),
         ])
-        for index in report.groups.indices {
-            let name = report.groups[index].name
-            report.add(report.groups[index].resources, of: name)
-            report.add(report.groups[index].replica.resources, of: name)
-        }
     }
 }
 

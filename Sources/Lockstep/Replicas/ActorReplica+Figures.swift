@@ -2,7 +2,14 @@ import LockstepFabric
 
 extension ActorReplica {
     var figures: ReplicaFigures {
-        let resources = system.withEffects { effects in
+        ReplicaFigures(
+            updates: updates, queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
+            divergence: divergence,
+            locks: (actor as? any LockReporting)?.readLocks(among: epoch?.view.members ?? []) ?? [])
+    }
+
+    var resources: [ResourceUse] {
+        system.withEffects { effects in
             [
                 ResourceUse(.timers, effects.timers.count, of: Timers.countMax),
                 ResourceUse(.outbox, effects.outbox.count, of: Outbox.countMax),
@@ -12,9 +19,5 @@ extension ActorReplica {
                 history.value.use,
             ]
         }
-        return ReplicaFigures(
-            updates: updates, queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
-            divergence: divergence, resources: resources,
-            locks: (actor as? any LockReporting)?.readLocks(among: epoch?.view.members ?? []) ?? [])
     }
 }

@@ -4,7 +4,6 @@ struct ReplicaFigures: Sendable {
     var queries = 0
     var slowUpdates = 0
     var divergence: Divergence?
-    var resources: [ResourceUse] = []
     var locks: [LockStatus] = []
 }
 

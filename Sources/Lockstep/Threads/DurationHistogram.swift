@@ -11,9 +11,16 @@ final class DurationHistogram: Sendable {
     ]
 
     struct Counts: Sendable {
-        var buckets = [Int](repeating: 0, count: bounds.count + 1)
+        /// One count for each of ``DurationHistogram/bounds``, and one for longer durations.
+        var buckets = InlineArray<18, Int>(repeating: 0)
         var count = 0
         var seconds = 0.0
+
+        mutating func add(_ other: Counts) {
+            for index in buckets.indices { buckets[index] += other.buckets[index] }
+            count += other.count
+            seconds += other.seconds
+        }
     }
 
     private let state = Mutex(Counts())

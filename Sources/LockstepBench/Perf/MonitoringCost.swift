@@ -1,5 +1,6 @@
 import ArgumentParser
 import Dispatch
+import Glibc
 import Lockstep
 import LockstepFleet
 import LockstepTesting
@@ -13,10 +14,18 @@ enum MonitoringUse: String, ExpressibleByArgument, CaseIterable {
 
 /// Compares a multicast with and without monitoring, and measures the processor time of a scrape.
 struct MonitoringCost {
-    private static let (groups, scrapes) = (1000, 8)
+    private static let (groups, scrapes) = (1000, 10)
+
+    private struct Scrape {
+        let path: String
+        /// The number of groups that run an update between two scrapes.
+        let busyGroups: Int
+        let milliseconds: Double
+        let bytes: Int
+    }
 
     private var reports: [MonitoringUse: [MulticastReport]] = [:]
-    private var scrapeCosts: [(path: String, milliseconds: Double, bytes: Int)] = []
+    private var scrapeCosts: [Scrape] = []
 
     init(_ setup: MulticastSetup) async throws {
         // Forwards and backwards, so that a machine that becomes slower changes all alike.
@@ -34,34 +43,31 @@ struct MonitoringCost {
         configuration.ringBytes = PerfLimits.idleRingBytes
     }
 
-    /// Measures the scrapes of a node with a histogram in every group, less the time that the process uses while idle.
-    private static func measureScrapes(of node: Node) async throws -> [(String, Double, Int)] {
+    /// Measures the scrapes of a node with a histogram in every group: the time of the process, less that of the reader.
+    private static func measureScrapes(of node: Node) async throws -> [Scrape] {
         var counters: [CallCounter.Handle] = []
         for number in 0..<groups {
             counters.append(try await node.host(GroupID("group-\(number)")) { CallCounter(actorSystem: $0) })
         }
         try await node.scrape("/metrics")
         for counter in counters { _ = try await counter.add(1, 2, 3) }
-        let idle = try await processorMilliseconds {}
-        var costs: [(String, Double, Int)] = []
-        for path in ["/metrics", "/status.json"] {
-            var bytes = 0
-            let milliseconds = try await processorMilliseconds { bytes = try await node.scrape(path) }
-            costs.append((path, milliseconds - idle, bytes))
+        var costs: [Scrape] = []
+        for (path, busyGroups) in [("/metrics", groups / 10), ("/metrics", groups), ("/status.json", groups / 10)] {
+            var (bytes, nanoseconds) = (try await node.scrape(path).bytes, Int64(0))
+            for _ in 0..<scrapes {
+                for counter in counters.prefix(busyGroups) { _ = try await counter.add(1, 2, 3) }
+                try await Task.sleep(for: .seconds(1))
+                let start = Moment.now
+                let answer = try await node.scrape(path)
+                // The time of another thread counts once that thread has gone to sleep.
+                try await Task.sleep(for: .milliseconds(10))
+                nanoseconds += Moment.now.processorNanoseconds - start.processorNanoseconds - answer.readerNanoseconds
+                bytes = answer.bytes
+            }
+            let milliseconds = Double(nanoseconds) / 1e6 / Double(scrapes)
+            costs.append(Scrape(path: path, busyGroups: busyGroups, milliseconds: milliseconds, bytes: bytes))
         }
         return costs
-    }
-
-    /// Returns the mean processor time of the process for a pause and `work`. The first round warms up.
-    private static func processorMilliseconds(of work: () async throws -> Void) async throws -> Double {
-        var start = Moment.now
-        for round in 0...scrapes {
-            // Readers within 200 ms would share a report.
-            try await Task.sleep(for: .milliseconds(250))
-            try await work()
-            if round == 0 { start = .now }
-        }
-        return Double(Moment.now.processorNanoseconds - start.processorNanoseconds) / 1e6 / Double(scrapes)
     }
 
     var text: String {
@@ -72,7 +78,7 @@ struct MonitoringCost {
             return "monitoring \(use.rawValue.rightPadded(to: 8)) \(rates) messages a second, p50 \(times) µs\n"
         }
         let costs = scrapeCosts.map {
-            "\($0.path) of \(Self.groups) groups: \($0.milliseconds.fixed(1)) ms of processor time, \($0.bytes) bytes\n"
+            "\($0.path) of \(Self.groups) groups, \($0.busyGroups) of them busy: \($0.milliseconds.fixed(1)) ms of processor time, \($0.bytes) bytes\n"
         }
         return (uses + costs).joined()
     }
@@ -82,7 +88,7 @@ struct MonitoringCost {
         let costs = scrapeCosts.map {
             JSONText.object([
                 "path": .text($0.path), "cpuMilliseconds": .number($0.milliseconds, digits: 2),
-                "bytes": .integer(UInt64($0.bytes)),
+                "busyGroups": .integer(UInt64($0.busyGroups)), "bytes": .integer(UInt64($0.bytes)),
             ])
         }
         return .object(["off": runs(.off), "unread": runs(.unread), "scraped": runs(.scraped), "scrapes": .list(costs)])
@@ -90,28 +96,30 @@ struct MonitoringCost {
 }
 
 extension Node {
-    /// Reads a path of this node's monitoring port, and returns the size of the answer with its head.
+    /// Reads a path of this node's monitoring port. Returns the size of the answer with its head, and the reader's processor time.
     @discardableResult
-    func scrape(_ path: String) async throws -> Int {
+    func scrape(_ path: String) async throws -> (bytes: Int, readerNanoseconds: Int64) {
         guard let monitoringAddress else { throw ProgramFailure("The node has no monitoring port.") }
-        return try await monitoringAddress.ask("GET \(path) HTTP/1.0\r\n\r\n", into: 0) { $0 += $1.count }
+        let result = try await monitoringAddress.ask("GET \(path) HTTP/1.0\r\n\r\n", into: 0) { $0 += $1.count }
+        return (result.answer, result.nanoseconds)
     }
 }
 
 extension NodeAddress {
-    /// Sends a request, and combines the pieces that arrive until the connection ends.
+    /// Sends a request, and combines the pieces that arrive until the connection ends. Also returns the processor time of that.
     func ask<Answer: Sendable>(
         _ request: String, into empty: Answer, _ add: @escaping @Sendable (inout Answer, ArraySlice<UInt8>) -> Void
-    ) async throws -> Answer {
+    ) async throws -> (answer: Answer, nanoseconds: Int64) {
         try await withCheckedThrowingContinuation { done in
             DispatchQueue(label: "scrape").async {
                 var answer = empty
-                done.resume(with: Result { try read(request) { add(&answer, $0) } }.map { answer })
+                let start = threadNanoseconds()
+                let result = Result { try read(request) { add(&answer, $0) } }
+                done.resume(with: result.map { (answer, threadNanoseconds() - start) })
             }
         }
     }
 
-    /// Reads through one small buffer, so that the reader adds little to the processor time of the node's process.
     private func read(_ request: String, _ take: (ArraySlice<UInt8>) -> Void) throws {
         let socket = try PlainSocket.connected(to: self)
         try Array(request.utf8).withUnsafeBytes { try socket.send($0) }
@@ -122,4 +130,11 @@ extension NodeAddress {
             take(piece[..<count])
         }
     }
+}
+
+/// Returns the processor time that the calling thread has used.
+private func threadNanoseconds() -> Int64 {
+    var time = timespec()
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+    return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
 }
