@@ -24,6 +24,8 @@ extension OrderedMulticast {
     /// - Parameter accepts: Is given only messages before all that it has refused.
     package mutating func screen(_ accepts: (Message) -> Bool) throws(ProtocolError) {
         guard owesScreening else { return }
+        // This member reads its own ring before it is published, and nulls may have filled the rounds behind its last record.
+        if isSender, rules.contains(.endMarker) { writer.writeEndMarker() }
         for place in sources.indices {
             while let position = try copyNext(of: place) {
                 let sender = sources[place].member

@@ -29,7 +29,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     var others: [Other]
 
     /// Unused if this node does not send.
-    private var writer: RingWriter
+    private(set) var writer: RingWriter
     var sources: [Source]
     /// True if rounds were filled that this member has not examined yet.
     private(set) var hasMoreFilled = false

@@ -38,6 +38,10 @@ struct RingReader {
         var paddings = 0
         while let header = try RecordHeader(at: head, ring: ring, of: mirror, tag: tag, below: sent) {
             guard header.kind == .padding else {
+                // A reader that took a record of an earlier lap could circle the ring for ever.
+                guard header.round >= round else {
+                    throw .corruptRecord(offset: ring.lowerBound + head, word: Counter.pack(header.round, tag))
+                }
                 left = header.count
                 round = header.round
                 payload = ring.lowerBound &+ header.payload

@@ -169,6 +169,10 @@ struct RingWriter {
         return lastPaddingRound + 1
     }
 
+    /// Marks the end of the records. Without the marker, a reader goes on into the records of the ring's previous lap.
+    @inline(__always)
+    func writeEndMarker() { region.store(0, at: ring.lowerBound + place(written)) }
+
     /// Pushes the bytes written since the last call, including the end marker: late payloads one by one, and at most
     /// two pieces.
     @inline(__always)
@@ -178,7 +182,7 @@ struct RingWriter {
             lateUnpublished.removeAll()
         }
         guard published < written || !isStartPublished else { return }
-        region.store(0, at: ring.lowerBound + place(written))
+        writeEndMarker()
         let start = place(published)
         let end = start + Int(written - published) + Record.headerSize
         (published, isStartPublished) = (written, true)

@@ -20,6 +20,8 @@ package struct Rules: OptionSet, Sendable {
     package static let viewTag = Rules(rawValue: 1 << 6)
     /// Wake sleeping peers when this node is the last to receive.
     package static let wake = Rules(rawValue: 1 << 7)
+    /// Mark the end of the own ring's records before screening them.
+    package static let endMarker = Rules(rawValue: 1 << 40)
 
     /// Take a peer for heard only while it echoes my heartbeats.
     package static let hearing = Rules(rawValue: 1 << 8)
@@ -95,7 +97,7 @@ package struct Rules: OptionSet, Sendable {
 
     package static let durability: Rules = [.writeAhead, .persistedBeforePublished, .tornOrDamaged, .voidBeyondTrim]
     package static let multicast: Rules = [
-        .order, .null, .stability, .ringReuse, .pushOrder, .claimOrder, .viewTag, .wake,
+        .order, .null, .stability, .ringReuse, .pushOrder, .claimOrder, .viewTag, .wake, .endMarker,
     ]
     package static let membership: Rules = [
         .hearing, .majority, .wedge, .promise, .adopt, .trim, .sameBallot, .drop, .slots, .transfer, .stop,
@@ -109,6 +111,7 @@ package struct Rules: OptionSet, Sendable {
     package static let named: [(name: String, rule: Rules)] = [
         ("order", .order), ("null", .null), ("stability", .stability), ("ring-reuse", .ringReuse),
         ("push-order", .pushOrder), ("claim-order", .claimOrder), ("view-tag", .viewTag), ("wake", .wake),
+        ("end-marker", .endMarker),
         ("hearing", .hearing), ("majority", .majority), ("wedge", .wedge), ("promise", .promise), ("adopt", .adopt),
         ("trim", .trim), ("same-ballot", .sameBallot), ("drop", .drop), ("slots", .slots),
         ("transfer", .transfer), ("stop", .stop), ("quorum", .quorum), ("channel", .channel),

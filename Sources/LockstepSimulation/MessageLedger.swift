@@ -33,6 +33,11 @@ package struct MessageLedger {
 
     package func payload(_ sequence: Int, of sender: Int) -> [UInt8] { entries[sender][sequence].payload }
 
+    /// True if a sender has sent a message with this number, and these are its bytes.
+    func isPayload(_ bytes: UnsafeRawBufferPointer, _ sequence: Int, of sender: Int) -> Bool {
+        sequence < entries[sender].count && bytes.elementsEqual(payload(sequence, of: sender))
+    }
+
     /// The bytes of all messages below `count` have been posted.
     package mutating func notePushed(below count: Int, of sender: Int, postedCounts: [Int]) {
         for sequence in pushedCounts[sender]..<max(count, pushedCounts[sender]) {

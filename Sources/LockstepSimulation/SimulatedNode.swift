@@ -107,7 +107,7 @@ package final class SimulatedNode {
         let (shard, step) = steps[nextStep]
         switch step {
         case .send: send(shard)
-        case .publish: publish(shard)
+        case .publish: try publish(shard)
         case .deliver: if try deliver(shard) { return }
         }
         nextStep += 1
@@ -143,8 +143,8 @@ package final class SimulatedNode {
         note("group \(shard.group.number): sends \(count) messages")
     }
 
-    private func publish(_ shard: SimulatedShard) {
-        guard let count = shard.publish() else { return }
+    private func publish(_ shard: SimulatedShard) throws(Violation) {
+        guard let count = try shard.publish() else { return }
         noteWork(shard)
         note("group \(shard.group.number): pushes \(count) bytes")
     }

@@ -26,6 +26,8 @@ package final class SimulatedShard {
     private var waiting: Deque<Int> = []
     private var openCount = 0
     private var sentCount = 0
+    /// The number of screened messages of each member.
+    private var screenedCounts: [Int]
     /// Room for the messages that are delivered at once.
     private let messages: UnsafeMutableBufferPointer<OrderedMulticast.Message>
 
@@ -51,11 +53,13 @@ package final class SimulatedShard {
         messages = .allocate(capacity: random.pick(1...16))
         ring = scenario.members[member].ring
         claims = RingClaims(ringSize: ring.count)
+        screenedCounts = scenario.members.map { _ in 0 }
         multicast = OrderedMulticast(
             layout: layout, region: fabric.region,
             mirrors: scenario.members.map { fabric.mirror(of: $0.peer) },
             delivery: scenario.delivery, rules: rules, nullWindow: scenario.nullWindow
         )
+        if scenario.delivery == .total, random.oneIn(3) { multicast.beginScreening() }
     }
 
     deinit { messages.deallocate() }
@@ -128,11 +132,12 @@ package final class SimulatedShard {
     }
 
     /// Observes the peers and pushes the changes. Returns the number of bytes pushed; nil if there were none.
-    func publish() -> Int? {
+    func publish() throws(Violation) -> Int? {
         // As on a poller, a turn that would find nothing ends at once.
         guard hasCommitted || multicast.hasNews else { return nil }
         hasCommitted = false
         multicast.observe()
+        try screen()
         var ranges: [Range<Int>] = []
         let publication = multicast.publish { ranges.append($0) }
         guard let row = ranges.last else { return nil }
@@ -145,6 +150,27 @@ package final class SimulatedShard {
             publication == .news || rules.contains(.wake) && multicast.completesStability()
         }
         return ranges.reduce(0) { $0 + $1.count }
+    }
+
+    /// Checks that a member that screens is given each sender's messages once, in their order.
+    private func screen() throws(Violation) {
+        var flaw: String?
+        var counts = screenedCounts
+        do {
+            try multicast.screen { [group] message in
+                let sequence = counts[message.sender]
+                counts[message.sender] += 1
+                if !group.ledger.isPayload(message.payload, sequence, of: message.sender) {
+                    flaw =
+                        flaw ?? "Position \(message.position) is not message \(sequence) of member \(message.sender)."
+                }
+                return true
+            }
+        } catch { flaw = flaw ?? "\(error)" }
+        screenedCounts = counts
+        if let flaw {
+            throw Violation(.integrity, "Member \(member) screens wrong bytes. \(flaw)").inGroup(group.number)
+        }
     }
 
     var owesRelease: Bool { multicast.owesRelease }

@@ -120,6 +120,15 @@ struct RingTests {
         #expect(error?.description.contains("offset 64") == true)
     }
 
+    @Test("A reader rejects a record whose round it has passed")
+    func roundGoesBack() throws {
+        let ring = TestRing()
+        #expect(ring.append(8, 5) && ring.append(8, 2))
+        #expect(try ring.reader.nextRound(below: 9) == 5)
+        #expect(ring.reader.take(upTo: 1) { _ in } == 1)
+        #expect(throws: ProtocolError.self) { try ring.reader.nextRound(below: 9) }
+    }
+
     @Test("A reader ignores the length of a record that is still arriving")
     func halfArrived() throws {
         let ring = TestRing()

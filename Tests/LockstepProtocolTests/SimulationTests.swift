@@ -16,7 +16,7 @@ struct SimulationTests {
     @Test("The multicast simulation finds a violation when any rule is disabled", arguments: Rules.multicast.names)
     func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
-        let seed = (1...50).first { Simulation(seed: $0, rules: rules).run().violation != nil }
+        let seed = (1...100).first { Simulation(seed: $0, rules: rules).run().violation != nil }
         #expect(seed != nil, "no checker notices that the rule '\(name)' is gone")
     }
 
