@@ -201,6 +201,30 @@ struct MonitoringTests {
         }
     }
 
+    @Test("A stuck dedicated thread does not keep the resources of other groups at their peak")
+    func resourcesFallBesideAStuckThread() async throws {
+        try await withCluster(of: 1, configure: { $0.stallTimeout = .seconds(60) }) { nodes in
+            var options = GroupOptions()
+            options.execution = .dedicatedThread
+            let slow = try await nodes[0].host("slow", options: options) { Diary(actorSystem: $0) }
+            let diary = try await nodes[0].host("diary") { Diary(actorSystem: $0) }
+            try await slow.add(1)
+            try await report(of: nodes[0]) { $0.groups[0].replica.updates == 1 }
+            let channel = nodes[0].lifecycle.incarnation.registry.hosted[0]
+            let gate = DispatchSemaphore(value: 0)
+            defer { gate.signal() }
+            channel.queue.poller.run { $0.replica(shard: channel.shard)?.inspect { _ in gate.wait() } }
+            func waitingCalls(in report: NodeReport) -> Int? {
+                report.resources.first { $0.kind == .waitingCalls }?.used
+            }
+            async let waited: Void = diary.group.wait { $0.all() == [1] }
+            try await report(of: nodes[0]) { waitingCalls(in: $0) == 1 && $0.groups[0].busySeconds > 0 }
+            try await diary.add(1)
+            try await waited
+            try await report(of: nodes[0]) { waitingCalls(in: $0) == 0 && $0.groups[0].busySeconds > 0 }
+        }
+    }
+
     @Test("A text buffer keeps its bytes when it grows")
     func textBuffer() {
         var buffer = TextBuffer(capacity: 0)

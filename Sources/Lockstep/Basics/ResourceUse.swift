@@ -41,7 +41,9 @@ struct ResourceUse: Sendable {
     /// The group that owns the resource; nil if the node does.
     var group: String?
 
-    init(_ kind: Kind, _ used: Int, of limit: Int) { (self.kind, self.used, self.limit) = (kind, used, limit) }
+    init(_ kind: Kind, _ used: Int, of limit: Int, group: String? = nil) {
+        (self.kind, self.used, self.limit, self.group) = (kind, used, limit, group)
+    }
 
     var fraction: Double { Double(used) / Double(max(limit, 1)) }
 }
@@ -51,8 +53,7 @@ extension [ResourceUse] {
     mutating func keepFullest(_ use: ResourceUse, of group: String?) {
         let index = indices.first { self[$0].kind == use.kind }
         if let index, self[index].fraction >= use.fraction { return }
-        var use = use
-        use.group = group
+        let use = ResourceUse(use.kind, use.used, of: use.limit, group: group)
         if let index { self[index] = use } else { append(use) }
     }
 }

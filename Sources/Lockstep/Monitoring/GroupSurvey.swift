@@ -21,16 +21,29 @@ final class GroupSurvey: Sendable {
         case replica(shard: Int)
     }
 
+    private struct PollerAnswer {
+        var report = NodeReport.PollerReport()
+        /// The fullest resources of the poller's groups since its last complete reading.
+        var resources: [ResourceUse] = []
+        /// The time from which its next reading is complete.
+        var completeAt = Int64.min
+
+        /// Begins a reading, and returns whether it is complete.
+        mutating func begin(groups: Int) -> Bool {
+            guard groups <= fewGroups || now() >= completeAt else { return false }
+            (resources, completeAt) = ([], now() + completeInterval)
+            return true
+        }
+    }
+
     private struct State {
-        var pollers: [Int: NodeReport.PollerReport] = [:]
+        var pollers: [PollerAnswer] = []
         /// The last answers about each group, by its shard.
         var groups: [GroupReport?] = []
         /// The shards that pollers have read since the last reading, and those of them in which a member was behind.
         var (fresh, delayed) = ([Int](), [Int]())
-        /// The resources that were read since the last reading, and those of that reading.
-        var resources = (new: [ResourceUse](), last: [ResourceUse]())
-        /// The time from which the next reading is complete.
-        var completeAt = Int64.min
+        /// The last resources of the replicas that work without their poller, by shard.
+        var apart: [Int: [ResourceUse]] = [:]
         /// The unanswered questions, with the time at which and the look in which they were asked.
         var open: [Question: (time: Int64, look: Int)] = [:]
         /// The present round of questions. It does not wait for those that an earlier look has given up.
@@ -49,13 +62,6 @@ final class GroupSurvey: Sendable {
             if look.unanswered == 0 { look.finished.take()?.succeed(()) }
         }
 
-        /// Returns the fullest resources. The former ones stay unless all groups have been read again.
-        mutating func takeResources(isComplete: Bool) -> [ResourceUse] {
-            if isComplete, open.isEmpty { resources.last = [] }
-            for use in exchange(&resources.new, with: []) { resources.last.keepFullest(use, of: use.group) }
-            return resources.last
-        }
-
         func seconds(of question: Question) -> Double { open[question].map { Double(now() - $0.time) / 1e9 } ?? 0 }
     }
 
@@ -64,43 +70,46 @@ final class GroupSurvey: Sendable {
     /// Adds the pollers, the groups in the order of their hosting, and their resources. One reading may run at a time.
     func read(_ registry: GroupRegistry, into report: inout NodeReport) async {
         let (pollers, channels) = (registry.pollers.all, registry.hosted)
-        let shards = CatalogueShard.index + 1..<(channels.last?.shard ?? CatalogueShard.index) + 1
-        let isComplete = state.withLock { state in
-            while state.groups.count < shards.upperBound { state.groups.append(nil) }
-            guard channels.count <= Self.fewGroups || now() >= state.completeAt else { return false }
-            state.completeAt = now() + Self.completeInterval
-            return true
+        let shards = channels.map { $0.shard }
+        state.withLock { state in
+            while state.pollers.count < pollers.count { state.pollers.append(PollerAnswer()) }
+            while state.groups.count <= shards.last ?? 0 { state.groups.append(nil) }
         }
-        await ask(pollers, about: Array(shards), isComplete: isComplete)
+        await ask(pollers) { [self] loop, poller in
+            let isComplete = state.withLock { $0.pollers[poller.index].begin(groups: shards.count) }
+            read(shards[...], in: loop, of: poller, isComplete: isComplete)
+        }
         // A sleeping poller first notices a lag when it is asked. A second look shows whether the lag lasts.
         if case let delayed = state.withLock({ $0.delayed }), !delayed.isEmpty {
             try? await sleep(for: GroupReport.shortDelay)
-            await ask(pollers, about: delayed, isComplete: isComplete)
+            await ask(pollers) { [self] in read(delayed[...], in: $0, of: $1, isComplete: false) }
         }
         let (fresh, isAnswered) = state.withLock { state in
             state.delayed = []
-            return (Set(exchange(&state.fresh, with: [])), state.open.isEmpty)
+            return (Set(exchange(&state.fresh, with: [])), pollers.allSatisfy { state.open[.poller($0.index)] == nil })
         }
-        // The queue of a stuck poller still grows.
-        for channel in channels where fresh.contains(channel.shard) || isComplete || !isAnswered { read(channel) }
-        let (resources, known) = state.withLock { ($0.takeResources(isComplete: isComplete), $0) }
-        for use in resources { report.resources.keepFullest(use, of: use.group) }
+        // The queues of a stuck poller still grow.
+        for (shard, channel) in zip(shards, channels) where fresh.contains(shard) || !isAnswered { read(channel) }
+        let known = state.withLock { $0 }
+        for use in (known.pollers.map(\.resources) + known.apart.values).joined() {
+            report.resources.keepFullest(use, of: use.group)
+        }
         report.pollers = pollers.map { poller in
-            var report = known.pollers[poller.index] ?? NodeReport.PollerReport()
+            var report = known.pollers[poller.index].report
             report.busySeconds = known.seconds(of: .poller(poller.index))
             if report.busySeconds > 0 { report.mode = .busy }
             return report
         }
-        report.groups = channels.map { channel in
-            var group = known.groups[channel.shard] ?? GroupReport(channel)
+        report.groups = shards.indices.map { index in
+            var group = known.groups[shards[index]] ?? GroupReport(channels[index])
             group.busySeconds = max(
-                report.pollers[group.poller].busySeconds, known.seconds(of: .replica(shard: channel.shard)))
+                report.pollers[group.poller].busySeconds, known.seconds(of: .replica(shard: shards[index])))
             return group
         }
     }
 
     /// Asks the pollers that have no open question, and waits for their answers or until the patience ends.
-    private func ask(_ pollers: [Poller], about shards: [Int], isComplete: Bool) async {
+    private func ask(_ pollers: [Poller], _ question: @escaping @Sendable (PollerLoop, Poller) -> Void) async {
         let finished = PendingReply(onCancel: .ends)
         let free = state.withLock { state in
             state.look = (state.look.number + 1, 0, finished)
@@ -108,25 +117,25 @@ final class GroupSurvey: Sendable {
         }
         guard !free.isEmpty else { return }
         try? await finished.value(as: Void.self, within: Self.patience, or: "") {
-            for poller in free { ask(poller, about: shards[...], isComplete: isComplete) }
+            for poller in free { poller.run { question($0, poller) } }
         }
     }
 
-    /// The poller passes over the shards of the others.
-    private func ask(_ poller: Poller, about shards: ArraySlice<Int>, isComplete: Bool) {
-        poller.run { [self] loop in
-            let catalogue = loop.catalogue.state
-            for shard in shards.prefix(Self.groupsPerTurn)
-            where isComplete || loop.shards.value[shard]?.value.restingView != loop.view.number {
-                read(shard, in: loop, of: poller, catalogue)
-            }
-            let rest = shards.dropFirst(Self.groupsPerTurn)
-            guard rest.isEmpty else { return ask(poller, about: rest, isComplete: isComplete) }
-            let report = NodeReport.PollerReport(mode: loop.mode, isWedged: loop.isWedged)
-            state.withLock { state in
-                state.pollers[poller.index] = report
-                state.end(.poller(poller.index))
-            }
+    /// Reads those of the shards that belong to a poller, some in each turn, and then answers its question.
+    private func read(_ shards: ArraySlice<Int>, in loop: PollerLoop, of poller: Poller, isComplete: Bool) {
+        let catalogue = loop.catalogue.state
+        for shard in shards.prefix(Self.groupsPerTurn)
+        where isComplete || loop.shards.value[shard]?.value.restingView != loop.view.number {
+            read(shard, in: loop, of: poller, catalogue)
+        }
+        if case let rest = shards.dropFirst(Self.groupsPerTurn), !rest.isEmpty {
+            poller.run { [self] in read(rest, in: $0, of: poller, isComplete: isComplete) }
+            return
+        }
+        let report = NodeReport.PollerReport(mode: loop.mode, isWedged: loop.isWedged)
+        state.withLock { state in
+            state.pollers[poller.index].report = report
+            state.end(.poller(poller.index))
         }
     }
 
@@ -139,16 +148,16 @@ final class GroupSurvey: Sendable {
         let backlog = ResourceUse(.transferBacklog, engine.value.backlog?.bytes ?? 0, of: Backlog.bytesMax)
         let buffer = replica.bufferUse
         // A dedicated thread and a log work on without a turn.
-        let isResting = groupState == .active && delayedBy.isEmpty && buffer == nil && engine.value.durable == nil
-        engine.value.restingView = isResting ? loop.view.number : nil
+        let isApart = buffer != nil || engine.value.durable != nil
+        engine.value.restingView = groupState == .active && delayedBy.isEmpty && !isApart ? loop.view.number : nil
         let isFree = state.withLock { state in
             state.fresh.append(shard)
             if state.groups[shard] == nil { state.groups[shard] = GroupReport(name: name, poller: poller.index) }
             state.groups[shard]?.note(groupState, reason, delayedBy)
             if !delayedBy.isEmpty { state.delayed.append(shard) }
-            state.resources.new.keepFullest(early, of: name)
-            state.resources.new.keepFullest(backlog, of: name)
-            if let buffer { state.resources.new.keepFullest(buffer, of: name) }
+            state.pollers[poller.index].resources.keepFullest(early, of: name)
+            state.pollers[poller.index].resources.keepFullest(backlog, of: name)
+            if let buffer { state.pollers[poller.index].resources.keepFullest(buffer, of: name) }
             return state.begin(.replica(shard: shard))
         }
         guard isFree else { return }
@@ -156,7 +165,11 @@ final class GroupSurvey: Sendable {
             let (figures, resources) = (replica?.figures ?? ReplicaFigures(), replica?.resources ?? [])
             state.withLock { state in
                 state.groups[shard]?.replica = figures
-                for use in resources { state.resources.new.keepFullest(use, of: name) }
+                if isApart {
+                    state.apart[shard] = resources.map { ResourceUse($0.kind, $0.used, of: $0.limit, group: name) }
+                } else {
+                    for use in resources { state.pollers[poller.index].resources.keepFullest(use, of: name) }
+                }
                 state.end(.replica(shard: shard))
             }
         }
@@ -184,7 +197,7 @@ final class GroupSurvey: Sendable {
             if counts.count > 0 { group.latency = counts }
             if let failure { group.note(.failed, failure.message, []) }
             state.groups[shard] = group
-            for case let use? in uses { state.resources.new.keepFullest(use, of: name) }
+            for case let use? in uses { state.pollers[group.poller].resources.keepFullest(use, of: name) }
         }
     }
 }
@@ -207,7 +220,9 @@ extension ShardEngine {
 extension GroupReport {
     fileprivate init(_ channel: CallChannel) { self.init(name: channel.group.name, poller: channel.queue.poller.index) }
 
+    /// Changes the state, unless the group has failed: that lasts, and its poller may not know it.
     fileprivate mutating func note(_ state: State, _ reason: String?, _ delayedBy: [GroupStatus.SlowMember]) {
+        guard self.state != .failed else { return }
         (self.state, self.reason, self.delayedBy) = (state, reason, delayedBy)
     }
 }
