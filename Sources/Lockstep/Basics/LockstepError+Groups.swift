@@ -12,7 +12,7 @@ extension LockstepError {
 
     static func suspended(_ group: GroupID, _ reason: String) -> LockstepError {
         LockstepError(
-            .groupSuspended, "The group \"\(group)\" is suspended: \(reason). Start more nodes that host it, or wait."
+            .groupSuspended, "The group \"\(group)\" is suspended: \(reason). Start the nodes that it lacks, or wait."
         )
     }
 

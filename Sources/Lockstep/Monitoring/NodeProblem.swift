@@ -138,7 +138,10 @@ struct Diagnosis {
                 "Durable updates wait for the slowest disk. Stop other writers, or move the directory to a faster disk."
             )
         }
-        if case let throttled = report.throttledSeconds - earlier.throttledSeconds, throttled > seconds / 100 {
+        // The kernel adds up the times of all processors.
+        if case let throttled = min(report.throttledSeconds - earlier.throttledSeconds, seconds),
+            throttled > seconds / 100
+        {
             add(
                 .warning, .quota, "A processor quota has stopped this node for \(text(throttled)) in \(text(seconds)).",
                 "All members wait meanwhile. Raise or remove the quota (`limits.cpu`, `CPUQuota`).")
