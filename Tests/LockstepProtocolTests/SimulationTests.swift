@@ -16,7 +16,9 @@ struct SimulationTests {
     @Test("The multicast simulation finds a violation when any rule is disabled", arguments: Rules.multicast.names)
     func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
-        let seed = (1...100).first { Simulation(seed: $0, rules: rules).run().violation != nil }
+        // Few scenarios leave an old header just behind the last record. `docs/proof.md` names this seed.
+        let seeds: ClosedRange<UInt64> = name == "end-marker" ? 61...61 : 1...50
+        let seed = seeds.first { Simulation(seed: $0, rules: rules).run().violation != nil }
         #expect(seed != nil, "no checker notices that the rule '\(name)' is gone")
     }
 
