@@ -9,7 +9,7 @@ import Synchronization
 /// order (Derecho's SMC over an SST: Jha et al., *Derecho: Fast State Machine Replication for Cloud Services*, 2019).
 ///
 /// This is a plain value: it does no I/O, owns no thread and reads no clock. A turn of its poller is ``send(_:)`` for
-/// each commit, ``observe()``, ``publish(_:)``, and ``next()`` until it returns nil.
+/// each commit, ``observe()``, ``publish(_:)``, and ``take(into:)`` until it returns 0.
 @usableFromInline
 package struct OrderedMulticast: ~Copyable, Sendable {
     private let inPlace = InPlace()
@@ -212,7 +212,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         self.copies = copiesOwner?.place
     }
 
-    /// Far enough from the end of the counters for whatever is on its way.
+    /// The last position of a view: 2³² below the counters' limit, to leave room for messages in flight.
     package static let positionMax = Counter.countMax - (1 << 32)
 
     /// True if half of the positions have been used, so that it is time for another view.

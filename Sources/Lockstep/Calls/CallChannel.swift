@@ -10,7 +10,7 @@ final class CallChannel: Sendable {
     let queue: SendQueue
     let schema: ActorSchema
     private let methods: [UInt32: ActorSchema.Method]
-    /// The methods that have a full name for themselves.
+    /// The methods by full name, without names that overloads share.
     private let namedMethods: [String: ActorSchema.Method]
     private let timeoutNanoseconds: Int64
     /// Longer calls are encoded in memory of their own.
@@ -178,7 +178,7 @@ final class CallChannel: Sendable {
 
     func status() async throws -> GroupStatus {
         let replica = try await onReplica { ReplicaStatus($0) }
-        // Of much state that takes long: the replica goes on meanwhile, and so do other tasks.
+        // Hashing a large state takes long, so it runs on its own thread.
         let hash = await withUnsafeContinuation { done in
             BlockingThread.run(named: "lockstep-hash") { done.resume(returning: replica.hashState().finalize()) }
         }
@@ -207,7 +207,7 @@ final class CallChannel: Sendable {
         }
     }
 
-    /// The poller is to look at the group again.
+    /// Asks the poller to turn the group's shard.
     func mark() { queue.poller.mark(shard) }
 
     /// Makes the shard known to the poller, and then to the other members.
@@ -234,7 +234,7 @@ final class CallChannel: Sendable {
         }
     }
 
-    /// Tells all members where this node keeps its part of the group; where they know it to be.
+    /// Registers this node's memory for the group with all members, and returns the location that they have recorded.
     private func register(_ place: ShardPlace) async throws -> ShardPlace {
         let registration = Registration(
             group: group, schema: schema, plan: placement.plan, hasState: actorType != nil, place: place,

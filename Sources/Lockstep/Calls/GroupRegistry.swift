@@ -126,7 +126,7 @@ final class GroupRegistry: Sendable {
         }
     }
 
-    /// References that were made through this one find the groups of another from now on.
+    /// Redirects the references made through this registry to the groups of `registry`.
     func supersede(by registry: GroupRegistry) { state.withLock { $0.successor = registry } }
 
     /// The groups that can be called, in the order of their shards.

@@ -192,7 +192,7 @@ final class MemberCalls: Sendable {
     }
 
     private func setAlarm(_ deadline: Int64) {
-        // Few calls come here with an earlier deadline than one before, so that the poller is woken for few.
+        // The poller is woken only for a new earliest deadline, which is rare.
         if alarm.min(deadline, ordering: .relaxed).oldValue > deadline { pollers.first.run { _ in } }
     }
 
@@ -219,7 +219,7 @@ final class MemberCalls: Sendable {
 
     // MARK: - Members that come and go
 
-    /// This node is a member.
+    /// Starts sending calls over `mesh`.
     func begin(over mesh: any MeshPort) { state.withLock { $0.mesh = mesh } }
 
     /// Sets the members of the next view, and fails the calls to all other nodes.

@@ -580,7 +580,7 @@ extension ClientCall {
     /// True if it matters whether it has run.
     fileprivate var changesSomething: Bool { isUpdate || question?.isQuery == false }
 
-    /// True if it does no harm that it may have come to a member before: the replicas know updates again.
+    /// True if the call may be sent to another member: the replicas recognize a repeated update, and a query changes nothing.
     fileprivate var mayBeSentAgain: Bool { target == nil && question?.isQuery != false }
 
     /// Returns the request that is sent to a member for this call.

@@ -145,7 +145,7 @@ struct CatalogueEntry: Codable, Sendable {
         }
         switch outcome {
         case .suspends(let reason) where stage == .active && suspension == nil:
-            // It goes on with the replicas that it has; the next view has to be laid out.
+            // It goes on with the replicas that it has; the next view needs a new placement.
             objection = reason
         case .suspends(let reason):
             suspension = reason

@@ -68,7 +68,7 @@ struct CatalogueState: Codable, Sendable {
         for group in groups.keys { groups[group]?.noteLeaving(node.incarnation) }
     }
 
-    /// A member's function has laid a group out.
+    /// Records the result of a member's placement function for a group.
     mutating func note(
         _ answer: PlacementPoll.Answer, for group: String, to question: UInt64, on node: View.Member, in view: View
     ) {

@@ -8,7 +8,7 @@ enum CatalogueUpdate: Codable, Sendable {
     case unrestored(group: String, view: UInt64)
     /// A former member has ended, so that it reads no message any more.
     case ended(node: UInt64)
-    /// The sender's function has laid a group out.
+    /// The result of the sender's placement function for a group.
     case laidOut(group: String, question: UInt64, PlacementPoll.Answer)
     /// The sender is about to leave the cluster.
     case leaving

@@ -123,7 +123,7 @@ final class Poller: SerialExecutor {
 
     // MARK: - The poller's thread
 
-    /// Starts the thread. It ends when ``PollerLoop/stop()`` is called on it.
+    /// Starts the thread. It ends when ``PollerLoop/stop(because:)`` is called on it.
     func start(
         on fabric: sending any Fabric, _ makeLoop: @escaping @Sendable (Poller, any Fabric) -> PollerLoop
     ) throws(LockstepError) {

@@ -42,7 +42,8 @@ final class PollerLoop {
     private let turnsToTheEndMax = 16
     private let helpsPerTurn = 64
     private let turnsNearMax = 8
-    /// Looks at one shard before others have their turn: half a microsecond. Between some of them it looks for work.
+    /// The number of polls of one shard before the other shards are turned: half a microsecond. The inbox is checked
+    /// every `looksBetweenWork` polls.
     private let looksAtOnce = 256
     private let looksBetweenWork = 16
     /// The number of looks for news by a task that runs the loop for its own call. They take some ten microseconds; if
@@ -219,7 +220,7 @@ final class PollerLoop {
         membership.requestView(in: view.number)
     }
 
-    /// Turns the shard that was busy last, where the next news are likely, some times before others; false if there was
+    /// Turns the shard that was busy last, where the next news is likely, some times before others; false if there was
     /// nothing to do.
     private func turnNear() -> Bool {
         guard shards.value.changed.isEmpty, let busy = near.value.busy, let engine = shards.value[busy] else {
@@ -300,8 +301,8 @@ final class PollerLoop {
     /// Notes that a shard has messages to send.
     func mark(_ shard: Int) { shards.value.noteChanged(shard) }
 
-    /// Turns a shard for a task of this thread that is about to wait. If news are near, which they are where threads
-    /// own their cores, the task need not be suspended: that and its return would take longer than they do.
+    /// Turns a shard for a task of this thread that is about to wait. If the answer comes soon, as it does where threads
+    /// own their cores, the task need not be suspended: suspending and resuming it would take longer.
     ///
     /// Other tasks and shards are not delayed: the task stops as soon as the loop has other work.
     ///
@@ -534,8 +535,7 @@ final class PollerLoop {
         )
     }
 
-    /// Ends every shard, and before that delivers the messages that can still be delivered, unless others have decided
-    /// on that.
+    /// Ends every shard. With `deliversTheRest`, first delivers the messages that can still be delivered.
     func fail(_ error: LockstepError, deliversTheRest: Bool = true) {
         guard failure == nil else { return }
         if deliversTheRest { deliverTheRest() }
@@ -554,7 +554,7 @@ final class PollerLoop {
         for _ in 0..<turnsToTheEndMax where !isStopped && turn() {}
     }
 
-    /// The outcome of everything that this node has sent and not heard of is unknown; it may go on later.
+    /// Fails the sent, unanswered calls with an unknown outcome. The shards may continue later.
     func failInFlight(_ error: LockstepError) {
         for engine in shards.value.engines { engine?.value.failInFlight(error) }
     }

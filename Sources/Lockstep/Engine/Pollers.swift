@@ -39,7 +39,7 @@ final class Pollers: Sendable {
     /// The node's lease, shared by all pollers: while it holds, the other members do not go on without this node.
     var lease: Lease { first.lease }
 
-    // MARK: - Whose is what
+    // MARK: - The poller of a group
 
     /// Gives a group that this node hosts its poller.
     func place(_ group: GroupID, shard: Int, on partition: Int) -> Poller {

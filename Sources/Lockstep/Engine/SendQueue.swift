@@ -295,7 +295,7 @@ final class SendQueue: Sendable {
     /// The reason why this queue refuses calls; nil if there is none.
     var refusal: LockstepError? { state.withLock { $0.failure ?? $0.refusal } }
 
-    /// Asks in the way that the query says, for a task that waits for the answer next.
+    /// Submits a query with its consistency, for a task that awaits the answer at once.
     func ask(_ query: OutgoingQuery) {
         let failure: LockstepError? = state.withLock { state in
             if let reason = state.failure ?? state.refusal { return reason }
@@ -505,7 +505,7 @@ final class SendQueue: Sendable {
     /// Takes the callers of the messages that were sent and are not delivered.
     func takeUndelivered() -> Deque<WaitingCallers.Entry> { state.withLock { _ in callers.takeUndelivered() } }
 
-    /// Looks where nothing may be taken: true if a caller waits. The next caller tells the poller again, which has to know all
+    /// Returns true if a caller waits, and takes nothing. The next caller notifies the poller again, which has to know all
     /// deadlines.
     func look() -> Bool { state.withLock { look($0) } }
 
@@ -514,7 +514,7 @@ final class SendQueue: Sendable {
         return state.isAwaited || state.ring?.callers.isEmpty == false
     }
 
-    /// For late headers, which take space of their own.
+    /// Runs `body` with the claims of the open ring, so that a late header can claim space.
     func withClaims(_ body: (inout RingClaims) -> Void) {
         state.withLock { state in
             guard var ring = state.ring else { return }

@@ -30,7 +30,7 @@ struct ShardEngine: ~Copyable {
     var backlog: Backlog?
     /// The number of times that the replica was given a state, or no longer needed one.
     var attempt: UInt64 = 0
-    /// Calls to this member alone that came before it was where their callers are.
+    /// Calls to this member alone that arrived before its replica had caught up with their callers.
     var early: [MemberCall] = []
     /// Requests for the state that came while the results of a canary were held back.
     var stateRequests: [StateRequest] = []
@@ -106,7 +106,7 @@ struct ShardEngine: ~Copyable {
         return placement.answer(request)
     }
 
-    /// True if it may have waited for a lease.
+    /// True if the shard delivers only while this node holds a lease.
     var needsLease: Bool { active?.value.needsLease ?? false }
 
     /// The sender of the lowest rank runs the effects. A new view may change which member that is.
@@ -361,7 +361,7 @@ extension ShardEngine.Active {
     mutating func push(to fabric: any Fabric) -> Bool {
         let (others, partition) = (others, partition)
         let isNews: Bool
-        // Not by `==`, for which the language would look up while the program runs.
+        // A switch, because `==` would need a lookup at run time.
         switch core.publish({ fabric.push($0, to: others, on: partition) }) {
         case .nothing: return false
         case .progress: isNews = false

@@ -37,7 +37,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     }
 
     /// A group in parts, each with so many replicas that are apart, and the parts spread evenly. A group of more than one
-    /// part can be laid out, and not hosted yet.
+    /// part can be placed, but cannot be hosted yet.
     ///
     /// - Parameter least: With fewer replicas of any part the group is suspended; by default more than half of `count`.
     public static func shards(_ shardCount: Int, replicas count: Int, atLeast least: Int? = nil) -> ReplicaPlacement {

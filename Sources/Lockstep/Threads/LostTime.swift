@@ -8,7 +8,7 @@ struct LostTime {
     private var switches: Int64 = 0
     private var nanoseconds: Int64 = 0
 
-    /// In the life of the thread, as far as the last interruption told. A look without one costs half a microsecond.
+    /// Returns the time lost since the thread started, as of its last interruption. Without a new interruption this costs half a microsecond.
     mutating func total() -> Int64 {
         let switches = lockstep_involuntary_switches()
         guard switches != self.switches else { return nanoseconds }

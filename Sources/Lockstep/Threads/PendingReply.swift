@@ -39,7 +39,7 @@ final class PendingReply: @unchecked Sendable {
     private struct Waiters {
         // They need no check of their own: each is resumed once, and never dropped.
         var first: UnsafeContinuation<Void, Never>?
-        /// There are none if there is no first. Nil rather than empty, because most calls end without.
+        /// The waiting tasks after `first`; nil rather than empty, because most calls have none.
         var others: [UnsafeContinuation<Void, Never>]?
 
         mutating func add(_ waiter: UnsafeContinuation<Void, Never>) {
@@ -230,7 +230,7 @@ struct ReplySlot {
 }
 
 extension PendingReply {
-    /// Begins to wait, and waits for the outcome, in all no longer than for a time.
+    /// Runs `begin` and waits for the outcome; fails the reply with `timedOut` after `timeout`.
     func value<Value: Sendable>(
         as type: Value.Type = Value.self, within timeout: Duration, or failure: String, _ begin: () async throws -> Void
     ) async throws -> Value {

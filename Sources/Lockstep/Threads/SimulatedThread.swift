@@ -10,7 +10,7 @@ final class SimulatedThread: Sendable {
     private let state = Mutex(State())
 
     private struct State {
-        /// The word that the thread sleeps on, and the value at which it sleeps on.
+        /// The word that the thread waits on, and the value that keeps it asleep.
         var awaited: (word: Word, value: UInt32)?
         /// The time on the thread's clocks.
         var time: Int64 = 0

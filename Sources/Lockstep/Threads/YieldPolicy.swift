@@ -5,14 +5,14 @@
 /// cores, 10 KB messages: twice the throughput of parking at once.) But if unrelated work has the core, a yield lasts
 /// as long as the scheduler lets that work run, whereas a parked thread gets the core as soon as it is woken.
 struct YieldPolicy {
-    /// More than so many brought nothing.
+    /// The most yields before the thread parks; more did not help.
     static let yieldsMax = 20
     /// A longer wait means that unrelated work has the core. The other members of a group keep it for less time: they
     /// fill or read a ring.
     static let waitLimit: Int64 = 1_000_000
     /// Long waits in a row after which it parks at once for a while; after that while, the first is enough.
     static let longWaitsMax = 2
-    /// Waits have been short for so long that the next such while is a short one again.
+    /// The time without long waits after which the backoff is reset, in nanoseconds.
     static let undisturbedMin: Int64 = 20_000_000
     static let backoffMin: Int64 = 10_000_000
     static let backoffMax: Int64 = 400_000_000
@@ -26,7 +26,7 @@ struct YieldPolicy {
     /// There was work: it may give way again before it parks.
     mutating func noteWork() { yieldsLeft = Self.yieldsMax }
 
-    /// True if it shall give way now, and tell how long that took; false if it shall park.
+    /// Returns true if the thread should yield now and then report the duration; false if it should park.
     mutating func mayYield(at now: Int64) -> Bool {
         guard yieldsLeft > 0, now >= yieldsAgainAt else { return false }
         yieldsLeft -= 1

@@ -48,7 +48,7 @@ package struct MembershipMachine: ~Copyable {
     /// Silent members that this leader waits for, because the state of some group is with them alone.
     var awaitedHolders = PeerSet()
     var own: OwnMembershipRow
-    /// The host's word on an update that takes long here. The other members read it with ``stall(of:)``.
+    /// The duration of this node's longest recent update, in milliseconds. The other members read it with ``stall(of:)``.
     package var stall: UInt64 = 0
     /// The groups whose state came after this member had frozen the shards of a view.
     private var restoredLate: (view: UInt64, groups: Set<Int>) = (0, [])
