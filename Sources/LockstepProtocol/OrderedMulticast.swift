@@ -231,7 +231,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             writer.abandon(commit.claim, round: row.sent)
         } else {
             guard writer.write(commit.claim, round: row.sent) else { return false }
-            speak(commit.claim.count)
+            noteSent(commit.claim.count)
         }
         return true
     }
@@ -239,10 +239,10 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// Sends the messages of a claim that others have overtaken. Its headers take space of their own.
     package mutating func sendLate(_ commit: Commit, from claims: inout RingClaims) {
         writer.writeLate(commit.claim, round: row.sent, claims: &claims)
-        speak(commit.claim.count)
+        noteSent(commit.claim.count)
     }
 
-    private mutating func speak(_ count: Int) {
+    private mutating func noteSent(_ count: Int) {
         row.sent += UInt64(count)
         row.messagesBelow = row.sent
         hasSentThisTurn = true
@@ -485,19 +485,19 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             guard keepsOrder, wanted == 1 else { return 0 }
             let start = position
             let end = start &+ places
-            var (speakers, bound, rounds) = (0, deliverable, Int.max)
+            var (activeSenders, bound, rounds) = (0, deliverable, Int.max)
             for source in sources {
                 if source.next < end {
-                    speakers &+= 1
+                    activeSenders &+= 1
                     rounds = min(rounds, source.reader.left)
                 } else {
                     bound = min(bound, source.next)
                 }
             }
-            guard speakers > 1, bound >= end else { return 0 }
+            guard activeSenders > 1, bound >= end else { return 0 }
             // Divisions take as long as a message does, and many records have only one.
             if rounds > 1 { rounds = min(rounds, Int(clamping: (bound &- start) / places)) }
-            if rounds &* speakers > countMax { rounds = countMax / speakers }
+            if rounds &* activeSenders > countMax { rounds = countMax / activeSenders }
             guard rounds > 0 else { return 0 }
             var index = first
             let firstPlace = place
@@ -505,10 +505,10 @@ package struct OrderedMulticast: ~Copyable, Sendable {
                 let next = firstPlace &+ step
                 place = next < sources.count ? next : next &- sources.count
                 guard sources[place].next < end else { continue }
-                _ = take(rounds, of: &sources[place], every: speakers, from: index, body)
+                _ = take(rounds, of: &sources[place], every: activeSenders, from: index, body)
                 index &+= 1
             }
-            return rounds &* speakers
+            return rounds &* activeSenders
         }
 
         /// Takes `countMax` messages of the current sender, or as many as its record has, and returns how many. Their

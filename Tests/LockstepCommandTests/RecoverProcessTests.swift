@@ -66,7 +66,7 @@ final class RecoverProcessTests: Sendable {
         }
     }
 
-    @Test("A stopped node starts alone after the loss is accepted, and a mere look changes nothing")
+    @Test("Recovery changes nothing without --accept-loss, and with it a stopped node starts alone")
     func stopped() async throws {
         let manifest = URL(filePath: "\(root)/a/manifest-a")
         let before = try Data(contentsOf: manifest)

@@ -122,7 +122,7 @@ struct CatalogueEntry: Codable, Sendable {
         switch stage {
         case .active where canBegin(with: replicas), .searching where canBegin(with: replicas):
             stage = .active
-            layOut(in: view)
+            placeReplicas(in: view)
         case .active, .searching: search()
         case .waiting: activateIfComplete(in: view)
         case .lost: break
@@ -198,7 +198,7 @@ struct CatalogueEntry: Codable, Sendable {
             level = max(level, durable?.vote.level ?? level)
         }
         guard stage == .active else { return }
-        layOut(in: view)
+        placeReplicas(in: view)
         let (holders, isRestoring) = (durableHolders(in: view), isRestoring)
         durable?.enter(view, with: holders, isRestoring: isRestoring, at: level)
     }
@@ -251,7 +251,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     private mutating func raiseLevel() { level = max(level, hosts.values.map(\.schema.level).min() ?? level) }
 
-    private mutating func layOut(in view: View) {
+    private mutating func placeReplicas(in view: View) {
         let planned = plan.isCustom ? poll.takePlanned() ?? replicas : assigned(in: view)
         let next = planned.union(parting)
         let replicas = canBegin(with: next) ? next : self.replicas

@@ -9,7 +9,7 @@ enum CatalogueUpdate: Codable, Sendable {
     /// A former member has ended, so that it reads no message any more.
     case ended(node: UInt64)
     /// The result of the sender's placement function for a group.
-    case laidOut(group: String, question: UInt64, PlacementPoll.Answer)
+    case placed(group: String, question: UInt64, PlacementPoll.Answer)
     /// The sender is about to leave the cluster.
     case leaving
     /// The sender cannot take the state that it was given of a group.

@@ -137,7 +137,7 @@ final class Catalogue: Replica, ReplicaState {
             case .ended(let node):
                 state.noteEnd(of: node)
                 pending?.succeed(())
-            case .laidOut(let group, let question, let answer):
+            case .placed(let group, let question, let answer):
                 state.note(answer, for: group, to: question, on: sender, in: view)
                 pending?.succeed(())
             case .undecodable(let group, let update):

@@ -119,9 +119,9 @@ extension PollerLoop {
         }
         for engine in shards.value.engines {
             guard let engine, let question = catalogue.state.placementQuestion(of: engine.value.group, in: view),
-                let answer = engine.value.lay(question.request, as: question.number)
+                let answer = engine.value.evaluatePlacement(question.request, as: question.number)
             else { continue }
-            announce(.laidOut(group: engine.value.group.name, question: question.number, answer))
+            announce(.placed(group: engine.value.group.name, question: question.number, answer))
         }
     }
 

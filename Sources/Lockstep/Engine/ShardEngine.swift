@@ -100,7 +100,7 @@ struct ShardEngine: ~Copyable {
     }
 
     /// Evaluates the placement; returns nil if the question was already answered or the shard has failed.
-    mutating func lay(_ request: PlacementContext, as question: UInt64) -> PlacementPoll.Answer? {
+    mutating func evaluatePlacement(_ request: PlacementContext, as question: UInt64) -> PlacementPoll.Answer? {
         guard answered < question, !hasFailed else { return nil }
         answered = question
         return placement.answer(request)

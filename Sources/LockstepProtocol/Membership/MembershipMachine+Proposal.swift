@@ -195,12 +195,12 @@ extension MembershipMachine {
     private func trims(of survivors: PeerSet, _ receivedAtWedge: [Peer: [ReceivedAtWedge]]) -> [Decision.Trim] {
         var known: [Int: [Peer: ReceivedAtWedge]] = [:]
         for (peer, receivedAtWedge) in receivedAtWedge {
-            for final in receivedAtWedge { known[final.shard, default: [:]][peer] = final }
+            for report in receivedAtWedge { known[report.shard, default: [:]][peer] = report }
         }
         return known.sorted { $0.key < $1.key }.compactMap { shard, receivedAtWedge in
-            guard let final = survivors.lazy.compactMap({ receivedAtWedge[$0] }).first else { return nil }
-            if final.canary != .none { return trim(of: shard, Array(receivedAtWedge.values)) }
-            let positions = final.members.intersection(survivors).map { receivedAtWedge[$0]?.position ?? 0 }
+            guard let report = survivors.lazy.compactMap({ receivedAtWedge[$0] }).first else { return nil }
+            if report.canary != .none { return trim(of: shard, Array(receivedAtWedge.values)) }
+            let positions = report.members.intersection(survivors).map { receivedAtWedge[$0]?.position ?? 0 }
             let trim = rules.contains(.trim) ? positions.min() : positions.max()
             return Decision.Trim(shard: shard, position: trim ?? 0)
         }

@@ -45,7 +45,7 @@ struct FleetAccountTests {
         #expect(account.callers[7]?.sequence == 5)
     }
 
-    @Test("Each caller has its own sequence")
+    @Test("Updates of two callers with one number do not count as repeated")
     func callersDoNotDisturbEachOther() {
         var account = FleetAccount()
         _ = account.note(1, attempt: 1, of: 1)

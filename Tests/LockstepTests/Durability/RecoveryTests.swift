@@ -224,7 +224,7 @@ struct RecoveryTests {
         }
     }
 
-    @Test("A call of the former cluster is not taken for one of the present")
+    @Test("The outcome of a call from before a restart of the cluster is unknown")
     func formerCall() async throws {
         try await DurableCluster.with { cluster in
             let call = try await cluster.startDiary(on: "a")[0].pipeline.add(0)
