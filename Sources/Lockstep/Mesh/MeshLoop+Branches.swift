@@ -87,14 +87,14 @@ extension MeshLoop {
 
     func hasAllChannels(_ connection: MeshConnection) -> Bool {
         guard let network = plan.network, let memory = connection.memory else { return false }
-        return memory is any AgreedMemory || connection.channels.count == memory.channels(from: network.region).count
+        return memory is VerbsMemory || connection.channels.count == memory.channels(from: network.region).count
     }
 
     /// Reports a node whose memory is connected.
     func announce(_ node: MeshNode, _ connection: MeshConnection) {
         guard let memory = connection.memory else { return }
         connection.isWhole = true
-        if memory is any AgreedMemory { connection.reason = plan.network?.rdma.device?.choice.reason ?? "" }
+        if memory is VerbsMemory { connection.reason = plan.network?.rdma.device?.choice.reason ?? "" }
         plan.logger.info(
             "connected",
             metadata: [

@@ -35,7 +35,7 @@ extension MeshLoop {
         )
     }
 
-    private func makeMemory(of node: MeshNode) throws(FabricError) -> any AgreedMemory {
+    private func makeMemory(of node: MeshNode) throws(FabricError) -> VerbsMemory {
         guard let device = plan.network?.rdma.device else { throw FabricError("This node has no RDMA device.") }
         return try device.memory(size: node.regionSize, pollers: node.traits.pollers)
     }
@@ -54,7 +54,7 @@ extension MeshLoop {
                 try memory.connect(to: offer)
                 connection.memory = memory
                 send(.rdma(memory.offer), on: connection)
-            } else if let memory = connection.memory as? any AgreedMemory {
+            } else if let memory = connection.memory as? VerbsMemory {
                 try memory.connect(to: offer)
                 try memory.probe()
                 connection.probedUntil = lockstep_monotonic_ns() + Self.probeNanosecondsMax
@@ -68,7 +68,7 @@ extension MeshLoop {
     func lookAtProbes() {
         for connection in connections {
             guard let deadline = connection.probedUntil, let node = connection.node,
-                let memory = connection.memory as? any AgreedMemory
+                let memory = connection.memory as? VerbsMemory
             else { continue }
             do throws(FabricError) {
                 if try memory.isProbed() {

@@ -133,7 +133,7 @@ extension MeshLoop {
         connection.close()
         connection.memory?.close()
         // Data from a node that said goodbye may still arrive. Otherwise both sides must see the same end.
-        if connection.ending != .left { (connection.memory as? any AgreedMemory)?.fence() }
+        if connection.ending != .left { (connection.memory as? VerbsMemory)?.fence() }
     }
 
     func close(_ connection: MeshConnection) {

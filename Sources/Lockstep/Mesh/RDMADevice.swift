@@ -41,7 +41,7 @@ final class RDMADevice: Sendable {
     }
 
     /// Creates the RDMA memory for a peer with the given region size and number of pollers.
-    func memory(size: Int, pollers: Int) throws(FabricError) -> any AgreedMemory {
+    func memory(size: Int, pollers: Int) throws(FabricError) -> VerbsMemory {
         try VerbsMemory(on: open(), size: size, pollers: pollers)
     }
 }

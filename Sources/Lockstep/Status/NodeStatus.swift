@@ -107,7 +107,7 @@ extension NodeStatus.Link {
         self =
             switch memory {
             case is SharedMemoryMirror: .sharedMemory
-            case is any AgreedMemory: .verbs
+            case is VerbsMemory: .verbs
             default: .tcp
             }
     }

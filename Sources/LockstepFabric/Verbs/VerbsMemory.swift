@@ -2,7 +2,7 @@ import CLockstep
 import Synchronization
 
 /// The memory of a peer, into which only its own queue pairs write.
-package final class VerbsMemory: AgreedMemory {
+package final class VerbsMemory: RemoteMemory {
     package let mirror: Mirror
     package let pollers: Int
     /// The data that the peer needs for its ``connect(to:)``.
@@ -91,16 +91,20 @@ package final class VerbsMemory: AgreedMemory {
     /// may arrive.
     package func close() { isClosed.store(true, ordering: .relaxed) }
 
+    /// Stops all sending and receiving.
     package func fence() {
         for connection in connections { connection.fence() }
     }
 
     // MARK: - Agreeing
 
+    /// The bytes of ``endpoint``, to send to the peer.
     package var offer: [UInt8] { endpoint.bytes }
 
+    /// Connects to the peer that has sent this offer.
     package func connect(to offer: [UInt8]) throws(FabricError) { try connect(to: VerbsEndpoint(offer)) }
 
+    /// Tests each channel with a harmless write. Call it after the peer has connected, and before opening a link.
     package func probe() throws(FabricError) {
         guard let target = target.withLock({ $0 }) else { preconditionFailure("a peer must be connected first") }
         for (channel, connection) in zip(channels(from: port.own), connections) {
@@ -111,6 +115,7 @@ package final class VerbsMemory: AgreedMemory {
         probing.withLock { $0 = Set(channels(from: port.own)) }
     }
 
+    /// Returns true once all probes have arrived. Throws if one never will.
     package func isProbed() throws(FabricError) -> Bool {
         try probing.withLock { probing throws(FabricError) in
             for channel in probing where try connections[channel.number].takeProbe() {
