@@ -2,7 +2,7 @@ extension Set {
     /// The set itself, where an update says that the order of its elements does not matter.
     ///
     /// A set iterates in a different order on every replica. ``Replicated(level:)`` refuses code that could make the
-    /// replicas differ, unless the order was said not to matter:
+    /// replicas differ, unless the code uses this property:
     ///
     /// ```swift
     /// for member in members.anyOrder { seats[member] = nil }
@@ -14,7 +14,7 @@ extension Dictionary {
     /// The dictionary itself, where an update says that the order of its elements does not matter.
     ///
     /// A dictionary iterates in a different order on every replica. ``Replicated(level:)`` refuses code that could make
-    /// the replicas differ, unless the order was said not to matter:
+    /// the replicas differ, unless the code uses this property:
     ///
     /// ```swift
     /// total = stock.anyOrder.values.reduce(0, +)

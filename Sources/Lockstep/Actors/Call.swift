@@ -13,7 +13,7 @@ public struct Call<Value>: Sendable {
 
     private enum Way: Sendable {
         case member(SendQueue)
-        /// Of a client, whose results come encoded.
+        /// A client's call, whose result arrives encoded.
         case client(ClientResults<Value>)
     }
 
@@ -24,10 +24,10 @@ public struct Call<Value>: Sendable {
         (reply, way) = (update.reply, .client(ClientResults(update, decode)))
     }
 
-    /// The identity of the call. Nil in a client, where the error of a call with an unknown outcome has it.
+    /// The identity of the call. Nil in a client; there, the error for an unknown outcome carries the identity.
     public var id: CallID? { reply.id.map { CallID(.member($0)) } }
 
-    /// True if ``value`` is there.
+    /// True if ``value`` is available without waiting.
     public var isDone: Bool { reply.isAnswered }
 }
 

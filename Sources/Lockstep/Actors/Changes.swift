@@ -13,7 +13,7 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     let feed: ChangeFeed
     let start: ChangeFeed.Position
 
-    /// Reads from where the sequence begins.
+    /// Returns an iterator that starts at the beginning of the sequence.
     public func makeAsyncIterator() -> Iterator { Iterator(feed: feed, position: start, known: start.version) }
 
     /// An iterator over the published changes, in order.
@@ -22,7 +22,7 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
         fileprivate var position: ChangeFeed.Position
         fileprivate let known: UInt64
 
-        /// Waits for the next change. It is never nil.
+        /// Waits for the next change. Never returns nil.
         ///
         /// - Throws: ``LockstepError`` when nothing more is delivered here, or `CancellationError`.
         public nonisolated(nonsending) mutating func next() async throws -> Publication<Replica.Change>? {
@@ -45,8 +45,8 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
 
 /// An element of ``Group/changes``.
 public enum Publication<Change: Sendable>: Sendable {
-    /// An update has published this. Its ``UpdateContext/version`` is the same on all members; one update may publish
-    /// several changes.
+    /// A change that an update has published. The update's ``UpdateContext/version`` is the same on all members; one
+    /// update may publish several changes.
     case change(Change, version: UInt64)
     /// The reader was too slow, or has asked for changes that this node never had: some changes of this version and of
     /// earlier versions are missing. The next changes have later versions; a query made now sees the effect of the
@@ -73,8 +73,8 @@ extension Group {
 
     /// Returns the changes published after a version that was read before, here or at another member.
     ///
-    /// This node keeps the last changes (``GroupOptions/changesKept``). If some that come behind that version are not
-    /// kept, the first element is ``Publication/lagged(version:)``.
+    /// This node keeps the last changes (``GroupOptions/changesKept``). If some changes after that version are no
+    /// longer kept, the first element is ``Publication/lagged(version:)``.
     public func changes(after version: UInt64) -> Changes<Replica> {
         let feed =
             switch way {
@@ -118,6 +118,6 @@ extension ReplicatedActor {
     /// }
     /// ```
     ///
-    /// - Parameter clients: Their sessions, as ``UpdateContext/client`` says them.
+    /// - Parameter clients: The clients' sessions, from ``UpdateContext/client``.
     public func publish(_ change: Change, to clients: Set<SessionKey>) { actorSystem.publish(change, to: clients) }
 }

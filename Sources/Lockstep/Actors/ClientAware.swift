@@ -17,8 +17,8 @@
 /// }
 /// ```
 public protocol ClientAware: ReplicatedActor {
-    /// A session has ended: its client has closed it, or was not heard of for too long. It is an update, at one place of the
-    /// order on every replica, and nothing that the client has called runs after it.
+    /// Handles the end of a session: its client has closed it, or was silent for too long. The call is an update, at
+    /// the same position in the order on every replica, and nothing that the client has called runs after it.
     func sessionEnded(_ session: SessionKey)
 }
 

@@ -11,7 +11,7 @@ extension Group {
         try await answers(method, arguments) { try WireReader.value(in: $0) }
     }
 
-    /// Does the same with a method without a result.
+    /// Runs a method without a result on every replica, and returns each member's answer, in rank order.
     public nonisolated(nonsending) func askAll(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws -> [Answer<Void>] {

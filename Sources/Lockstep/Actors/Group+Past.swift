@@ -1,14 +1,15 @@
 import Synchronization
 
 extension ReplicatedHandle {
-    /// Returns a handle whose queries see a durable group as it was behind the update of a version. Version 0 is the first state.
+    /// Returns a handle whose queries see a durable group as it was after the update of a version. Version 0 is the
+    /// first state.
     ///
     /// ```swift
     /// let then = try await inventory.at(version: receipt.version).quantity(of: "bolt")
     /// ```
     ///
     /// The node loads the nearest snapshot into another instance of the actor, and runs its log from there, on a thread of its own. It
-    /// keeps two such instances while queries come, so ascending versions are quick.
+    /// keeps two such instances while queries continue, so ascending versions are quick.
     ///
     /// A query throws ``LockstepError/Code/historyUnavailable`` if the version is still to come, or older than this node's log
     /// (``SnapshotPolicy/retention``). It throws ``LockstepError/Code/unsupported`` on a client and for a group in memory, as do all

@@ -1,7 +1,8 @@
 extension Group {
     /// Writes a snapshot of a durable group on this node now, and returns its version. Updates go on meanwhile.
     ///
-    /// A restart runs only the updates behind the last snapshot. So take one on each member before a release that removes a method.
+    /// A restart runs only the updates after the last snapshot. So take one on each member before a release that
+    /// removes a method.
     ///
     /// - Throws: ``LockstepError``: ``LockstepError/Code/unsupported`` if the group is not durable,
     ///   ``LockstepError/Code/encodingFailed``, or ``LockstepError/Code/timedOut``.

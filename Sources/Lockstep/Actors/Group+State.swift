@@ -5,12 +5,12 @@ extension Group {
     /// try await inventory.group.wait { $0.quantity(of: "bolt") >= 5 }
     /// ```
     ///
-    /// The condition has the queries of the actor. It is looked at now, as a query with the consistency of the handle, and
-    /// then after each update and each change of views that the actor hears of, on the thread of the replica: it must be
-    /// quick. When this returns, the state may be another again.
+    /// The condition receives the actor's queries. It is checked now, as a query with the handle's consistency, and
+    /// then after each update and each view change that the actor is notified of. It runs on the replica's thread, so
+    /// it must be quick. When this method returns, the state may have changed again.
     ///
     /// - Parameters:
-    ///   - timeout: For how long; by default as long as a call may take.
+    ///   - timeout: The longest wait; by default, the time limit of a call.
     ///   - condition: The condition to wait for. It must not keep the queries.
     /// - Throws: The condition's error; ``LockstepError/Code/timedOut``; ``LockstepError/Code/notExecuted`` if the
     ///   condition could not be checked before the deadline; ``LockstepError/Code/notMember`` or

@@ -6,9 +6,9 @@ extension Group {
     /// try await inventory.group.wait(forMembers: 3)
     /// ```
     ///
-    /// There may be fewer again when it returns. It may be cancelled.
+    /// There may be fewer again when this method returns. The wait can be cancelled.
     ///
-    /// - Parameter timeout: For how long; by default as long as a call may take.
+    /// - Parameter timeout: The longest wait; by default, the time limit of a call.
     /// - Throws: ``LockstepError/Code/timedOut``; ``LockstepError/Code/notMember`` or ``LockstepError/Code/excluded`` when
     ///   the node is out of the cluster; or `CancellationError`.
     public func wait(forMembers count: Int, timeout: Duration? = nil) async throws {

@@ -6,7 +6,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The time limit of a call through this handle, in nanoseconds. `Int64.max` means the time that the node or the
     /// client allows: an optional would make each copy of a handle slower.
     var timeout = Int64.max
-    /// The way of a member, for its present incarnation.
+    /// The member's channel for its present incarnation. Throws in a client and for a handle of the past.
     var channel: CallChannel { get throws(LockstepError) { try way.channel } }
 
     init(_ way: GroupWay, _ consistency: Consistency) {
@@ -33,8 +33,8 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         }
     }
 
-    /// Ends the session of a client at once, also where no member can be reached: the group ends it when it has not heard of the
-    /// client for ``ClientConfiguration/sessionTimeout``. Does nothing on a member.
+    /// Ends a client's session locally at once, even if no member can be reached. The group ends it when it has not
+    /// heard from the client for ``ClientConfiguration/sessionTimeout``. Does nothing on a member.
     package func abandonSession() {
         if case .client(let client) = way { client.abandon() }
     }
@@ -77,7 +77,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         }
     }
 
-    /// Runs an update on every replica, in the total order, and returns the result of this node's own.
+    /// Runs an update on every replica, in the total order, and returns the result of this node's replica.
     ///
     /// The handle's methods call this; `method` is its number in ``ActorSchema``.
     ///
@@ -104,7 +104,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         try await updateAsClient(method, arguments)
     }
 
-    /// Sends an update and returns as soon as it has its place among this node's: many may be in flight.
+    /// Sends an update and returns as soon as it has its place among this node's updates: many may be in flight.
     ///
     /// The methods of the handle's pipeline call this.
     @inlinable
@@ -130,10 +130,10 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         return try await beginAsClient(method, arguments)
     }
 
-    /// The queue of a member, which this must be.
+    /// The member's send queue. Traps unless this is a member's handle.
     @usableFromInline var queue: SendQueue {
         guard case .member(let channel) = way else { preconditionFailure("a client has no ring") }
-        // A channel that was superseded only fails to hasten the result.
+        // A superseded channel does no harm: its queue just cannot speed up the result.
         return channel.queue
     }
 
@@ -209,7 +209,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
 enum GroupWay: Sendable {
     case member(CallChannel)
     case client(ClientChannel)
-    /// Indirect, so that a way stays one word.
+    /// Indirect, so that the enum stays one word in size.
     indirect case past(GroupWay, PastPoint)
 
     var group: GroupID {
@@ -220,7 +220,7 @@ enum GroupWay: Sendable {
         }
     }
 
-    /// The way of a member, for its present incarnation.
+    /// The member's channel for its present incarnation. Throws in a client and for a handle of the past.
     var channel: CallChannel {
         get throws(LockstepError) {
             switch self {
@@ -234,7 +234,7 @@ enum GroupWay: Sendable {
         }
     }
 
-    /// The way of an update that no member sends.
+    /// The client's channel. Throws for a handle of the past, and traps on a member.
     var client: ClientChannel {
         get throws(LockstepError) {
             switch self {

@@ -1,4 +1,4 @@
-/// A node, real or simulated, as a program sees it that hosts groups.
+/// A real or simulated node, as seen by a program that hosts groups.
 package protocol GroupHost: Sendable {
     /// Makes the replica of a group: see ``Node/host(_:placement:options:_:)``.
     func host<Replica: ReplicatedActor>(

@@ -28,7 +28,7 @@ public struct GroupMember<Replica: ReplicatedActor>: Sendable {
         try await group.ask(member, method, arguments) { try WireReader.value(in: $0) }
     }
 
-    /// Does the same with a method without a result.
+    /// Runs a query or a direct method without a result at the member.
     public nonisolated(nonsending) func ask(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) async throws {

@@ -34,7 +34,7 @@ public struct LockstepInvocationEncoder: DistributedTargetInvocationEncoder {
     public mutating func doneRecording() throws {}
 }
 
-/// Required by the language and never used: a number from outside is looked up, a name is never executed.
+/// Required by Swift and never used: incoming calls are dispatched by method number, never by name.
 public struct LockstepInvocationDecoder: DistributedTargetInvocationDecoder {
     /// The requirement on the types of decoded arguments.
     public typealias SerializationRequirement = any Codable & Sendable
@@ -56,7 +56,7 @@ public struct LockstepInvocationDecoder: DistributedTargetInvocationDecoder {
     }
 }
 
-/// Required by the language and never used.
+/// Required by Swift and never used.
 public struct LockstepResultHandler: DistributedTargetInvocationResultHandler {
     /// The requirement on the types of results.
     public typealias SerializationRequirement = any Codable & Sendable

@@ -1,8 +1,8 @@
 extension ReplicatedActor {
     /// Runs `body` in the isolation of the actor, on the thread of its poller or dedicated thread.
     ///
-    /// `assumeIsolated` does the same, but asks the language's runtime which executor this is, and that takes longer than
-    /// a call. A poller knows it by comparing two words.
+    /// `assumeIsolated` does the same, but asks the Swift runtime for the current executor, which takes longer than a
+    /// call. A poller's check only compares two words.
     nonisolated func inIsolation<Value>(_ body: (isolated Self) throws -> Value) rethrows -> Value {
         actorSystem.checkIsolated()
         return try inIsolationOfItsMaker(body)

@@ -31,7 +31,7 @@ public final class LockstepSystem: DistributedActorSystem {
     private let hosting: Mutex<GroupID?>
     /// False for the system of a node, with which references are resolved.
     private let isOfReplica: Bool
-    /// Full names of methods by the language's name for a target, which is costly to take apart.
+    /// Full names of methods by Swift's identifier of a target, which is costly to parse.
     private let methods = Mutex<[String: String]>([:])
     /// The context and effects of the running call. Only the replica's thread accesses them.
     private nonisolated(unsafe) let running: ThreadBound<Running>
@@ -89,7 +89,7 @@ public final class LockstepSystem: DistributedActorSystem {
         precondition(running.value.phase != .outside, "`context` may be used only while an update or a query runs")
     }
 
-    /// Stops the process on any other thread than the replica's own.
+    /// Stops the process on any thread but the replica's own.
     func checkIsolated() {
         if let dedicatedThread { dedicatedThread.checkIsolated() } else { poller.checkIsolated() }
     }
@@ -129,7 +129,7 @@ public final class LockstepSystem: DistributedActorSystem {
         )
     }
 
-    /// Stops the process unless a condition looks at the replica.
+    /// Stops the process unless a condition is running on the replica.
     func checkAsked() {
         checkIsolated()
         precondition(running.value.phase == .query, "the queries of a replica may be asked only while a condition runs")
@@ -155,14 +155,14 @@ public final class LockstepSystem: DistributedActorSystem {
         try body(&running.value.effects)
     }
 
-    /// A view begins, with these replicas, which all support a level.
+    /// Enters a view with these replicas, which all support `level`.
     func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
         running.value.context.enter(view, replicas, at: level)
         running.value.replicas = replicas
         running.value.place = replicas.firstIndex { $0.rank == view.rank } ?? 0
     }
 
-    /// A replica of the group, by its place.
+    /// Returns the replica at a place among the group's replicas.
     func member(_ place: Int) -> View.Member { running.value.replicas[place] }
 
     /// This node's place among the replicas.
@@ -205,14 +205,14 @@ public final class LockstepSystem: DistributedActorSystem {
 
     func end() { running.value.phase = .outside }
 
-    // MARK: - As the language asks for it
+    // MARK: - DistributedActorSystem
 
     /// True once the instance that this system was made for exists.
     var hasHosted: Bool { hosting.withLock { $0 == nil } }
 
     /// The executor that runs the replica: the poller of this node, or a dedicated thread.
     public var unownedExecutor: UnownedSerialExecutor {
-        // An update of such an instance would run here alone, and look like one of the group.
+        // An update of such an instance would run only here, yet look like an update of the group.
         precondition(
             isOfReplica,
             "an actor that no group hosts cannot be called: let `node.host` make it, and call the handle that this returns"
@@ -220,7 +220,7 @@ public final class LockstepSystem: DistributedActorSystem {
         return dedicatedThread?.asUnownedSerialExecutor() ?? poller.asUnownedSerialExecutor()
     }
 
-    /// Never a local instance: calls always go through the group.
+    /// Returns nil, never a local instance: calls always go through the group.
     ///
     /// - Throws: ``LockstepError/Code/groupNotHosted``, or ``LockstepError/Code/schemaMismatch`` for another type.
     public func resolve<Act: DistributedActor>(id: GroupID, as type: Act.Type) throws -> Act?
@@ -320,7 +320,7 @@ extension DistributedActor {
     }
 }
 
-/// The method in the language's description of a target: `receive(_:of:)` in `Shop.Inventory.receive(_:of:)`.
+/// Returns the method in Swift's description of a target: `receive(_:of:)` in `Shop.Inventory.receive(_:of:)`.
 func methodName(inTarget description: String) -> String {
     var start = description.startIndex
     var isQuoted = false

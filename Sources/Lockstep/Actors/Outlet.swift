@@ -41,7 +41,8 @@ public struct Outlet: Sendable {
     }
 }
 
-/// The updates of an actor as another update leaves them for later. ``Replicated(level:)`` makes it.
+/// The interface through which an update leaves an actor's updates for later. ``Replicated(level:)`` generates the
+/// conforming type.
 public protocol DeferredCalls: Sendable {
     /// Creates a value that encodes calls for an outlet.
     init(_ outlet: Outlet)

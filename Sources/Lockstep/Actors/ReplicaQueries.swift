@@ -1,4 +1,5 @@
-/// The queries of an actor as a condition asks them, of this node's replica and at one moment. ``Replicated(level:)`` makes it.
+/// The queries that a condition can run on this node's replica, all at one moment. ``Replicated(level:)`` generates the
+/// conforming type.
 ///
 /// The value is valid while the condition runs. Later use stops the program, so the replica cannot escape.
 public protocol ReplicaQueries {
@@ -9,7 +10,7 @@ public protocol ReplicaQueries {
     init(_ replica: QueriedReplica<Replica>)
 }
 
-/// This node's replica while a condition looks at it, for the code that ``Replicated(level:)`` generates.
+/// This node's replica while a condition runs, for the code that ``Replicated(level:)`` generates.
 public struct QueriedReplica<Replica: ReplicatedActor> {
     private let replica: Replica
 

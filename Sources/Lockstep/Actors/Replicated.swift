@@ -103,7 +103,7 @@ public macro Local() = #externalMacro(module: "LockstepMacros", type: "LocalMacr
 
 /// Marks a method or a stored property of a replicated actor that had another name in earlier releases.
 ///
-/// Calls and snapshots go on to use the old name, so that members of both releases go together.
+/// Calls and snapshots keep using the old name, so that members of both releases work together.
 ///
 /// ```swift
 /// @Renamed(from: "stock") private var pieces: [String: Int] = [:]
@@ -141,7 +141,8 @@ public macro Since(_ level: Int) = #externalMacro(module: "LockstepMacros", type
 /// }
 /// ```
 ///
-/// While members run both releases, each update must come to the same whether a replica was migrated before or after it.
+/// While members run both releases, each update must have the same effect whether a replica was migrated before or
+/// after it.
 @attached(peer)
 public macro Migration(to level: Int) = #externalMacro(module: "LockstepMacros", type: "MigrationMacro")
 
@@ -151,10 +152,10 @@ where ActorSystem == LockstepSystem {
     /// The typed way to call a group of this actor.
     associatedtype Handle: ReplicatedHandle where Handle.Replica == Self
 
-    /// The updates, as another update leaves them for later.
+    /// The interface through which an update leaves this actor's updates for later.
     associatedtype Deferred: DeferredCalls
 
-    /// The queries of the actor, as conditions ask this node's replica: see ``Group/wait(timeout:until:)``.
+    /// The queries that a condition can run on this node's replica: see ``Group/wait(timeout:until:)``.
     associatedtype Queries: ReplicaQueries where Queries.Replica == Self
 
     /// The values that updates publish for ``Group/changes``: a type of this name in the actor, such as an enumeration.
@@ -169,7 +170,8 @@ where ActorSystem == LockstepSystem {
     /// Runs the method that a delivered call names.
     func deliver(_ call: inout Delivery)
 
-    /// A call of another group or an effect outside has failed and will not be tried again. It is an update.
+    /// Handles a call of another group, or an external effect, that has failed and will not be retried. The method runs
+    /// as an update.
     ///
     /// An actor need not have this method: without it, the failure is logged and nothing else happens.
     func effectFailed(_ failure: EffectFailure)

@@ -16,11 +16,11 @@ extension ReplicatedActor {
         Deferred(Outlet(actorSystem, due: actorSystem.context.now.later(by: delay)))
     }
 
-    /// Takes back a timer; false if it has run, or was taken back before.
+    /// Cancels a timer; returns false if it has run, or was already cancelled.
     @discardableResult
     public func cancel(_ timer: EffectID) -> Bool { actorSystem.cancel(timer) }
 
-    /// Leaves a call of another group. It runs there once, and behind the calls that this group left for it before.
+    /// Leaves a call of another group. It runs there once, after the calls that this group left for it before.
     ///
     /// ```swift
     /// try call(ledger).post(amount)
@@ -47,12 +47,12 @@ extension ReplicatedActor {
         }
     }
 
-    /// Does nothing: the log tells of the failure.
+    /// Does nothing: the failure is logged.
     public func effectFailed(_ failure: EffectFailure) {}
 }
 
 extension Timestamp {
-    /// At least this point, at most the last one.
+    /// Returns the time `delay` later, clamped between this time and the largest timestamp.
     fileprivate func later(by delay: Duration) -> Timestamp {
         let (sum, isTooFar) = nanoseconds.addingReportingOverflow(max(delay.nanoseconds, 0))
         return Timestamp(nanoseconds: isTooFar ? .max : sum)

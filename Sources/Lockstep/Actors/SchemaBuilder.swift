@@ -7,7 +7,7 @@ public struct SchemaBuilder {
     private var methods: [ActorSchema.Method] = []
     private var properties: [String: String] = [:]
 
-    /// Begins with an actor that has nothing, in a release of a level.
+    /// Creates an empty schema for an actor type at a level.
     public init(_ type: Any.Type, level: Int = 1) {
         self.type = "\(type)"
         self.level = level
@@ -19,7 +19,7 @@ public struct SchemaBuilder {
     /// - Parameters:
     ///   - number: ``ActorSchema/number(of:)`` of the name, or ``ActorSchema/number(of:taking:)``.
     ///   - name: The full name, such as `receive(_:of:)`.
-    ///   - oldName: The full name in earlier releases, if it was another one.
+    ///   - oldName: The full name in earlier releases, if it was different.
     ///   - kind: How the method's calls run.
     ///   - parameters: The types of the parameters.
     ///   - result: The type of the result.

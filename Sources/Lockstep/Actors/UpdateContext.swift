@@ -9,10 +9,10 @@
 /// }
 /// ```
 public struct UpdateContext: Sendable {
-    /// The time of the update: that of its sender's clock, and never less than that of an update before it.
+    /// The time of the update, by its sender's clock, and never earlier than the time of a previous update.
     public internal(set) var now = Timestamp(nanoseconds: 0)
-    /// The number of the update in its group, from 1; in a query, that of the last one. Where an actor hears of a change
-    /// of views (``ViewAware``), that counts too.
+    /// The number of the update in its group, from 1; in a query, the number of the last update. A view change that the
+    /// actor is notified of (``ViewAware``) counts as an update.
     public internal(set) var version: UInt64 = 0
     /// Random numbers that are the same on every replica.
     public var random = UpdateRandom(seed: 0)
@@ -28,7 +28,7 @@ public struct UpdateContext: Sendable {
     /// The replicas of the group.
     private var callers: [View.Member]
     private var callerPlace = 0
-    /// Different for groups of different names.
+    /// A seed that differs for each group name.
     private let groupSeed: UInt64
     /// A seed that differs for each group name and each view.
     private var viewSeed: UInt64
@@ -40,14 +40,14 @@ public struct UpdateContext: Sendable {
         viewSeed = StableHash.mix(groupSeed, view.number)
     }
 
-    /// A view begins, with these replicas, which all support a level.
+    /// Enters a view with these replicas, which all support `level`.
     mutating func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
         (callers, callerPlace) = (replicas, 0)
         viewSeed = StableHash.mix(groupSeed, view.number)
         self.level = level
     }
 
-    /// An identifier that no other update gives.
+    /// Returns an identifier that no other update gets.
     public mutating func uniqueID() -> UniqueID {
         // The version and the layout of a random UUID.
         UniqueID(
@@ -55,7 +55,7 @@ public struct UpdateContext: Sendable {
         )
     }
 
-    /// The context of the next update.
+    /// Sets the context for the next update.
     mutating func begin(stamp: Int64, position: UInt64, callerPlace: Int) {
         now = max(now, Timestamp(nanoseconds: stamp))
         version += 1
@@ -64,12 +64,12 @@ public struct UpdateContext: Sendable {
         random = UpdateRandom(seed: StableHash.mix(viewSeed, position))
     }
 
-    /// The context of a change of views: an update that comes before all of the new view.
+    /// Sets the context for a view change: an update that precedes all updates of the new view.
     mutating func begin(_ view: GroupView) {
         begin(stamp: view.change.time.nanoseconds, position: ~version, callerPlace: 0)
     }
 
-    /// The context of a query.
+    /// Sets the context for a query.
     mutating func beginQuery(callerPlace: Int) {
         client = nil
         self.callerPlace = callerPlace
@@ -97,9 +97,9 @@ extension UpdateContext {
 
 /// An identifier of 128 bits in the form of a UUID.
 public struct UniqueID: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// The first eight bytes, the first one highest.
+    /// The first eight bytes, most significant first.
     public let high: UInt64
-    /// The other eight.
+    /// The last eight bytes, most significant first.
     public let low: UInt64
 
     /// A text form, such as `3f2504e0-4f89-41d3-9a0c-0305e82c3301`.

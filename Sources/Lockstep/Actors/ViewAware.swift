@@ -1,4 +1,4 @@
-/// A replicated actor that hears of every change among its replicas.
+/// A replicated actor that is notified of every change among its replicas.
 ///
 /// ```swift
 /// @Replicated
@@ -18,10 +18,10 @@
 /// }
 /// ```
 public protocol ViewAware: ReplicatedActor {
-    /// The group goes on with other replicas than before, or with the same in another view.
+    /// Handles a new view of the group, with different replicas or the same ones.
     ///
-    /// The call is an update of its own, which no member sends: it runs on every replica that has the state, behind
-    /// every update of the view before and before any of the new one. So it may change the replicated state and
+    /// The call is an update of its own, which no member sends: it runs on every replica that has the state, after
+    /// every update of the previous view and before any of the new one. So it may change the replicated state and
     /// schedule effects. Its `context` has the time at which the change was proposed, a ``UpdateContext/version`` of
     /// its own, and the first replica as caller. A replica that is new gets a state in which it has run already.
     ///

@@ -8,10 +8,10 @@
 /// }
 /// ```
 ///
-/// The bytes match the synthesized `Codable`, so that the macro may be added or removed at any time, also while some
-/// members run a release with it and others one without. As there, a `CodingKeys` of a struct names the fields, and
-/// optional properties may be missing. A type that cannot be written this way, such as a class or a type that has its
-/// own `encode(to:)`, is an error.
+/// The bytes match the synthesized `Codable`, so that the macro may be added or removed at any time, even while some
+/// members run a release with it and others one without. As with `Codable`, a struct's `CodingKeys` names the fields,
+/// and optional properties may be missing. A type that cannot be written this way, such as a class or a type that has
+/// its own `encode(to:)`, is an error.
 @attached(member, names: named(write), named(init), named(describe))
 @attached(
     extension,

@@ -39,6 +39,7 @@ public enum CallOutcome: Sendable, Hashable, Codable {
     case pending
     /// The call was not executed and will not be, so it is safe to make the call again.
     case notExecuted
-    /// The group cannot tell: it was sent too long ago, its client's session has ended, or the group has stopped before it came.
+    /// The group cannot tell: the call was sent too long ago, its client's session has ended, or the group stopped
+    /// before the call arrived.
     case unknown
 }

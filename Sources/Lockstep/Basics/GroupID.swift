@@ -1,6 +1,6 @@
 import LockstepFabric
 
-/// The name of a group: one replicated actor, with a copy on every member.
+/// The name of a group: one replicated actor, with a copy on every member that its placement chooses.
 @Wire
 public struct GroupID: Hashable, Sendable, Codable, ExpressibleByStringLiteral, CustomStringConvertible {
     /// 1 to 128 bytes of UTF-8, not beginning with `lockstep.`.

@@ -4,12 +4,12 @@ extension LockstepError {
     ///
     /// | code | name | errors | remedy |
     /// | --- | --- | --- | --- |
-    /// | 75 | `EX_TEMPFAIL` | ``Code/excluded``, ``Code/notMember``, ``Code/joinTimedOut``, and what else passes | to start the process again |
+    /// | 75 | `EX_TEMPFAIL` | ``Code/excluded``, ``Code/notMember``, ``Code/joinTimedOut``, and other temporary errors | to start the process again |
     /// | 78 | `EX_CONFIG` | ``Code/invalidConfiguration``, ``Code/nameTaken``, ``Code/incompatible``, ``Code/schemaMismatch`` | another configuration or release |
     /// | 69 | `EX_UNAVAILABLE` | ``Code/unsupportedHost`` | another host, or more memory |
     /// | 65 | `EX_DATAERR` | ``Code/stateLost`` | nothing: the state is gone, and an operator has to begin anew |
     /// | 74 | `EX_IOERR` | ``Code/storageFailed`` | room on the disk, or another disk |
-    /// | 70 | `EX_SOFTWARE` | all others | to mend the program |
+    /// | 70 | `EX_SOFTWARE` | all others | to fix the program |
     public var exitCode: Int32 {
         switch code {
         case .excluded, .notMember, .joinTimedOut, .rendezvousFailed, .outcomeUnknown, .notExecuted, .groupNotActive,

@@ -1,7 +1,7 @@
 import LockstepFabric
 
 extension LockstepError {
-    /// A fabric that cannot be set up, or has no room.
+    /// Creates the error for a fabric that cannot be set up, or has no room.
     init(_ error: FabricError) {
         self.init(
             error.isConfiguration ? .invalidConfiguration : .unsupportedHost, error.description, cause: error

@@ -4,7 +4,7 @@
 public struct LockstepError: Error, Sendable, CustomStringConvertible {
     /// The kind of error. More kinds may come in later releases.
     public let code: Code
-    /// Sentences that name the cause and the mend.
+    /// Sentences that name the cause and the fix.
     public let message: String
     /// The error behind this one, if there is one.
     public let cause: (any Error)?
@@ -32,7 +32,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
 
         init(_ name: String) { description = name }
 
-        /// A setting is out of its bounds, or the cluster's key or a certificate cannot be had or does not fit the others'.
+        /// A setting is out of its bounds, or the cluster's key or a certificate is unavailable or does not match those
+        /// of the other nodes.
         public static let invalidConfiguration = Code("invalidConfiguration")
         /// This host lacks a resource that Lockstep needs: a newer kernel, memory or descriptors.
         public static let unsupportedHost = Code("unsupportedHost")
@@ -65,15 +66,15 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let schemaMismatch = Code("schemaMismatch")
         /// The arguments do not fit into the ring. The call was not executed.
         public static let messageTooLarge = Code("messageTooLarge")
-        /// An argument could not be encoded, and the call was not executed; or a replica's state could not be.
+        /// An argument could not be encoded, and the call was not executed; or a replica's state could not be encoded.
         public static let encodingFailed = Code("encodingFailed")
-        /// The arguments could not be decoded at some replica, and the call was executed on none; or a
-        /// snapshot of a replica could not be.
+        /// The arguments could not be decoded at some replica, and the call was executed on none; or a replica's
+        /// snapshot could not be decoded.
         public static let decodingFailed = Code("decodingFailed")
         /// The call did not get into the order or to its member, or the query was not answered, before its deadline. It
         /// changed nothing.
         public static let notExecuted = Code("notExecuted")
-        /// A query changed the state of the replica that it ran on, which differs from the others since. It is noticed
+        /// A query changed the state of the replica that it ran on, which now differs from the others. This is detected
         /// in debug builds only.
         public static let queryChangedState = Code("queryChangedState")
         /// A member that was asked, alone or with the others, did not answer in time, or cannot. The method may have
@@ -86,11 +87,11 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let methodUnavailable = Code("methodUnavailable")
         /// The call may have been executed, or may be later: it was sent and its result did not come back.
         public static let outcomeUnknown = Code("outcomeUnknown")
-        /// The call was not executed, on any replica: the process of one ended while it ran the call ahead of the others
-        /// (``GroupOptions/usesCanary``). To call again may end another one.
+        /// The call was not executed, on any replica: one replica's process ended while it ran the call ahead of the
+        /// others (``GroupOptions/usesCanary``). Calling again may end another process.
         public static let replicaCrashed = Code("replicaCrashed")
-        /// The session of a client with the group has ended: the group did not hear of it for too long. The call was not
-        /// executed.
+        /// The session of a client with the group has ended: the group did not hear from the client for too long. The
+        /// call was not executed.
         public static let sessionExpired = Code("sessionExpired")
         /// The group has as many sessions of clients as it can keep.
         public static let tooManyClients = Code("tooManyClients")
@@ -116,7 +117,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let countersExhausted = Code("countersExhausted")
         /// An update left more for later than its group can keep. Nothing was left.
         public static let outboxFull = Code("outboxFull")
-        /// The Swift runtime requested a feature that replicated actors do not support.
+        /// The operation is not supported here: for example on a client, for a group in memory, or by replicated
+        /// actors.
         public static let unsupported = Code("unsupported")
     }
 }

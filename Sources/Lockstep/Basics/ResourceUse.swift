@@ -1,7 +1,7 @@
 /// The fill of a queue, a buffer or a table that has a limit.
 struct ResourceUse: Sendable {
     /// The values of the label `resource`. A name that begins with `kept_` is a history, which drops its oldest entry: the
-    /// page and the alert rules know it by that.
+    /// page and the alert rules recognize it by this prefix.
     enum Kind: String, CaseIterable {
         case ring = "ring_bytes"
         case backlog = "backlog_bytes"
@@ -49,7 +49,7 @@ struct ResourceUse: Sendable {
 }
 
 extension [ResourceUse] {
-    /// Adds a resource, unless the list has one of its kind that is as full. A fuller one replaces that.
+    /// Adds a resource, unless the list has one of its kind that is as full. A fuller resource replaces the listed one.
     mutating func keepFullest(_ use: ResourceUse, of group: String?) {
         let index = indices.first { self[$0].kind == use.kind }
         if let index, self[index].fraction >= use.fraction { return }

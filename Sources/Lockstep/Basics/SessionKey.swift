@@ -1,12 +1,12 @@
-/// The session of a client with one group, wherever one speaks of it: ``UpdateContext/client``.
+/// The identity of a client's session with one group, as in ``UpdateContext/client``.
 ///
-/// No other session has it: the group counts its versions, and the number tells apart groups of one name that lived one after
-/// the other.
+/// The key is unique: it holds the group's version at the opening, and a random number that tells apart groups of one
+/// name that lived one after the other.
 @Wire
 public struct SessionKey: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// The version of the group at which it was opened.
+    /// The version of the group at which the session was opened.
     let opened: UInt64
-    /// The client's, random.
+    /// A random number that the client chose.
     let nonce: UInt64
 
     func precedes(_ other: SessionKey) -> Bool { (opened, nonce) < (other.opened, other.nonce) }

@@ -1,6 +1,6 @@
 /// A point in time, in nanoseconds since the beginning of 1970.
 public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringConvertible {
-    /// Since the beginning of 1970, as Unix counts.
+    /// The nanoseconds since the beginning of 1970, in Unix time.
     public let nanoseconds: Int64
 
     /// Makes a point in time.

@@ -1,6 +1,6 @@
 /// A random number generator that returns the same sequence on every replica.
 ///
-/// They are good for choices and identifiers, and no secret: every member can compute them.
+/// The numbers suit choices and identifiers, but are not secret: every member can compute them.
 public struct UpdateRandom: RandomNumberGenerator, Sendable {
     // SplitMix64: Steele, Lea and Flood, Fast Splittable Pseudorandom Number Generators, 2014.
     private var state: UInt64

@@ -14,7 +14,7 @@ extension CallChannel {
 
     /// Sends a client's call to every replica.
     ///
-    /// - Throws: Why it was not sent.
+    /// - Throws: An error if the call was not sent.
     nonisolated(nonsending) func beginAsking(_ bytes: MemberCallBytes) async throws -> AskedMembers {
         let payload = bytes.payload
         guard let header = payload.withUnsafeBytes({ CallHeader($0) }), let method = method(header.method),

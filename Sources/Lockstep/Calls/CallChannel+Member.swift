@@ -31,7 +31,7 @@ extension CallChannel {
             MemberCalls.OutgoingCall(member: target, bytes: bytes, isQuery: isQuery, deadline: deadline))
     }
 
-    /// The replicas, as soon as the group is active here.
+    /// Waits until the group is active here, and returns the view's number and the replicas.
     private nonisolated(nonsending) func present(
         _ deadline: Int64
     ) async throws -> (view: UInt64, replicas: [View.Member]) {

@@ -2,7 +2,7 @@ import CLockstep
 import LockstepProtocol
 import Synchronization
 
-/// The way from any task to a group that this node hosts.
+/// The channel through which any task calls a group that this node hosts.
 final class CallChannel: Sendable {
     let group: GroupID
     /// Nil for raw groups.
@@ -52,13 +52,13 @@ final class CallChannel: Sendable {
         return replicas.isEmpty ? registry.view.members : replicas
     }
 
-    /// The way to the group for the node's present incarnation: this one, until the node has come back.
+    /// The group's channel for the node's present incarnation: this one, until the node has rejoined.
     var current: CallChannel {
         guard isSuperseded.load(ordering: .acquiring) else { return self }
         return successor.withLock { $0 } ?? self
     }
 
-    /// From now on calls take another way.
+    /// Redirects all later calls to `channel`.
     func supersede(by channel: CallChannel) {
         successor.withLock { $0 = channel }
         isSuperseded.store(true, ordering: .releasing)
@@ -76,7 +76,7 @@ final class CallChannel: Sendable {
     /// The deadline of a call that begins now.
     var deadline: Int64 { coarseDeadline(after: timeoutNanoseconds) }
 
-    /// The deadline of a call that begins now and may take so many nanoseconds, or as long as the node allows if that is `Int64.max`.
+    /// Returns the deadline of a call that begins now. `timeout` is in nanoseconds; `Int64.max` means the node's limit.
     func deadline(within timeout: Int64) -> Int64 {
         timeout == .max ? deadline : now().deadline(after: timeout)
     }
@@ -84,7 +84,7 @@ final class CallChannel: Sendable {
     /// The method with a number, nil if the actor has none.
     func method(_ number: UInt32) -> ActorSchema.Method? { methods[number] }
 
-    /// The method of a full name, nil if the actor has none, or several of other types.
+    /// Returns the method with a full name; nil if the actor has none, or if the name is overloaded.
     func method(named name: String) -> ActorSchema.Method? { namedMethods[name] }
 
     /// Encodes an update, and sends it if the ring has room for it now.
@@ -290,7 +290,7 @@ final class CallChannel: Sendable {
         }
     }
 
-    /// Takes the shard back.
+    /// Removes the shard from its poller.
     func close(because error: LockstepError) {
         let shard = shard
         queue.poller.run { $0.remove(shard: shard, because: error) }
@@ -306,7 +306,7 @@ enum SendAttempt {
 
     @usableFromInline typealias Send = nonisolated(nonsending) @Sendable () async throws -> PendingReply
 
-    /// Returns the reply of the update when that is in the ring.
+    /// Returns the update's reply once the update is in the ring.
     @inlinable @inline(__always)
     nonisolated(nonsending) func reply() async throws -> PendingReply {
         switch self {

@@ -24,7 +24,7 @@ final class GroupRegistry: Sendable {
         var hosted: [CallChannel] = []
         /// The groups that this node is about to host.
         var reserved: Set<GroupID> = []
-        /// The catalogue is the first.
+        /// The number of shards ever assigned; the catalogue's is the first.
         var shardsEver = CatalogueShard.index + 1
         /// Memory that was taken and that no member knows of.
         var spare: [(place: ShardPlace, home: PollerHome)] = []
@@ -100,7 +100,7 @@ final class GroupRegistry: Sendable {
         }
     }
 
-    /// A reserved group is hosted now, and can be called.
+    /// Marks a reserved group as hosted, so that it can be called.
     func publish(_ channel: CallChannel) {
         state.withLock { state in
             state.reserved.remove(channel.group)
@@ -111,7 +111,7 @@ final class GroupRegistry: Sendable {
         }
     }
 
-    /// Takes back a group that could not be registered.
+    /// Releases the name of a group that could not be registered.
     func release(_ group: GroupID) {
         state.withLock { _ = $0.reserved.remove(group) }
     }
@@ -157,7 +157,8 @@ final class GroupRegistry: Sendable {
         }
     }
 
-    /// Runs `body` between two turns of a poller; without a value, or after the poller's end, the node has left.
+    /// Runs `body` between two turns of a poller; throws that the node has left if `body` returns nil or the poller has
+    /// ended.
     func on<Value: Sendable>(
         _ poller: Poller, _ body: @escaping @Sendable (PollerLoop) -> Value?
     ) async throws -> Value {
@@ -184,20 +185,20 @@ final class GroupRegistry: Sendable {
     /// The NUMA node in whose memory an offset lies.
     func numaNode(at offset: Int) -> Int? { region.numaNode(at: offset) }
 
-    /// Memory that is no group's.
+    /// Allocates memory that belongs to no group, and returns its offset.
     func allocate(_ byteCount: Int) throws(FabricError) -> Int { try region.allocate(byteCount) }
 
-    /// The way to a group that this node hosts.
+    /// Returns the channel of a hosted group whose actor has this type.
     func channel(to group: GroupID, as type: Any.Type) throws(LockstepError) -> CallChannel {
         try channel(to: group, named: "\(type)") { $0.actorType.map { $0 == type } == true }
     }
 
-    /// The way to a group that this node hosts, of an actor that is known by name.
+    /// Returns the channel of a hosted group whose actor has this type name.
     func channel(to group: GroupID, of type: String) throws(LockstepError) -> CallChannel {
         try channel(to: group, named: type) { $0.typeName == type }
     }
 
-    /// The way to a group that this node hosts, of any actor.
+    /// Returns the channel of a hosted group of any actor.
     func channel(to group: GroupID) throws(LockstepError) -> CallChannel {
         try channel(to: group, named: "an actor") { $0.actorType != nil }
     }

@@ -35,7 +35,7 @@ final class MemberCalls: Sendable {
     fileprivate struct OpenCall {
         let call: OutgoingCall
         let reply: PendingReply
-        /// True once it may run there.
+        /// True once the call may run on the member.
         var isSent = false
     }
 
@@ -72,7 +72,8 @@ final class MemberCalls: Sendable {
 
     /// Makes a call and waits for its outcome.
     ///
-    /// - Throws: A ``LockstepError`` that says whether it may have run, or `CancellationError` if it has not.
+    /// - Throws: A ``LockstepError`` that says whether the call may have run, or `CancellationError` if the call was
+    ///   not sent or is a query.
     nonisolated(nonsending) func make(_ call: OutgoingCall) async throws -> EncodedAnswer {
         let reply = PendingReply(onCancel: .waitsOn)
         let question = call.bytes.question
@@ -148,7 +149,7 @@ final class MemberCalls: Sendable {
         sendWaiting(Way(open.call))
     }
 
-    // MARK: - Hearing
+    // MARK: - Receiving
 
     /// Handles a message from the mesh; ignores any that no correct node would send.
     func take(_ kind: UInt16, _ bytes: [UInt8], from node: UInt64) {
@@ -253,7 +254,7 @@ final class MemberCalls: Sendable {
 
     func noteConnected(_ node: UInt64) { state.withLock { _ = $0.lost.remove(node) } }
 
-    /// This node is out of its cluster.
+    /// Fails all open and later calls, because this node is out of its cluster.
     func end(because error: LockstepError) {
         let open = state.withLock { state in
             state.failure = state.failure ?? error
@@ -274,7 +275,7 @@ final class MemberCalls: Sendable {
 }
 
 extension MemberCalls.State {
-    /// The call whose turn it is.
+    /// Returns the next waiting call and counts it as sent; nil if none can be sent now.
     fileprivate mutating func takeNext(
         _ way: MemberCalls.Way
     ) -> (MemberCalls.OutgoingCall, question: UInt64, any MeshPort)? {
@@ -297,7 +298,7 @@ extension MemberCalls.State {
         return call
     }
 
-    /// A call is over.
+    /// Removes a call that has ended, and frees its slot.
     fileprivate mutating func end(_ question: UInt64) -> MemberCalls.OpenCall? {
         guard let call = open.removeValue(forKey: question) else { return nil }
         let way = MemberCalls.Way(call.call)
@@ -306,7 +307,7 @@ extension MemberCalls.State {
         return call
     }
 
-    /// All calls to some members are over.
+    /// Removes and returns all calls to the members that are gone.
     fileprivate mutating func forget(_ isGone: (UInt64) -> Bool) -> [MemberCalls.OpenCall] {
         ways = ways.filter { !isGone($0.key.member) }
         let gone = open.filter { isGone($0.value.call.member.incarnation) }.keys.sorted()

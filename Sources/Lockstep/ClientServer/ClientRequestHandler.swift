@@ -5,7 +5,7 @@ struct ClientRequestHandler: Sendable {
 
     typealias Reply = @Sendable (ClientMessage) -> Void
 
-    /// Begins with a request; returns when it has its place in the order, and answers when it is done.
+    /// Begins a request. Returns when the request has its place in the order, and calls `reply` when it is done.
     func begin(_ request: ClientRequest, as number: UInt64, _ reply: @escaping Reply) async {
         do {
             switch request {

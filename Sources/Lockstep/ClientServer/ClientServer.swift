@@ -36,7 +36,7 @@ final class ClientServer: Sendable {
     /// Returns the fill of the server's tables; nil if its thread is busy or has ended.
     func resources() async -> [ResourceUse]? { await orders.askForResources { .count($0) } }
 
-    /// Refuses new requests, and returns a reply that is answered when all others are.
+    /// Refuses new requests, and returns a reply that is answered once all earlier requests are.
     func drain() -> PendingReply {
         orders.give(.drain(drained))
         return drained
@@ -44,7 +44,8 @@ final class ClientServer: Sendable {
 
     /// Ends every connection, and returns when the address is free.
     ///
-    /// - Parameter isOrderly: False if a request of a client may be the cause. Clients send no query again then.
+    /// - Parameter isOrderly: False if a client's request may have caused the stop. Clients then do not resend their
+    ///   queries.
     func stop(isOrderly: Bool) {
         watching.cancel()
         orders.give(.stop(isOrderly: isOrderly))
@@ -60,7 +61,7 @@ final class ClientGuest: Connection<ClientMessage> {
     var unanswered = 0
     /// One queue for each group, so that the client's requests to it begin in order.
     var ways: [GroupID: AsyncStream<Job>.Continuation] = [:]
-    /// One for each session; there may be several with one group.
+    /// One watch for each session; there may be several with one group.
     var watches: [ClientWatch] = []
 
     typealias Job = (number: UInt64, request: ClientRequest)

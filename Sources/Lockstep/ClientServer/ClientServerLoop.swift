@@ -5,12 +5,12 @@ final class ClientServerLoop: SocketLoop {
     enum Order: Sendable {
         /// The reply to a client's request.
         case reply(to: UInt64, ClientMessage)
-        /// There may be news for a client that watches a group by a session.
+        /// A change may be available for a client's session that watches a group.
         case news(SessionKey, for: UInt64, PendingReply)
-        /// A question for the fill of the tables.
+        /// A request for the fill of the tables.
         case count(PendingReply)
         case view
-        /// Refuses new requests, and answers the reply when all others are answered.
+        /// Refuses new requests, and answers the reply once all earlier requests are answered.
         case drain(PendingReply)
         case stop(isOrderly: Bool)
     }

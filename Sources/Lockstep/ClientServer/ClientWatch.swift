@@ -8,7 +8,7 @@ final class ClientWatch {
     private var position: ChangeFeed.Position
     /// Answered when a change may be available; nil if one may be available already.
     private var news: PendingReply?
-    /// True while there is nothing to tell.
+    /// True while there is no change to send.
     var isWaiting: Bool { news != nil }
 
     init(

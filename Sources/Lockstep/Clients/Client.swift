@@ -1,7 +1,7 @@
 import Distributed
 import Logging
 
-/// This process as a client of a cluster: it calls groups through the members, and is none.
+/// This process as a client of a cluster: it calls groups through the members, and is not a member itself.
 ///
 /// ```swift
 /// let client = try await Client.connect(ClientConfiguration(cluster: "warehouse"))
@@ -17,7 +17,7 @@ public final class Client: Sendable {
     public let configuration: ClientConfiguration
     let core: ClientCore
 
-    /// Waits until there is a member.
+    /// Waits until a member is connected.
     init(through core: ClientCore) async throws {
         (configuration, self.core) = (core.configuration, core)
         let reply = PendingReply(onCancel: .ends)
@@ -31,7 +31,7 @@ public final class Client: Sendable {
     ///   - configuration: The cluster's name, and how to reach and trust its members.
     ///   - logger: Receives connection events, at `debug`.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/joinTimedOut`` if no member was found, and
-    ///   ``LockstepError/Code/invalidConfiguration`` if they do not trust this client; or `CancellationError`.
+    ///   ``LockstepError/Code/invalidConfiguration`` if the members do not trust this client; or `CancellationError`.
     public static func connect(
         _ configuration: ClientConfiguration,
         logger: Logger = Logger(label: "lockstep", factory: { _ in SwiftLogNoOpLogHandler() })

@@ -5,7 +5,7 @@ final class ClientCall: @unchecked Sendable {
     // Unchecked because, after submission, only the client's thread accesses the mutable properties.
 
     enum Content {
-        /// There is a member.
+        /// Waits until a member is connected.
         case connect
         case open(nonce: UInt64)
         /// An update with its number in the session.
@@ -22,7 +22,7 @@ final class ClientCall: @unchecked Sendable {
     let baggage = CallBaggage.current(upTo: ClientLimit.baggageBytesMax)
     let reply: PendingReply
     let deadline: Int64
-    /// The session that it belongs to.
+    /// The session that the call belongs to.
     let session: ClientSession?
     /// The call's place among all calls of the client.
     var number: UInt64 = 0
@@ -32,7 +32,7 @@ final class ClientCall: @unchecked Sendable {
     var mayHaveRun = false
     /// The members' answers, for a call to all members.
     var answers: [MemberAnswer] = []
-    /// Members that cannot do it.
+    /// The members that have refused the call.
     var avoided: Set<UInt64> = []
     var retryAt: Int64 = 0
     /// The reason why the last attempt was refused.
@@ -67,15 +67,15 @@ struct ClientQuestion {
     let isQuery: Bool
     let way: QueryWay
     let method: UInt32
-    /// Encoded, without the header that says which method it is.
+    /// The encoded arguments, without the call's header.
     let arguments: [UInt8]
 }
 
-/// A session of this client with a group. Behind its names, the client's thread alone looks at it.
+/// A session of this client with a group. Only the client's thread accesses its mutable state, except where noted.
 final class ClientSession: @unchecked Sendable {
     let group: GroupID
     let policy: MemberPolicy
-    /// Encoded.
+    /// The actor's schema, encoded.
     let schema: [UInt8]
     /// Receives the group's published changes.
     let changes: ClientChanges
@@ -90,7 +90,7 @@ final class ClientSession: @unchecked Sendable {
     /// The time at which the group was last told that the client is alive.
     var toldAt: Int64 = 0
     var isTelling = false
-    /// The connection over which its last update was sent.
+    /// The connection over which the session's last update was sent.
     weak var updateLink: ClientLink?
     /// The connection that carries the group's published changes.
     weak var watchLink: ClientLink?
@@ -110,13 +110,13 @@ final class ClientSession: @unchecked Sendable {
     /// Records that the group has received a message sent at `time`.
     func note(heard time: Int64) { heardAt.store(max(time, heardAt.load(ordering: .relaxed)), ordering: .releasing) }
 
-    /// Returns the number below which no outcome is awaited, when an update is sent.
+    /// Returns the number below which no outcome is awaited, to send with the update `sequence`.
     func settled(with sequence: UInt64) -> UInt64 { min(awaited.first ?? sequence, sequence) }
 
-    /// The last one before an update whose outcome is awaited.
+    /// Returns the last update before `sequence` whose outcome is awaited.
     func lastAwaited(before sequence: UInt64) -> UInt64? { awaited.last { $0 < sequence } }
 
-    /// True if an update is near enough to the first that is awaited to be sent.
+    /// True if an update may be sent: it is within the window that begins at the first awaited update.
     func hasRoom(for sequence: UInt64) -> Bool { sequence - settled(with: sequence) < ClientSessions.windowMax }
 
     /// Notes that an update is sent. Updates are first sent in the order of their numbers.
@@ -133,7 +133,7 @@ final class ClientSession: @unchecked Sendable {
 final class ClientOrders: Sendable {
     enum Order: Sendable {
         case submit(ClientCall)
-        /// Ends a session without a word to its group.
+        /// Ends a session without telling its group.
         case abandon(ClientSession)
         /// Ends everything, and then answers.
         case close(PendingReply)

@@ -9,7 +9,7 @@ final class ClientChanges: Sendable {
     private struct State {
         /// The version up to which the client knows the group.
         var version: UInt64 = 0
-        /// The last change that came: its version, and how many of that version there were.
+        /// The version of the last change received, and the number of changes received of that version.
         var last: (version: UInt64, count: Int)?
         /// The number of upcoming changes to skip because they were already received.
         var skipped = 0
@@ -20,27 +20,27 @@ final class ClientChanges: Sendable {
         self.decode = decode
     }
 
-    /// An answer has come from this version.
+    /// Records the version of an answer.
     func note(version: UInt64) { state.withLock { $0.version = max($0.version, version) } }
 
-    /// From now on everything is wanted that comes behind a version: by default, the one that the client knows.
+    /// Starts with the changes after `version`; nil means the version that the client knows.
     func begin(after version: UInt64?) {
         state.withLock { state in state.last = state.last ?? (version ?? state.version, .max) }
     }
 
-    /// Behind which version a member has to begin.
+    /// Returns the version after which a member has to resume sending changes.
     func resume() -> UInt64 {
         state.withLock { state in
             guard let last = state.last, last.version > 0, last.count < .max else {
                 return state.last?.version ?? state.version
             }
-            // Of the last version, there may be more than has come.
+            // The last version may have more changes than have arrived.
             state.skipped = last.count
             return last.version - 1
         }
     }
 
-    /// A change has come; nil if some are missing up to a version.
+    /// Handles a received change. `bytes` is nil if changes up to `version` are missing.
     func take(_ version: UInt64, _ bytes: [UInt8]?) {
         guard let bytes, let change = try? decode(bytes) else {
             state.withLock { state in

@@ -1,7 +1,7 @@
 import DequeModule
 import Synchronization
 
-/// The way from any task of a client to a group.
+/// The channel through which any task of a client calls a group.
 final class ClientChannel: Sendable {
     /// The limit of unanswered updates; a caller that reaches it suspends until the oldest is answered.
     private static let begunMax = 256
@@ -162,7 +162,7 @@ final class ClientChannel: Sendable {
 
 /// An update that a client has begun.
 struct ClientUpdate: Sendable {
-    /// Ends with a ``ClientAnswer``.
+    /// The reply, whose value is a ``ClientAnswer``.
     let reply: PendingReply
     let id: CallID?
 

@@ -11,7 +11,7 @@ public struct ClientConfiguration: Sendable, Hashable {
     public var name = "client"
     /// The key shared by all nodes and clients of the cluster.
     public var key = ClusterKey.ofThisUser
-    /// Members on other hosts: any of them, by where they listen. From one that it reaches, the client learns of the others.
+    /// The addresses of any members on other hosts. The client learns of the other members from one that it reaches.
     /// Members of this host that share memory are found by the cluster's name.
     public var seeds: [NodeAddress] = []
     /// The protection of connections to other hosts; the same as the nodes have in ``NodeConfiguration/fabric``. With

@@ -8,7 +8,7 @@ enum ClientPlace: Hashable {
 
 /// A client's connection with a member. It belongs to the client's thread.
 final class ClientLink: Connection<ClientMessage> {
-    /// Fewer than a member takes, so that none is refused.
+    /// The limit of unanswered requests: below a member's limit, so that none is refused.
     private static let requestsMax = 200
 
     let place: ClientPlace
@@ -63,7 +63,7 @@ final class ClientLink: Connection<ClientMessage> {
         calls.values.contains { $0.isUpdate && $0.session === session && !$0.reply.isAnswered }
     }
 
-    /// True if nothing was asked for since a time, and nothing is awaited.
+    /// True if no request was sent since `time`, and none is unanswered.
     func isIdle(since time: Int64) -> Bool { isReady && calls.isEmpty && usedAt < time }
 
     // MARK: - Whether the member is there

@@ -20,7 +20,7 @@ final class ClientLoop: SocketLoop {
     private let silence: Int64
 
     private var map: ClientMap
-    /// One for each place.
+    /// The connections, one for each address.
     private var links: [ClientLink] { sockets.links }
     /// The calls that wait to be sent, in order.
     private var waiting: [ClientCall] = []
@@ -178,7 +178,7 @@ final class ClientLoop: SocketLoop {
         waiting = (left + waiting).sorted { $0.number < $1.number }
     }
 
-    /// False if it has to wait. Updates of a session do not overtake each other.
+    /// Returns false if the call has to wait. Updates of a session do not overtake each other.
     private func trySending(_ call: ClientCall, _ held: inout Set<ObjectIdentifier>) -> Bool {
         if case .connect = call.content {
             if let flaw, links.allSatisfy({ !$0.isReady }), flaw.code == .invalidConfiguration {
@@ -244,7 +244,7 @@ final class ClientLoop: SocketLoop {
             }
         }
         if able.isEmpty, !call.avoided.isEmpty {
-            // All have said that they cannot: that may pass.
+            // All members have refused the call, which may be temporary.
             (call.avoided, call.retryAt) = ([], now() + ClientMap.pauseMin)
         } else if let target = call.target, able.isEmpty, map.isKnown {
             call.refusal = LockstepError(
@@ -285,7 +285,7 @@ final class ClientLoop: SocketLoop {
         }
     }
 
-    /// False if it has to wait for another attempt.
+    /// Opens a connection; returns false if it is too early for another attempt, or the attempt fails.
     private func open(to place: ClientPlace) -> Bool {
         guard !map.rests(place) else { return false }
         guard let socket = makeSocket(to: place) else {
@@ -308,7 +308,7 @@ final class ClientLoop: SocketLoop {
         }
     }
 
-    /// Ends the connections that nothing is asked for over, but for one: a member has room for so many clients.
+    /// Closes idle connections, but keeps one link: a member has room for a limited number of clients.
     private func leaveIdle() {
         // A policy that compares distances needs the links' measurements.
         guard links.count > 1, !sessions.contains(where: \.policy.comparesDistances) else { return }
@@ -377,7 +377,7 @@ final class ClientLoop: SocketLoop {
         }
     }
 
-    /// Members that are gone may not know it yet.
+    /// Stops using the members that are not in the new view: they may not know that yet.
     private func noteView() {
         orders.note(map.all)
         let present = Set(map.all.map(\.incarnation))
@@ -417,7 +417,7 @@ final class ClientLoop: SocketLoop {
         replace(link)
     }
 
-    /// A call was sent, and the member will not answer it.
+    /// Queues a call again that was sent to a member that will not answer it.
     private func sendAgain(_ call: ClientCall) {
         call.mayHaveRun = true
         waiting.append(call)
@@ -558,7 +558,7 @@ extension ClientCall {
         if case .open = content { true } else { false }
     }
 
-    /// True if the group keeps the session for longer once it has run.
+    /// True if the call extends the session when it runs.
     fileprivate var renews: Bool {
         switch content {
         case .open, .update, .keep: true
@@ -570,14 +570,14 @@ extension ClientCall {
         if case .ask(let question) = content { question } else { nil }
     }
 
-    /// The one member that it is for.
+    /// The one member that the call is for, if any.
     fileprivate var target: UInt64? {
         if case .one(let member)? = question?.target { member } else { nil }
     }
 
     fileprivate var isQuery: Bool { question?.isQuery == true }
 
-    /// True if it matters whether it has run.
+    /// True if the call may change something, so that it matters whether it has run.
     fileprivate var changesSomething: Bool { isUpdate || question?.isQuery == false }
 
     /// True if the call may be sent to another member: the replicas recognize a repeated update, and a query changes nothing.

@@ -49,12 +49,12 @@ struct ClientMap {
     func place(of member: View.Member) -> ClientPlace? {
         if let place = met[member.incarnation] { return place }
         if localNames.contains(member.name) { return .local(ClientAddress(cluster: cluster, node: member.name)) }
-        // Without seeds there is nothing to trust other hosts by.
+        // Without seeds, the client has no means to trust other hosts.
         return seeds.isEmpty ? nil : member.address.map { .remote($0) }
     }
 
-    /// Looks for members of this host, now and then: the kernel lists all sockets there are. A member is in the view before it
-    /// listens for clients.
+    /// Looks for members on this host, at most once per `pauseMin`, since the kernel lists all its sockets. A member is
+    /// in the view before it listens for clients.
     mutating func lookAround() {
         guard lookedAt < now() - Self.pauseMin else { return }
         lookedAt = now()

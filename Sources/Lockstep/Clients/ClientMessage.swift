@@ -1,7 +1,7 @@
 /// One message between a client and a member of the cluster. `docs/clients.md` has the bytes.
 @Wire
 enum ClientMessage: Hashable, Sendable, Codable {
-    /// First in both directions.
+    /// The first message in both directions.
     case handshake(HandshakeMessage)
     /// The client identifies itself.
     case hello(cluster: String, name: String)
@@ -13,7 +13,7 @@ enum ClientMessage: Hashable, Sendable, Codable {
     case request(UInt64, ClientRequest)
     /// The outcome of a request.
     case answer(UInt64, ClientAnswer)
-    /// The member has not done it, or cannot tell.
+    /// The member has not run the request, or cannot tell whether it has.
     case refusal(UInt64, code: String, sentence: String)
     /// One replica's answer to a call to all members. An empty answer follows the last one.
     case said(UInt64, rank: Int, MeshNode, ClientOutcome)
@@ -51,7 +51,8 @@ extension ClientMessage: ControlMessage {
 /// A client's request to a member.
 @Wire
 enum ClientRequest: Hashable, Sendable, Codable {
-    /// Opens a session with a group, if the client's actor goes together with the group's: this is its schema, encoded.
+    /// Opens a session with a group, if the client's actor is compatible with the group's. `schema` is the client's,
+    /// encoded.
     case open(GroupID, nonce: UInt64, timeout: Int64, schema: [UInt8])
     /// Runs an update, once. It is given up after `patience` nanoseconds; the arguments are encoded, and so is the
     /// tracing context (``CallBaggage``), if any.

@@ -6,13 +6,13 @@
 public enum MemberPolicy: Sendable, Hashable {
     /// The member of the lowest rank.
     case first
-    /// A member by chance, for each call.
+    /// A random member for each call.
     case random
-    /// One after the other, for each call.
+    /// The next member in turn for each call.
     case roundRobin
     /// A member of this host; if there is none, the one that answered fastest when the client connected with it.
     case nearest
-    /// The member to which a key leads: the same for all clients, and for few keys another one when members come or go.
+    /// The member that a key maps to, the same for all clients. Only a few keys move when members join or leave.
     case key(String)
     /// The member of this name, and no other.
     case named(String)
@@ -22,7 +22,7 @@ extension MemberPolicy {
     /// True if the updates of a pipeline run in the order in which they were begun.
     var keepsOrder: Bool { self != .random && self != .roundRobin }
 
-    /// A member, as far as policies care.
+    /// The properties of a member that policies use.
     struct Candidate: Hashable {
         let name: String
         let rank: Int
@@ -31,12 +31,12 @@ extension MemberPolicy {
         let distance: Int64?
     }
 
-    /// True if it has to know how far each member is.
+    /// True if the policy needs the distance to each member.
     var comparesDistances: Bool { self == .nearest }
 
     /// The places of the candidates, in the order in which they are tried.
     ///
-    /// - Parameter turn: Another one for each call.
+    /// - Parameter turn: A number that differs for each call.
     func order(_ candidates: [Candidate], turn: Int) -> [Int] {
         let places = Array(candidates.indices)
         switch self {

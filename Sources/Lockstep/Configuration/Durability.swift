@@ -7,9 +7,10 @@ public enum Durability: Sendable, Hashable {
     case everyMember
 }
 
-/// The snapshots that a node takes of a durable group. A restart loads the last one, and runs the updates behind it again.
+/// The snapshots that a node takes of a durable group. A restart loads the last one, and runs the later updates again.
 public struct SnapshotPolicy: Sendable, Hashable {
-    /// A snapshot is due when the node's log has grown by so many bytes, and by at least the size of the last snapshot.
+    /// A snapshot is due when the node's log has grown by this many bytes, and by at least the size of the last
+    /// snapshot.
     public var logBytes = 64 << 20
     /// A snapshot is also due after this time, if the group has changed.
     public var interval: Duration = .seconds(3600)
@@ -19,11 +20,12 @@ public struct SnapshotPolicy: Sendable, Hashable {
     /// Creates the default policy.
     public init() {}
 
-    /// The part of a group's history that stays after each snapshot. The last snapshot and the log behind it always stay.
+    /// The part of a group's history that stays after each snapshot. The last snapshot and the log after it always
+    /// stay.
     public enum Retention: Sendable, Hashable {
-        /// So many snapshots, and the log from the oldest of them on.
+        /// This many snapshots, and the log from the oldest of them on.
         case snapshots(Int)
-        /// As many snapshots, with their log, as fit into so many bytes.
+        /// As many snapshots, with their log, as fit into this many bytes.
         case bytes(Int)
         /// At least this much time before the last snapshot.
         case age(Duration)

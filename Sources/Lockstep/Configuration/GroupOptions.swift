@@ -9,8 +9,9 @@ public struct GroupOptions: Sendable, Hashable {
     /// False for a member that only receives: it has no ring, no member waits for its turn in the order, and its own
     /// updates throw ``LockstepError/Code/notSender``.
     public var sends = true
-    /// Updates between two comparisons of the replicas' states, by hash; 0 for none. While hashing takes more than a
-    /// hundredth of the time, some are left out. A difference is logged, and is in ``GroupStatus/divergence``.
+    /// The number of updates between two comparisons of the replicas' states, by hash; 0 for none. While hashing takes
+    /// more than a hundredth of the time, some comparisons are skipped. A difference is logged, and is in
+    /// ``GroupStatus/divergence``.
     public var auditInterval = 1024
     /// The number of attempts at an external effect before it fails; nil means no limit. The value applies while this
     /// member runs the effects, as the sender of the lowest rank.
@@ -21,9 +22,9 @@ public struct GroupOptions: Sendable, Hashable {
     /// The poller that moves the group's messages and runs its replica, from 0 to 7, modulo the number of pollers that
     /// the node has; the same at all members. Nil leaves it to the group's name. See ``NodeConfiguration/pollers``.
     public var poller: Int?
-    /// With ``Execution/dedicatedThread``: how many bytes of calls may wait for the replica, each with 64 more. When
-    /// there are as many, this node takes no more of the group's messages, and its senders get no room in their rings,
-    /// until the replica has caught up.
+    /// With ``Execution/dedicatedThread``: the most bytes of calls that may wait for the replica, counting 64 extra for
+    /// each call. At the limit, this node takes no more of the group's messages, and its senders get no room in their
+    /// rings, until the replica has caught up.
     public var backlogBytes = 1 << 20
 
     /// Runs each update on one replica, the **canary**, before the others. An update that ends its process, by a trap or by using
@@ -31,7 +32,8 @@ public struct GroupOptions: Sendable, Hashable {
     /// ``LockstepError/Code/replicaCrashed``.
     ///
     /// A group has a canary if all its replicas ask for one. Between hosts and with ``Execution/dedicatedThread``, each update then takes a round
-    /// trip of its own. A canary that is lost for another reason costs the update that it was at, too: see <doc:Failures>.
+    /// trip of its own. A canary that is lost for another reason also costs the update that it was running: see
+    /// <doc:Failures>.
     public var usesCanary = false
 
     /// The number of published changes that this node keeps, for readers of ``Group/changes`` that are slow or come
@@ -49,9 +51,9 @@ public struct GroupOptions: Sendable, Hashable {
     /// The keys with which this node signs the history of a durable group; nil for none.
     public var signing: HistorySigning?
 
-    /// The identity of the actor's code; nil for that of this program (``BuildID``).
+    /// The identity of the actor's code; nil for this program's (``BuildID``).
     package var build: UInt64?
-    /// For tests: the replica is made anew from a snapshot after one in so many updates; 0 for never.
+    /// For tests: the replica is made anew from a snapshot after one in this many updates; 0 for never.
     package var restoresOneIn = 0
     /// For tests: how many positions a view has, of which it uses half.
     package var positionMax = OrderedMulticast.positionMax
@@ -63,7 +65,8 @@ public struct GroupOptions: Sendable, Hashable {
 
     /// The thread that runs a replica.
     public enum Execution: Sendable, Hashable {
-        /// The node's own, which also moves the bytes of all groups: the fastest, for updates that take microseconds.
+        /// The node's own thread, which also moves the bytes of all groups: the fastest, for updates that take
+        /// microseconds.
         case inline
         /// A thread of the replica's own, for updates that take long: the node's other groups go on meanwhile, and this
         /// group goes on receiving. It costs each call a copy, a change of threads and an allocation.

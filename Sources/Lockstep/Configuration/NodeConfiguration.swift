@@ -9,7 +9,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The name by which the nodes of one host find each other: 1 to 64 of `A-Z a-z 0-9 . _ -`. Clusters of
     /// different users, and of different network namespaces, do not meet. Nodes of several hosts need ``seeds``, too.
     public var cluster: String
-    /// This node's name, which no other node of the cluster has: as many of the same characters.
+    /// This node's name, which no other node of the cluster has: 1 to 64 of `A-Z a-z 0-9 . _ -`.
     public var name: String
     /// The number of nodes that make the first view: 1 to 64. All of them must expect the same number.
     ///
@@ -18,7 +18,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var expecting: Int
     /// The key that all nodes of the cluster must know: a node without it is refused.
     public var key = ClusterKey.ofThisUser
-    /// The transport between this node and the others. All nodes of a cluster must have the same.
+    /// The transport between this node and the others. All nodes of a cluster must use the same one.
     public var fabric = FabricChoice.auto()
     /// The address at which this node listens for nodes of other hosts: an address of this host that they can reach.
     /// Port 0 is one that the system chooses.
@@ -35,11 +35,11 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var callTimeout: Duration = .seconds(30)
     /// The time that the node's own thread may spend on one update, or on one piece of a task that prefers
     /// ``Node/executor``. If that takes longer, the log names the method, and the node leaves its cluster, so that the
-    /// others do not wait for it for ever. It stays where the other replicas need as long for the update: up to three
-    /// times the longest time of any of them. Updates in a ``GroupOptions/Execution/dedicatedThread`` count only while
-    /// a change of views waits for a canary.
+    /// others do not wait for it for ever. The node stays if the other replicas need as long for the update: up to
+    /// three times the longest time of any of them. Updates in a ``GroupOptions/Execution/dedicatedThread`` count only
+    /// while a change of views waits for a canary.
     public var stallTimeout: Duration = .seconds(10)
-    /// A member that is not heard for so long is left out of the next view: at least 20 milliseconds. On one host the
+    /// A member that is silent for this long is left out of the next view: at least 20 milliseconds. On one host the
     /// death of a process is noticed at once, so this is for processes that hang or are stopped; one that only gets no
     /// processor, because the host is busy, is given up to twenty times as long. All members should use the same value.
     public var failureTimeout: Duration = .milliseconds(100)
@@ -60,7 +60,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The directory in which this node keeps its durable groups (``GroupOptions/durability``). It is created if it is missing,
     /// and belongs to this node's name and cluster from then on.
     public var dataDirectory: String?
-    /// A node whose disk has not finished a write for so long, while those of other replicas have, leaves its cluster.
+    /// A node whose disk has not finished a write for this long, while those of other replicas have, leaves its
+    /// cluster.
     public var diskTimeout: Duration = .seconds(5)
     /// The time in which ``Node/run()`` hands over and leaves, as ``Node/leave(within:)`` does. Keep it below the time after
     /// which the supervisor kills the process.
@@ -77,7 +78,8 @@ public struct NodeConfiguration: Sendable, Hashable {
         case never
         /// The node comes back by itself, as a new incarnation, and gets the state of its groups from the others.
         /// Handles and references go on working; until it is back, their calls fail with
-        /// ``LockstepError/Code/excluded``. The log says so, and ``Node/views`` go on with the view that has it again.
+        /// ``LockstepError/Code/excluded``. The log says so, and ``Node/views`` go on with the view that includes the
+        /// node again.
         ///
         /// If all members have ended meanwhile, a witness, or a node whose groups are all durable, forms a new cluster with the
         /// restarted nodes. The numbers of its views begin at 1 again. Any other node does not count for a first view.
@@ -170,7 +172,7 @@ public struct NodeConfiguration: Sendable, Hashable {
 
     var membershipSettings: MembershipSettings {
         let timeout = failureTimeout.nanoseconds
-        // A heartbeat is almost all that a node at rest does: no more of them than leave room for some that are late.
+        // Heartbeats are almost all that an idle node does, so it sends just enough for a few to be late.
         return MembershipSettings(
             timeout: timeout, heartbeatInterval: timeout / 5, backoff: timeout / 20, grace: 10 * timeout)
     }

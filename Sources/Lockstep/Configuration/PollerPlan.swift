@@ -6,13 +6,13 @@ import LockstepFabric
 ///
 /// Nodes of one cluster may have different plans.
 public enum PollerPlan: Sendable, Hashable {
-    /// One on each NUMA node whose memory and cores the process may use, of which the first is that of the RDMA device, if
-    /// there is one; one in all where there is one NUMA node, and where Lockstep was built without `libnuma-dev`. There are
-    /// as many as a power of two, and at most 8.
+    /// One poller on each NUMA node whose memory and cores the process may use, starting with the RDMA device's node,
+    /// if any. The count is rounded down to a power of two, at most 8. There is a single poller if there is one NUMA
+    /// node, or if Lockstep was built without `libnuma-dev`.
     case automatic
-    /// So many, where the scheduler puts them: a power of two from 1 to 8.
+    /// This many pollers, wherever the scheduler puts them: a power of two from 1 to 8.
     case count(Int)
-    /// One on each of these NUMA nodes, by their numbers: as many as a power of two, from 1 to 8.
+    /// One poller on each of these NUMA nodes, by number. The count must be a power of two from 1 to 8.
     case numaNodes([Int])
 }
 

@@ -74,7 +74,8 @@ struct CatalogueEntry: Codable, Sendable {
 
     // MARK: - Events
 
-    /// A member hosts the group. Its registration stays where it was made first: the others may have read that place.
+    /// Records that a member hosts the group, and returns its place. The place of its first registration stays: the
+    /// others may have read it.
     mutating func add(_ registration: Registration, of member: View.Member, in view: View) -> ShardPlace {
         let node = member.incarnation
         let known = hosts[node]
@@ -98,7 +99,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     mutating func noteRefused(_ node: UInt64) { hosts[node]?.hasRefused = true }
 
-    /// A member that may have had all of the state has not got it.
+    /// Records that a member that might have had the whole state does not have it.
     mutating func noteUnrestored(_ node: UInt64) {
         guard stage == .searching, hosts[node]?.status == .restoring else { return }
         hosts[node]?.status = .spare
@@ -217,7 +218,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     private var isRestoring: Bool { hosts.values.contains { $0.status == .restoring && !$0.hasRefused } }
 
-    // MARK: - Laying out
+    // MARK: - Placement
 
     private mutating func activateIfComplete(in view: View) {
         guard stage == .waiting, durable == nil, !hosts.isEmpty, missing(in: view).isEmpty else { return }
@@ -234,7 +235,7 @@ struct CatalogueEntry: Codable, Sendable {
         chooseCanary(in: view)
     }
 
-    /// The first replica with the state, if all of them want a canary.
+    /// Chooses the first replica with the state as the canary, if all replicas want one.
     private mutating func chooseCanary(in view: View) {
         let members = view.members.filter { isReplica($0) }
         let isPossible =
@@ -293,14 +294,14 @@ struct CatalogueEntry: Codable, Sendable {
 
     private var replicas: Set<UInt64> { Set(hosts.filter { $0.value.status != .spare }.keys) }
 
-    /// True if one of them has the group's state, or if there is none.
+    /// True if one of `nodes` has the group's state, or if the group keeps no state.
     private func canBegin(with nodes: Set<UInt64>) -> Bool {
         !keepsState || nodes.contains { hosts[$0]?.status == .whole }
     }
 
     // MARK: - Derived state
 
-    /// The members that have the state, and the members that may have it. Nil if there is none, or if every voting
+    /// The members that have the state, and the members that may have it. Nil if there is no state, or if every voting
     /// member has it: a next view always has a voting member.
     ///
     /// - Parameter isRestored: True if this node has the state, whether the others know it yet or not.

@@ -5,7 +5,7 @@ import LockstepProtocol
 /// The groups of a cluster: which members host each, with which methods, where its counter row and ring lie, and which
 /// members have the state. It changes by ordered updates and at each view, so it is equal at all members.
 struct CatalogueState: Codable, Sendable {
-    /// The members' reports at a change of views have room for so many.
+    /// The most groups that fit in a member's report at a view change.
     static let groupsMax = 10_000
 
     private var groups: [String: CatalogueEntry] = [:]
@@ -16,8 +16,8 @@ struct CatalogueState: Codable, Sendable {
 
     // MARK: - Updates
 
-    /// A member hosts a group, which begins when all members of the view host it. In one that is active already it may
-    /// get a replica from the next view on.
+    /// Records that a member hosts a group. The group begins when all members of the view host it; if it is active
+    /// already, the member may get a replica from the next view on.
     mutating func host(_ registration: Registration, on node: View.Member, in view: View) -> Registration.Outcome {
         guard groups[registration.group] != nil || groups.count < Self.groupsMax else { return .tooMany }
         var entry = groups[registration.group] ?? makeEntry(registration)
@@ -38,10 +38,10 @@ struct CatalogueState: Codable, Sendable {
         return .accepted(at: place)
     }
 
-    /// A member has the state of a group.
+    /// Records that a member has the state of a group.
     mutating func noteRestored(_ group: String, on node: View.Member) { groups[group]?.noteRestored(node.incarnation) }
 
-    /// A member that may have had all of the state of a group has not got it.
+    /// Records that a member that might have had a group's whole state does not have it.
     mutating func noteUnrestored(_ group: String, on node: View.Member) {
         groups[group]?.noteUnrestored(node.incarnation)
     }
@@ -54,16 +54,16 @@ struct CatalogueState: Codable, Sendable {
         groups[group]?.durable?.note(update, of: node.incarnation)
     }
 
-    /// A member cannot take the state of a group.
+    /// Records that a member cannot take the state of a group.
     mutating func noteRefused(_ group: String, on node: View.Member) { groups[group]?.noteRefused(node.incarnation) }
 
-    /// A former member has ended.
+    /// Records that a former member has ended.
     mutating func noteEnd(of node: UInt64) { for group in groups.keys { groups[group]?.noteEnd(of: node) } }
 
     /// The former members whose end some group waits for.
     var waitsForEnds: Set<UInt64> { groups.values.reduce([]) { $0.union($1.rings?.waitsFor ?? []) } }
 
-    /// A member is about to leave the cluster.
+    /// Records that a member is about to leave the cluster.
     mutating func noteLeaving(_ node: View.Member) {
         for group in groups.keys { groups[group]?.noteLeaving(node.incarnation) }
     }
@@ -212,7 +212,8 @@ struct CatalogueState: Codable, Sendable {
         hasBegun(group) && groups[group.name]?.hosts[view.me.incarnation]?.status == .spare
     }
 
-    /// The replicas of a group, by name, if this node hosts it and has none; nil if it has, or if that may change soon.
+    /// The replicas of a group, by name, if this node hosts it and has none; nil if this node has one, or if that may
+    /// change soon.
     func replicasElsewhere(of group: GroupID, in view: View) -> [String]? {
         guard let entry = groups[group.name], entry.hosts[view.me.incarnation]?.status == .spare,
             entry.isSettled(in: view)
@@ -248,7 +249,7 @@ struct GroupPart {
     let mixesBuilds: Bool
     /// The term of a durable group.
     var term: UInt64 = 0
-    /// True if the actor of every replica hears of views.
+    /// True if the actor of every replica is notified of views.
     var isViewAware = false
     /// The entries that a durable group passes over.
     var skipped: Set<LogEntryID> = []

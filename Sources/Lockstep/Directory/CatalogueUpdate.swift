@@ -2,9 +2,10 @@
 enum CatalogueUpdate: Codable, Sendable {
     /// The sender hosts a group.
     case host(Registration)
-    /// The sender has got the state of a group that it came to later than others.
+    /// The sender has received the state of a group that it joined late.
     case restored(group: String)
-    /// The sender lacks the state of a group, and no other member is known to have it. It is said anew in each view.
+    /// The sender lacks the state of a group, and no other member is known to have it. The sender repeats this in each
+    /// view.
     case unrestored(group: String, view: UInt64)
     /// A former member has ended, so that it reads no message any more.
     case ended(node: UInt64)
@@ -28,7 +29,7 @@ enum CatalogueUpdate: Codable, Sendable {
     }
 }
 
-/// A member hosts a group.
+/// A member's announcement that it hosts a group.
 struct Registration: Codable, Sendable {
     let group: String
     let schema: ActorSchema
@@ -66,17 +67,17 @@ struct Registration: Codable, Sendable {
     }
 
     enum Outcome: Sendable {
-        /// The group's memory on the member is there: where it was registered first, if it was before.
+        /// The group's memory on the member is at this place: the first one, if the member has registered before.
         case accepted(at: ShardPlace)
-        /// Another member has registered a schema that this one does not go together with, for this reason.
+        /// Another member has registered a schema that is incompatible with this one, for this reason.
         case differs(String)
         /// The other members have this placement.
         case placementDiffers(String)
-        /// The other members have given it this poller.
+        /// The other members have given the group this poller.
         case pollerDiffers(Int)
-        /// The member's durability or log does not go together with those of the others, for this reason.
+        /// The member's durability or log is incompatible with those of the others, for this reason.
         case logRefused(String)
-        /// The memory that it names is not in the member's region.
+        /// The memory that the registration names is not in the member's region.
         case misplaced
         /// Every member that had the group's state is gone.
         case stateLost

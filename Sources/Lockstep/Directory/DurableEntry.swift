@@ -48,7 +48,7 @@ struct DurableEntry: Codable, Sendable {
     /// An event in the catalogue's order.
     enum Update: Codable, Sendable {
         case offer(LogOffer, term: UInt64)
-        /// A directory has recorded a holder set. That of a holder also has all entries before it.
+        /// A directory has recorded a holder set. A holder's directory also has all entries before the set.
         case voted(HolderSet.ID, directory: UInt64)
         /// An operator lets the group go on without the holders that it waits for.
         case acceptLoss
@@ -202,7 +202,7 @@ struct DurableEntry: Codable, Sendable {
 
     // MARK: - Holders
 
-    /// Returns true if a view with these holders would change the stage. There are none if they would be too few.
+    /// Returns true if a view with these holders would change the stage. `holders` is empty if they would be too few.
     func wants(_ holders: [View.Member], isRestoring: Bool) -> Bool {
         stage == .catchingUp ? !isRestoring && !holders.isEmpty : names(of: holders) != vote.sets.last?.holders
     }
@@ -231,8 +231,8 @@ struct DurableEntry: Codable, Sendable {
         (stage, vote.sets, voters) = (.voting, vote.sets.filter { seen.insert($0.holders).inserted } + [next], [])
     }
 
-    /// The directories whose votes may establish the last holder set. It needs all its own holders, and so many of each earlier
-    /// set that the rest are no majority of it.
+    /// The directories whose votes may establish the last holder set. It needs all its own holders, and enough of each
+    /// earlier set that the rest are no majority of it.
     var awaitedVoters: [UInt64: String] {
         guard stage == .voting, let last = vote.sets.last else { return [:] }
         let isOutvoted: (HolderSet) -> Bool = {

@@ -11,7 +11,7 @@ struct RefusedUpdate: Codable, Sendable {
 
     /// Returns the error for the caller of the update.
     func error(for payload: UnsafeRawBufferPointer) -> LockstepError {
-        // The call of another group may be a repetition. It is tried again until all replicas can tell.
+        // The call of another group may be a repetition. It is tried again until all replicas can decode it.
         LockstepError(
             CallHeader(payload)?.kind == .forwarded ? .methodUnavailable : .decodingFailed,
             "\(reason). The call ran on no replica. Bring all members to a release that accepts it.")

@@ -7,7 +7,8 @@
 ///
 /// This is rule 8 of `docs/proof.md`, for messages that are not copied.
 struct RingPlaces: Codable, Sendable {
-    /// The number of places for views in which messages are read in place. The places for copied messages come behind them.
+    /// The number of places for views in which messages are read in place. The places for copied messages come after
+    /// them.
     private static let inPlaceCount = 2
     static let copiedCount = 2
     static let count = inPlaceCount + copiedCount
@@ -21,7 +22,7 @@ struct RingPlaces: Codable, Sendable {
     /// True if each message is copied in the present view.
     var isCopied: Bool { present >= Self.inPlaceCount }
 
-    /// A view begins.
+    /// Chooses the place for a new view.
     ///
     /// - Parameter leftOut: The former members that may still run.
     mutating func enter(leftOut: Set<UInt64>) {
@@ -33,7 +34,7 @@ struct RingPlaces: Codable, Sendable {
         (previous, present) = (present, next ?? Self.inPlaceCount)
     }
 
-    /// A former member has ended, and reads nothing more.
+    /// Records that a former member has ended, and reads nothing more.
     mutating func noteEnd(of node: UInt64) { for place in readers.indices { readers[place].remove(node) } }
 
     /// True if messages are copied now, and need not be in the next view.

@@ -20,7 +20,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
         self.ringCount = ringCount
     }
 
-    /// True if the ring has the places that a group needs whose messages are read in the memory of their senders.
+    /// True if the ring has enough places for messages to be read in their sender's memory.
     var isReadInPlace: Bool { ringCount == RingPlaces.count }
 
     /// The offset of the counter row in a view.

@@ -10,11 +10,11 @@ final class EffectDriver {
     private let queue: SendQueue
     private let worker: EffectWorker
     private let tasks: PollerTasks
-    /// True while this member is the one.
+    /// True while this member runs the group's effects.
     private(set) var runsEffects = false
     /// The outbox's effects that this member has begun.
     private var begun: [EffectID.Place: Task<Void, Never>] = [:]
-    /// After this a ring that was full is tried again, in nanoseconds.
+    /// The pause before a full ring is tried again, in nanoseconds.
     private let retryPause: Int64 = 1_000_000
     /// True if the log has said in this view that timers wait.
     private var hasWarned = false
@@ -25,7 +25,7 @@ final class EffectDriver {
         self.tasks = tasks
     }
 
-    /// Begins anew: this member is the one that does it from now on, or is not.
+    /// Restarts the driver, and sets whether this member runs the effects from now on.
     func setRunsEffects(_ runsEffects: Bool, of effects: inout Effects) {
         stop()
         (self.runsEffects, hasWarned) = (runsEffects, false)
@@ -68,7 +68,7 @@ final class EffectDriver {
         return effects.sessions.nextDue().map { min($0, timer) } ?? timer
     }
 
-    /// An effect is not in the outbox any more.
+    /// Cancels the task of an effect that has left the outbox.
     func noteDone(_ place: EffectID.Place) { begun.removeValue(forKey: place)?.cancel() }
 
     /// Cancels the running effects. Another member runs them, or this member in a later view.

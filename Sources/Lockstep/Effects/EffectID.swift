@@ -2,16 +2,16 @@
 ///
 /// The identifier is unique in the cluster, so a receiver can use it to detect an effect that arrives twice.
 public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// The group whose update left it.
+    /// The group whose update requested the effect.
     public let group: GroupID
     let place: Place
 
-    /// The update that left it, by its ``UpdateContext/version``.
+    /// The ``UpdateContext/version`` of the update that requested the effect.
     public var version: UInt64 { place.version }
     /// The effect's index among the effects of its update, from 0.
     public var index: Int { place.index }
 
-    /// Such as `orders/812/0`: the group, the version and the index.
+    /// A text form, such as `orders/812/0`: the group, the version and the index.
     public var description: String { "\(group)/\(place)" }
 
     /// The point in its group's history at which an effect was requested.
@@ -27,16 +27,16 @@ public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
     }
 }
 
-/// A call of another group or an effect outside that will not be done any more, and why.
+/// A call of another group, or an external effect, that has failed for good, with the reason.
 public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertible {
     /// The identifier of the call or effect that failed.
     public let id: EffectID
-    /// The error in words, at most 512 bytes of them.
+    /// The error's description, cut to 512 bytes.
     public let reason: String
 
     /// A text form, such as `orders/812/0: insufficientFunds`.
     public var description: String { "\(id): \(reason)" }
 
-    /// An error in words that the smallest ring can carry.
+    /// Returns the error's description, cut so that the smallest ring can carry it.
     static func reason(of error: any Error) -> String { String(decoding: "\(error)".utf8.prefix(512), as: UTF8.self) }
 }

@@ -10,14 +10,14 @@ extension CallArguments {
         withWriter { writer in baggage.withBytes { writer.writeRaw($0) } }
     }
 
-    /// A message that is encoded already.
+    /// Wraps a message that is already encoded.
     init(message: [UInt8]) {
         self.init()
         add(encodedBytes: message)
     }
 
-    /// Says that a timer is due. Replicas run the call that they hold; the message repeats it for the ``ArgumentScreen``, without its
-    /// arguments if it would exceed `sizeMax` bytes.
+    /// Returns the message that a timer is due. Replicas run the call that they hold; the message repeats it for the
+    /// ``ArgumentScreen``, without its arguments if it would exceed `sizeMax` bytes.
     static func ofTimer(_ place: EffectID.Place, call: [UInt8], stamp: Int64, sizeMax: Int) throws -> CallArguments {
         var message = CallArguments()
         try message.begin(.timer, call.withUnsafeBytes { CallHeader($0) }?.method ?? 0, origin: place, stamp: stamp)
@@ -26,7 +26,7 @@ extension CallArguments {
         return message
     }
 
-    /// Says that a call of another group or an effect outside is done, or will not be.
+    /// Returns the message that a call of another group, or an external effect, is done or has failed for good.
     static func ofDone(_ done: DoneEffect) throws -> CallArguments {
         var message = CallArguments()
         message.begin(CallHeader(.done))

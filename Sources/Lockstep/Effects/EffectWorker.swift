@@ -1,15 +1,15 @@
 import Logging
 
-/// Does one thing of an outbox: tries it until it is done or hopeless, and says so in the order of the group.
+/// Runs an outbox entry: retries until it succeeds or fails for good, and reports the outcome in the group's order.
 struct EffectWorker: Sendable {
-    /// The group whose updates have left it.
+    /// The group that owns the outbox.
     let group: GroupID
     let queue: SendQueue
     let registry: GroupRegistry
     /// The limit of attempts at an external effect; nil for no limit.
     let attemptsMax: Int?
     let logger: Logger
-    /// Does an effect outside.
+    /// Runs an external effect.
     let perform: @Sendable (_ effect: [UInt8], EffectID) async throws -> Void
 
     /// An error that makes further attempts useless.
@@ -65,14 +65,15 @@ struct EffectWorker: Sendable {
             let message = try CallArguments.ofDone(done)
             try await queue.send(message, for: .none)
         } catch {
-            // The group has ended here, or another member does this now: it is done again, and dropped by its identity.
+            // The group has ended here, or another member has taken over: the effect runs again, and its ID identifies
+            // the repeat.
             logger.debug("an effect's completion was not reported", metadata: ["error": "\(error)"])
         }
     }
 }
 
 extension LockstepError {
-    /// True if a call was not executed, or perhaps was, for a reason that passes.
+    /// True if a call was not executed, or perhaps was, for a temporary reason.
     fileprivate var mayGoWellLater: Bool {
         let passing: [Code] = [
             .groupNotHosted, .groupNotActive, .groupSuspended, .storageFailed, .notExecuted, .methodUnavailable,

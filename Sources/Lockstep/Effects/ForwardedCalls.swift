@@ -1,4 +1,4 @@
-/// The last call that each other group has had run here: state of the replica, equal on all of them.
+/// The last call from each other group that has run here. This is replicated state, equal on all replicas.
 ///
 /// The calls of one group come in the order of their places, the next one when the one before is done. So the last
 /// one tells a call that comes again from a new one.

@@ -1,10 +1,10 @@
 import DequeModule
 
-/// The work that updates have left outside their group: state of the replica, equal on all of them.
+/// The work that updates have left outside their group. This is replicated state, equal on all replicas.
 struct Outbox {
-    /// A call of another group, or an effect outside.
+    /// A call of another group, or an external effect.
     struct Entry: Codable, Sendable {
-        /// The group that is called, nil for an effect outside.
+        /// The group that is called, nil for an external effect.
         let target: Target?
         /// The message of the call, or the effect, encoded.
         let bytes: [UInt8]
@@ -17,7 +17,7 @@ struct Outbox {
     }
 
     static let countMax = 1 << 14
-    /// So many effects outside are tried at once. Calls of one group are made one after the other, in their order.
+    /// The most external effects that run at once. Calls to one group are made one after the other, in their order.
     private static let outsideMax = 16
     private static let name = "lockstep.outbox"
 
@@ -50,7 +50,7 @@ struct Outbox {
     mutating func remove(_ place: EffectID.Place) -> Bool {
         guard let entry = pending.remove(place) else { return false }
         let target = entry.target?.group
-        // It is one of the first: they are begun in their order.
+        // The effect is near the front, since effects begin in order.
         if let index = queues[target]?.firstIndex(of: place) { queues[target]?.remove(at: index) }
         if queues[target]?.isEmpty == true { queues[target] = nil }
         hasNews = true

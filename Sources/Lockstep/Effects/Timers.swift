@@ -1,11 +1,11 @@
 import CLockstep
 import HeapModule
 
-/// The timers of a replica: state, equal on all of them, but for which of them this node has proposed.
+/// The timers of a replica. They are replicated state, except for the record of which ones this node has proposed.
 ///
 /// The proposing member measures delays by its monotonic clock, so setting a clock makes no timer run early or late.
 struct Timers {
-    /// A call of the group's own actor, to come.
+    /// A future call of the group's own actor.
     struct Timer: Codable, Sendable {
         /// The due time, on the clock of the updates.
         let due: Timestamp
@@ -15,7 +15,7 @@ struct Timers {
 
     /// A timer's place in the order of time.
     private struct Alarm: Comparable {
-        /// On the monotonic clock here.
+        /// The due time, on this node's monotonic clock.
         let due: Int64
         let place: EffectID.Place
 

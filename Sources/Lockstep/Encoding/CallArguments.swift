@@ -6,13 +6,13 @@ public struct CallArguments: Sendable {
     package init() {}
 
     /// Makes arguments that fill lent memory first: part of a ring, or a buffer that is used again and again. It must
-    /// outlive the arguments and their copies, of which only one may go on.
+    /// outlive the arguments and their copies, of which only one may be appended to.
     package init(lent memory: UnsafeMutableRawBufferPointer) { room = WireRoom(lent: memory) }
 
     /// The arguments, one after the other, copied.
     package var bytes: [UInt8] { Array(room.filled) }
 
-    /// The bytes of the arguments.
+    /// The size of the arguments, in bytes.
     package var byteCount: Int { room.count }
 
     /// True if all bytes are in the memory that was lent.

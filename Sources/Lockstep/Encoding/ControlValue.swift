@@ -42,7 +42,7 @@ extension ControlValue {
     /// The encoded value.
     var bytes: [UInt8] { withBytes { Array($0) } }
 
-    /// Calls `body` with the encoded value, behind a header.
+    /// Calls `body` with the encoded value, preceded by `header`.
     func withBytes<Result>(header: [UInt8] = [], _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         withUnsafeTemporaryAllocation(byteCount: 1024, alignment: 8) { scratch in
             var writer = WireWriter(lent: scratch)

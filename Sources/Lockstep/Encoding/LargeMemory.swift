@@ -1,7 +1,7 @@
 import Glibc
 
 /// Memory of many megabytes that is about to be filled for the first time: the kernel is asked to back it with large pages,
-/// since most of the time would go by in its faults otherwise. It need not.
+/// since page faults would otherwise take most of the time. The kernel may decline.
 package enum LargeMemory {
     private static let least = 4 << 20
     private static let pageSize = 4096

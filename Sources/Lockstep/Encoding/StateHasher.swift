@@ -24,7 +24,7 @@ public struct StateHasher: Sendable {
 
     /// Makes a hasher that also keeps the hash of each property.
     ///
-    /// - Parameter isQuick: True if it shall give up where there is much to hash.
+    /// - Parameter isQuick: True if the hasher gives up on a large state.
     init(keepingFields: Bool = false, isQuick: Bool = false) {
         keepsFields = keepingFields
         if isQuick { elementsLeft = Self.quickElements }

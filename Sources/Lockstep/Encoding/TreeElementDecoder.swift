@@ -1,7 +1,7 @@
 /// Decodes elements: of an array, a set, bytes, or a map, whose keys and values alternate.
 struct TreeElementDecoder: UnkeyedDecodingContainer {
     private let decoder: TreeDecoder
-    /// At the next element.
+    /// A reader positioned at the next element.
     private var reader: WireReader
     private let length: Int
     /// True if the elements are bytes without heads.

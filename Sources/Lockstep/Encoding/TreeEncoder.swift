@@ -1,7 +1,7 @@
 /// The encoder for types without the fast path.
 struct TreeEncoder: Encoder {
     let node: TreeNode
-    /// The `encode(to:)` that are running.
+    /// The number of nested `encode(to:)` calls that are running.
     let calls: Int
     let codingPath: [any CodingKey]
     var userInfo: [CodingUserInfoKey: Any] { [:] }

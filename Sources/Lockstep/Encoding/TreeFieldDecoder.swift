@@ -1,9 +1,9 @@
 /// Decodes the fields of a value.
 struct TreeFieldDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     private let decoder: TreeDecoder
-    /// At any place inside the map.
+    /// A reader positioned anywhere inside the map.
     private let reader: WireReader
-    /// In ascending order of the bytes of the keys.
+    /// The fields, in ascending order of the bytes of their keys.
     private var fields: [(key: Range<Int>, value: Int)] = []
 
     var codingPath: [any CodingKey] { decoder.codingPath }

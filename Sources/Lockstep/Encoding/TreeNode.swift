@@ -47,7 +47,7 @@ final class TreeNode {
     }
 
     let store: TreeStore
-    /// The containers around this one.
+    /// The number of containers around this one.
     let depth: Int
     private(set) var kind = Kind.undecided
     private(set) var failure: WireError?
@@ -95,7 +95,7 @@ extension TreeNode {
         fields.append(Field(key: written(name), slot: slot, isMarked: isMarked))
     }
 
-    /// Makes the node of a nested container, or finds that of an earlier one of the same name.
+    /// Makes the node of a nested container, or returns the existing node of the same name.
     func node(named name: String) -> TreeNode {
         if let node = nodes[name] { return node }
         let node = nested()

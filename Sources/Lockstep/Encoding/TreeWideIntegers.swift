@@ -1,5 +1,5 @@
-// The standard library has a default for integers of 128 bits, which throws. It comes before the generic
-// methods.
+// The standard library has a default for integers of 128 bits, which throws. That default takes precedence over the
+// generic methods.
 
 extension TreeEncoder {
     func encode(_ value: Int128) throws { node.single = try slot(for: value, levels: 0, at: nil) }

@@ -52,8 +52,8 @@ public typealias WireCodable = WireReadable & WireWritable
 // The path is chosen by the static type, never by the value: `as? any WireWritable` on a value would look through an
 // optional, and find different conformances for nil and for a present value.
 //
-// Where the compiler sees that a type has the fast path, it takes one of the more special methods of a name, which
-// cast nothing. All of them write the same bytes.
+// Where the compiler sees that a type has the fast path, it picks one of the more specific overloads, which cast
+// nothing. All of them write the same bytes.
 
 extension WireWriter {
     /// Appends any value. An error that the value's own `encode(to:)` throws passes through.
@@ -174,8 +174,7 @@ extension WireReader {
         unsafeBitCast(try W(wire: &self), to: T.self)
     }
 
-    /// Reads a value through its `init(from:)`. The form is checked first, so that the type sees no broken
-    /// one.
+    /// Reads a value through its `init(from:)`. The form is checked first, so that the type sees no malformed input.
     mutating func readTree<T: Decodable>(_ type: T.Type) throws -> T {
         var end = self
         try end.skip()

@@ -28,7 +28,7 @@ extension WireReader {
         return true
     }
 
-    /// Leaves a case behind its values.
+    /// Ends a case after its values were read.
     @inlinable @inline(__always)
     public mutating func endCase() { depth -= 1 }
 

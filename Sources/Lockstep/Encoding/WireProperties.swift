@@ -5,11 +5,11 @@ extension WireFields {
     @inlinable @inline(__always)
     public static func type<Root, Value>(of property: KeyPath<Root, Value>) -> Value.Type { Value.self }
 
-    /// The fields that a value takes: always one.
+    /// The number of fields that a value takes: always one.
     @inlinable @inline(__always)
     public static func count<Value>(_ value: Value) -> Int { 1 }
 
-    /// The fields that an optional takes: none for nil.
+    /// The number of fields that an optional takes: none for nil.
     @inlinable @inline(__always)
     public static func count<Value>(_ value: Value?) -> Int { value == nil ? 0 : 1 }
 }

@@ -10,9 +10,9 @@ public struct WireReader: @unchecked Sendable {
     @usableFromInline let count: Int
     /// The number of bytes read so far.
     @usableFromInline var offset = 0
-    /// The containers around the value that is read next.
+    /// The number of containers around the value that is read next.
     @usableFromInline var depth = 0
-    /// The `init(from:)` around the value that is read next.
+    /// The number of `init(from:)` calls around the value that is read next.
     @usableFromInline var calls = 0
 
     /// Makes a reader of memory that must outlive it.
@@ -76,7 +76,8 @@ extension WireReader {
     @inlinable @inline(never)
     mutating func readLongVarint() throws -> UInt64 {
         guard count >= 8, left > 0 else { return try readVarintByBytes() }
-        // Near the end, the last bytes that there are, with zeros behind them, which no varint of more than one byte has.
+        // Near the end, the word is the remaining bytes padded with zeros; no varint of more than one byte ends in a
+        // zero.
         let missing = max(0, 8 &- left)
         let word = UInt64(littleEndian: base.loadUnaligned(fromByteOffset: offset &- missing, as: UInt64.self))
         guard let (value, size) = WireVarint.read(word &>> UInt64(missing &* 8)), size <= left else {
@@ -125,7 +126,7 @@ extension WireReader {
     }
 
     /// Reads how many items follow, each of which takes at least `size` bytes.
-    // Inlined for the sake of the division, which is one by a constant then.
+    // Inlined so that the division is by a constant.
     @inlinable @inline(__always)
     mutating func readCount(size: Int = 1) throws -> Int {
         let start = offset

@@ -6,9 +6,9 @@
 struct WireRoom: @unchecked Sendable {
     /// The address of the first byte.
     @usableFromInline var start: UnsafeMutableRawPointer
-    /// The bytes that are filled.
+    /// The number of bytes that are filled.
     @usableFromInline var count = 0
-    /// The bytes that there are.
+    /// The size of the memory, in bytes.
     @usableFromInline var capacity: Int
     /// Keeps the memory, unless it is lent.
     @usableFromInline var owner: ManagedBuffer<Void, UInt8>?
@@ -18,11 +18,11 @@ struct WireRoom: @unchecked Sendable {
     /// Points at nothing, for a room without memory.
     @inlinable static var nowhere: UnsafeMutableRawPointer { UnsafeMutableRawPointer(bitPattern: 16).unsafelyUnwrapped }
 
-    /// Has no memory yet.
+    /// Creates a buffer without memory.
     @inlinable @inline(__always)
     init() { (start, capacity) = (Self.nowhere, 0) }
 
-    /// Fills lent memory first, which must outlive it.
+    /// Creates a buffer that fills lent memory first. The memory must outlive the buffer.
     @inlinable @inline(__always)
     init(lent memory: UnsafeMutableRawBufferPointer) {
         (start, capacity) = (memory.baseAddress ?? Self.nowhere, memory.count)
@@ -46,7 +46,7 @@ struct WireRoom: @unchecked Sendable {
 // MARK: - Filling
 
 extension WireRoom {
-    /// Makes sure that so many bytes can be appended.
+    /// Makes sure that `more` bytes can be appended.
     @inlinable @inline(__always)
     mutating func reserve(_ more: Int) {
         if capacity &- count < more { grow(by: more) }
@@ -55,11 +55,11 @@ extension WireRoom {
     /// Moves to larger memory of its own.
     @usableFromInline @inline(never)
     mutating func grow(by more: Int) {
-        // Somewhat more than a large value takes, so that a short one behind it needs no copy of all that.
+        // Somewhat more than a large value takes, so that a short value after it does not cause another copy.
         move(to: max(Self.firstCapacity, 2 * capacity, count + more + more / 16))
     }
 
-    /// Leaves memory that others own too, before it is written.
+    /// Copies shared memory before it is written.
     @inlinable @inline(__always)
     mutating func becomeOnlyOwner() {
         if owner != nil, !isKnownUniquelyReferenced(&owner) { move(to: capacity) }
@@ -71,7 +71,7 @@ extension WireRoom {
         memory.withUnsafeMutablePointerToElements { elements in
             LargeMemory.prepare(UnsafeMutableRawBufferPointer(start: elements, count: capacity))
         }
-        // The elements lie behind the object and move only with it, which it does not.
+        // The elements are stored in the object, which never moves, so the pointer stays valid.
         let elements = memory.withUnsafeMutablePointerToElements { UnsafeMutableRawPointer($0) }
         elements.copyMemory(from: start, byteCount: count)
         (start, owner, self.capacity) = (elements, memory, capacity)
@@ -88,7 +88,7 @@ extension WireRoom {
     /// Stores an integer in 1 to 10 bytes. Room for 10 must be reserved.
     @inlinable @inline(__always)
     mutating func storeVarint(_ value: UInt64) {
-        // Most are short, and take no more than a look at them.
+        // Most varints are short, and need only a comparison.
         if value < 1 << 7 {
             store(UInt8(truncatingIfNeeded: value))
         } else if value < 1 << 14 {

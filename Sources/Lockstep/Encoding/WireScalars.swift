@@ -33,7 +33,7 @@ extension WireWritable where Self: FixedWidthInteger {
         }
     }
 
-    /// The bytes of the shortest form.
+    /// The size of the shortest form, in bytes.
     @inlinable public var encodedSize: Int? {
         if isShort { return 1 }
         guard let size = UInt64(exactly: magnitudeToWrite) else { return 17 }
@@ -147,7 +147,7 @@ extension Double: WireCodable {
 }
 
 extension WireReader {
-    /// Reads a tag and the integer of a fixed width behind it, if they come next.
+    /// Reads a tag and the integer of a fixed width after it, if they come next.
     @inlinable @inline(__always)
     mutating func takeFixed<T: FixedWidthInteger & BitwiseCopyable>(_ tag: WireTag) -> T? {
         let size = MemoryLayout<T>.size

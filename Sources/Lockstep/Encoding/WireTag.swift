@@ -10,7 +10,7 @@ enum WireTag: UInt8 {
 
     /// First bytes below this are integers.
     @inlinable static var integerLimit: UInt8 { 0x80 }
-    /// Short strings are shorter than this; their first byte is `integerLimit` and their length.
+    /// Short strings are shorter than this; their first byte is `integerLimit` plus their length.
     @inlinable static var shortStringLimit: Int { 0x40 }
 }
 
@@ -53,10 +53,10 @@ enum WireHead {
 /// The limits of encoding and decoding.
 @usableFromInline
 enum WireLimit {
-    /// Containers inside each other. It bounds the stack, also for a payload made to overflow it.
+    /// The most containers that may be nested. The limit bounds the stack, also for a payload made to overflow it.
     @inlinable static var depth: Int { 64 }
-    /// `encode(to:)` or `init(from:)` inside each other, which need not open containers.
+    /// The most nested calls of `encode(to:)` or `init(from:)`, which need not open containers.
     static let calls = 128
-    /// Elements for which memory is reserved before any of them was read.
+    /// The most elements for which memory is reserved before any of them was read.
     @inlinable static var reserved: Int { 4096 }
 }

@@ -88,7 +88,7 @@ struct WireSorter: ~Copyable {
         writer.depth += 1
     }
 
-    /// Makes a sorter of so many members, if a writer may write them.
+    /// Makes a sorter of `count` members; throws if they exceed the writer's limit.
     init(_ outer: borrowing WireWriter, count: Int) throws {
         self.init(outer)
         try writer.spend(count)

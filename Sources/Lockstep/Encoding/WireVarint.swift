@@ -13,8 +13,8 @@ enum WireVarint {
         return word & 0x007F_007F_007F_007F | (word & 0x3F80_3F80_3F80_3F80) << 1
     }
 
-    /// The integer that begins with the lowest byte, and how many bytes it takes; nil if it takes more than there are, or
-    /// more than it need.
+    /// The integer that begins with the lowest byte, and how many bytes it takes; nil if it takes more than 8, or more
+    /// than it needs.
     @inlinable @inline(__always)
     static func read(_ word: UInt64) -> (value: UInt64, size: Int)? {
         let ends = ~word & 0x8080_8080_8080_8080

@@ -28,9 +28,9 @@
 public struct WireWriter: ~Copyable, Sendable {
     /// The buffer with the bytes written so far.
     @usableFromInline var room: WireRoom
-    /// The containers around the value that is written next.
+    /// The number of containers around the value that is written next.
     @usableFromInline var depth = 0
-    /// The `encode(to:)` around the value that is written next.
+    /// The number of `encode(to:)` calls around the value that is written next.
     @usableFromInline var calls = 0
     /// The number of elements and fields that may still be written: `hashElementsMax` or fewer in a hash, and as many
     /// as there can be elsewhere.
@@ -52,7 +52,7 @@ public struct WireWriter: ~Copyable, Sendable {
     @inlinable @inline(__always)
     public init(lent memory: UnsafeMutableRawBufferPointer) { self.init(room: WireRoom(lent: memory)) }
 
-    /// Makes a writer for hashes, of so many elements at most.
+    /// Makes a writer for hashes, of at most `elements` elements.
     init(lent memory: UnsafeMutableRawBufferPointer, hashing elements: Int) {
         self.init(room: WireRoom(lent: memory), elementsLeft: min(elements, Self.hashElementsMax))
     }
@@ -151,7 +151,7 @@ extension WireWriter {
         try contents(&self)
     }
 
-    /// Notes that so many elements follow.
+    /// Counts the elements that follow; throws if they exceed the limit.
     @inlinable
     mutating func spend(_ elements: Int) throws {
         elementsLeft &-= elements
