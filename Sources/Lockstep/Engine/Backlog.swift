@@ -15,7 +15,7 @@ struct Backlog {
 
     private var entries: Deque<Entry> = []
     private(set) var bytes = 0
-    /// True from when the state comes.
+    /// True once the state has begun to arrive.
     private(set) var hasState = false
     /// True if nothing will be executed, because the state could not be taken.
     private(set) var isDiscarding = false
@@ -27,7 +27,7 @@ struct Backlog {
         case skipped(KeptMessage)
     }
 
-    /// True if it may end with a replica that has the state.
+    /// True if the transfer may still give the replica its state.
     var isPromising: Bool { hasState && !isDiscarding }
 
     /// Stores the deliverable messages; returns false if there are none, or there is no room.
@@ -48,15 +48,15 @@ struct Backlog {
         if !isDiscarding { entries.append(.skipped(KeptMessage(message))) }
     }
 
-    /// Another view begins. Without a state all that was kept is in the state that will come; then it returns false, and
-    /// the replica begins with this view.
+    /// Notes that a view begins. Without a state it drops the kept messages, which the coming state includes, and
+    /// returns false: the replica then begins with this view.
     mutating func begin(_ view: View, _ part: GroupPart) -> Bool {
         if isDiscarding { return true }
         if hasState { entries.append(.view(view, part)) } else { (entries, bytes) = ([], 0) }
         return hasState
     }
 
-    /// The state comes, as it was at a position of the present view.
+    /// Notes the arrival of the state at `position` of the present view, and drops the messages before it.
     mutating func noteState(at position: UInt64) {
         hasState = true
         while case .message(let message)? = entries.first, message.position < position {
@@ -65,7 +65,7 @@ struct Backlog {
         }
     }
 
-    /// The state does not come to its end, so that another one is needed, from the present view on. Returns how that view
+    /// Notes that the transfer broke off, so another state is needed, from the present view on. Returns how that view
     /// began, unless the replica knows it already.
     mutating func loseState() -> (view: View, part: GroupPart)? {
         hasState = false
@@ -116,7 +116,7 @@ struct KeptMessage: Sendable {
         self.init(sender: message.sender, position: message.position, payload: Array(message.payload))
     }
 
-    /// Lends the message as it was.
+    /// Calls `body` with the message in the form in which it was delivered.
     func withMessage(_ body: (OrderedMulticast.Message) -> Void) {
         payload.withUnsafeBytes {
             body(OrderedMulticast.Message(sender: sender, position: position, payload: $0))

@@ -31,7 +31,7 @@ struct Carryover {
         messages += other.messages
     }
 
-    /// Gives other bytes to the messages that meet a condition.
+    /// Replaces the bytes of the messages that meet a condition.
     mutating func replace(with other: [UInt8], where condition: (UnsafeRawBufferPointer) -> Bool) {
         var (replaced, rest) = (Carryover(), bytes[start...])
         for message in messages {

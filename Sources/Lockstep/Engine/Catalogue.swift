@@ -4,7 +4,7 @@ import Logging
 /// The groups of a cluster as the catalogue of this node had them at some moment.
 struct CatalogueCopy: Sendable {
     private(set) var state = CatalogueState()
-    /// False as long as another member has to give it to this node.
+    /// False until this node has the catalogue, which a late joiner receives from another member.
     private(set) var isWhole = false
 
     init() {}
@@ -20,7 +20,7 @@ final class Catalogue: Replica, ReplicaState {
     private(set) var view: View
     private(set) var state: CatalogueState
     private(set) var updates: UInt64 = 0
-    /// False at a node that has just come, until another has given it the catalogue.
+    /// False on a node that has just joined, until another member has sent it the catalogue.
     var isWhole: Bool
     private let poller: Poller
     private let logger: Logger
@@ -47,7 +47,7 @@ final class Catalogue: Replica, ReplicaState {
         )
     }
 
-    /// The next view begins: everything that was delivered in the one before has been.
+    /// Begins the next view, after all messages of the previous one were delivered.
     func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
         self.view = view
         state.enter(view)
@@ -65,7 +65,7 @@ final class Catalogue: Replica, ReplicaState {
 
     /// Restores the catalogue, reading the snapshot on another thread because parts of it may not have arrived yet.
     func restore(from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void) {
-        // It is touched on the poller only.
+        // The catalogue is touched on the poller only.
         nonisolated(unsafe) let catalogue = self
         let poller = poller
         BlockingThread.run(named: "lockstep-state") {
@@ -162,7 +162,7 @@ final class Catalogue: Replica, ReplicaState {
         }
     }
 
-    /// A member is of no use to a group: all members say so.
+    /// Logs, on every member, that a member cannot serve a group.
     private func note(_ what: String, _ group: String, _ member: View.Member, _ reason: String) {
         logger.warning(
             "a member \(what) a group", metadata: ["member": "\(member)", "group": "\(group)", "reason": "\(reason)"])

@@ -6,7 +6,7 @@ import Synchronization
 /// The feed is bounded in changes and in bytes: a reader that falls too far behind is told so, and delays nothing.
 final class ChangeFeed: Sendable {
     private let keptMax: Int
-    /// Encoded; the last change is kept in any case.
+    /// The limit of the kept changes' encoded size. The last change is kept in any case.
     static let bytesMax = 1 << 24
     private let state = Mutex(State())
     /// True if changes are hidden from readers until ``show()``.
@@ -63,12 +63,12 @@ final class ChangeFeed: Sendable {
 
     /// A reader's position in the feed.
     enum Position {
-        /// Behind all changes of a version.
+        /// After all changes of a version.
         case version(UInt64)
-        /// Behind so many changes.
+        /// After this number of changes.
         case count(UInt64)
 
-        /// The version whose changes are known, as far as the position says; else 0.
+        /// The version that the position names; 0 for a count.
         var version: UInt64 { if case .version(let version) = self { version } else { 0 } }
     }
 
@@ -82,7 +82,7 @@ final class ChangeFeed: Sendable {
 
     init(kept: Int) { keptMax = kept }
 
-    /// The position behind everything that was published so far.
+    /// The position after everything that was published so far.
     var end: Position { .count(state.withLock(\.shownEver)) }
 
     var use: (changes: ResourceUse, bytes: ResourceUse) {
@@ -99,7 +99,7 @@ final class ChangeFeed: Sendable {
         state.waitingToBegin = []
     }
 
-    /// Adds a change of so many bytes, which concerns all clients, or these.
+    /// Adds a change of `size` bytes that concerns `clients`, or all clients if that is nil.
     func append(_ change: any Sendable, size: Int, version: UInt64, for clients: Set<SessionKey>? = nil) {
         let (waiting, position) = state.withLock { state -> ([PendingReply], Position) in
             if !state.hasBegun { begin(&state) }
@@ -124,7 +124,7 @@ final class ChangeFeed: Sendable {
         for reader in waiting { reader.succeed(position) }
     }
 
-    /// Hides the changes that come from readers until ``show()``.
+    /// Hides new changes from readers until ``show()``.
     func hold() { isHeld.store(true, ordering: .relaxed) }
 
     /// Reveals the hidden changes. Runs on the replica's thread, like ``hold()``.
@@ -141,7 +141,8 @@ final class ChangeFeed: Sendable {
         for reader in waiting { reader.succeed(position) }
     }
 
-    /// The replica has been given the state of a version. If that is its first, readers of all that comes have missed nothing.
+    /// Notes that the replica was given the state at `version`. If that is its first state, readers of new changes have
+    /// missed nothing.
     func begin(at version: UInt64) {
         let isFirst = state.withLock { state in
             guard !state.hasBegun else { return false }
@@ -152,11 +153,11 @@ final class ChangeFeed: Sendable {
         if !isFirst { skip(to: version) }
     }
 
-    /// Updates up to a version have published nothing here.
+    /// Notes that the changes up to `version` are missing on this node.
     func skip(to version: UInt64) {
         let waiting = state.withLock { state in
             begin(&state)
-            // It counts as one, so that readers notice.
+            // The gap counts as one change, so that readers notice.
             state.dropped = state.publishedEver + 1
             state.kept.removeAll()
             (state.bytes, state.hidden) = (0, 0)
@@ -207,7 +208,7 @@ final class ChangeFeed: Sendable {
         }
     }
 
-    /// The reader of a client waits no longer.
+    /// Cancels the wait of a client's reader.
     func endWait(_ reply: PendingReply, of client: SessionKey) {
         state.withLock { state in
             if state.waitingClients[client] === reply { state.waitingClients[client] = nil }
@@ -220,7 +221,7 @@ extension ChangeFeed.State {
     fileprivate mutating func wait(as client: SessionKey?) -> PendingReply {
         let reply = PendingReply(onCancel: .ends)
         if let client {
-            // A client that has come over another connection reads there.
+            // A client that has reconnected reads over its new connection.
             waitingClients.updateValue(reply, forKey: client)?.fail(CancellationError())
         } else {
             waiting.removeAll(where: \.isAnswered)

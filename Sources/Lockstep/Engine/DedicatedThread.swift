@@ -15,7 +15,7 @@ final class DedicatedThread: SerialExecutor {
     private let state = Mutex(State())
     /// The thread that runs work now: the dedicated thread or, after it has ended, the one that adds work.
     private let thread = Atomic<UInt>(0)
-    /// Only that thread looks at it.
+    /// Touched only by the thread that runs work.
     private nonisolated(unsafe) var replica: (any MessageRunner)?
 
     private struct State {
@@ -71,7 +71,7 @@ final class DedicatedThread: SerialExecutor {
         }
     }
 
-    /// Makes the replica on the dedicated thread's thread, which it never leaves.
+    /// Makes the replica on the dedicated thread, which it never leaves.
     func host(_ make: @escaping @Sendable () -> any MessageRunner) {
         add(.command { self.replica = make() })
     }
@@ -140,7 +140,7 @@ final class DedicatedThread: SerialExecutor {
         if mustRun { drain() }
     }
 
-    // MARK: - On the dedicated thread's thread
+    // MARK: - On the dedicated thread
 
     private func run() {
         thread.store(currentThread(), ordering: .relaxed)

@@ -99,7 +99,7 @@ extension DurableReplica {
     }
 }
 
-/// The way from a thread that reads or writes files to the replica of one session.
+/// Gives a thread that reads or writes files access to the replica of one session.
 private struct Loader: Sendable {
     /// Touched only on the poller.
     nonisolated(unsafe) let replica: DurableReplica
@@ -155,7 +155,7 @@ private struct Loader: Sendable {
         for wait in waits { try wait() }
     }
 
-    /// Restores the last snapshot, and runs the entries behind it.
+    /// Restores the last snapshot, and runs the entries after it.
     func load(_ reader: HistoryReader, skipping skipped: Set<LogEntryID>, executed: [UInt64]) throws {
         let (log, end, began) = (session.log, reader.history.end, now())
         guard let snapshot = reader.history.snapshots.last else {

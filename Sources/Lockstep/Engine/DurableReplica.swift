@@ -261,7 +261,7 @@ final class DurableReplica: Replica {
         }
     }
 
-    /// Gives the replica up. The next one is loaded from the log.
+    /// Discards the replica. The next one is loaded from the log.
     func unload() {
         guard session.take() != nil else { return }
         log.endSession()

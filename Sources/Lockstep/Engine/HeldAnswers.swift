@@ -13,7 +13,7 @@ struct HeldAnswers {
         return outcome
     }
 
-    /// Holds back an outcome that is there.
+    /// Holds back an outcome that is already known.
     mutating func hold(_ outcome: PendingReply, for reply: PendingReply) { calls.append((reply, outcome)) }
 
     /// Gives the callers their outcomes.

@@ -14,14 +14,14 @@ struct LagWatch {
         let since: Int64
     }
 
-    /// The least time from look to look where one is made after each sleep.
+    /// The least time between two checks, in nanoseconds, since one is tried after each sleep.
     private static let interval: Int64 = 1_000_000
 
     private var received: [UInt64] = []
     private var goals: [Goal?] = []
     private var notedAt: Int64 = .min
 
-    /// True if the last look was long ago.
+    /// Returns true if `interval` has passed since the last check.
     func isDue(at now: Int64) -> Bool { now >= notedAt &+ Self.interval }
 
     /// Records how far each member has received. A member that has reached its last goal does not count as slow.
@@ -39,7 +39,7 @@ struct LagWatch {
         notedAt = now
     }
 
-    /// The members behind, the last first.
+    /// Returns the members that lag, the furthest behind first.
     func lags(at now: Int64) -> [Lag] {
         let most = received.max() ?? 0
         return goals.enumerated()

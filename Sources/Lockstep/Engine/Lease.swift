@@ -1,7 +1,7 @@
 import Synchronization
 
-/// The time until which the other members do not go on without this one. The membership's thread tells it to the
-/// other threads.
+/// The time until which the other members do not go on without this one. The membership's thread publishes that time to
+/// the other threads.
 final class Lease: Sendable {
     private let end = Atomic<Int64>(.min)
     /// The time at which the last lease expired or was given up: since then the others may have gone on.

@@ -9,9 +9,9 @@ final class LoopLock: Sendable {
     private enum State {
         static let free: UInt8 = 0
         static let held: UInt8 = 1
-        /// The thread waits for a task to let go.
+        /// The poller's thread waits for a task to release the lock.
         static let awaited: UInt8 = 2
-        /// A task has let go for the thread, and no other task may take it.
+        /// A task has released the lock to the poller's thread, and no other task may take it.
         static let handedOver: UInt8 = 3
     }
 
@@ -46,12 +46,12 @@ final class LoopLock: Sendable {
 
     // MARK: - For the thread
 
-    /// True if a task could not have it since ``forgetWish()``.
+    /// True if a task has found the lock taken since ``forgetWish()``.
     var isWanted: Bool { wish.load(ordering: .relaxed) }
 
     func forgetWish() { wish.store(false, ordering: .relaxed) }
 
-    /// Takes it back after a sleep, as soon as no task has it.
+    /// Takes the lock back after a sleep, as soon as no task holds it.
     func takeBack() {
         forgetWish()
         while !takeIfFree() {

@@ -8,14 +8,14 @@ final class MessageBuffer {
 
     deinit { messages.deallocate() }
 
-    /// Takes as many messages as there are and fit.
+    /// Takes the deliverable messages, up to ``capacity``.
     func take(
         from core: inout OrderedMulticast
     ) throws(ProtocolError) -> UnsafeBufferPointer<OrderedMulticast.Message> {
         UnsafeBufferPointer(rebasing: messages[..<(try core.take(into: messages))])
     }
 
-    /// Takes the next message if it may be taken.
+    /// Takes the next message if `mayTake` accepts it.
     ///
     /// - Returns: The message, or nothing, and whether another one is left.
     func takeOne(

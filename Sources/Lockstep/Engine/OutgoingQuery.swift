@@ -2,16 +2,16 @@
 struct OutgoingQuery: Sendable {
     let content: Content
     var way: QueryWay
-    /// In nanoseconds of the monotonic clock.
+    /// The caller's deadline, in nanoseconds of the monotonic clock.
     let deadline: Int64
     let reply: PendingReply
 
     enum Content {
-        /// A query, encoded as a message would have it.
+        /// A query, encoded like a message.
         case call([UInt8])
         /// A waiter that checks the state once, and again after every change.
         case wait(StateWaiter)
-        /// A query of any member, for this one alone.
+        /// A query that a member has sent to this member alone.
         case asked(MemberCall)
         /// No query: the caller only waits until the replica can be asked.
         case nothing

@@ -28,7 +28,7 @@ struct OwnMessages {
 
     /// Takes the calls that wait for a message; nil if another node sent it, or no call waits.
     ///
-    /// At the canary its outcome is held, and queries are answered behind the messages that run together.
+    /// At the canary the outcome is held, and queries are answered after the messages that run together.
     mutating func take(_ message: OrderedMulticast.Message) -> InFlight? {
         guard message.sender == member else { return nil }
         let waiting = callers.deliver(delivered)

@@ -25,7 +25,7 @@ final class Poller: SerialExecutor {
     /// The thread that runs jobs now: the poller's, that of a task that borrows the loop, or, after the poller has
     /// ended, the one that enqueues a job.
     private let thread = Atomic<UInt>(0)
-    /// Only the holder of the loop lock looks at it. The poller's thread keeps it.
+    /// The loop, which the poller's thread retains. Only the holder of the loop lock touches it.
     private nonisolated(unsafe) var loop: Unmanaged<PollerLoop>?
 
     /// True if the inbox may hold work; read without a lock in every turn.
@@ -40,7 +40,7 @@ final class Poller: SerialExecutor {
     /// A piece of an actor's work or of a task's.
     struct Job {
         let job: UnownedJob
-        /// The executor if it only prefers this thread; nil if it is isolated to it.
+        /// The task executor of a job that only prefers this thread; nil for a job that is isolated to the poller.
         let preference: UnownedTaskExecutor?
     }
 
@@ -96,10 +96,10 @@ final class Poller: SerialExecutor {
         return true
     }
 
-    /// The thread has slept and turns the loop again, as soon as no task does.
+    /// Returns the loop to the poller's thread after a sleep, as soon as no task runs it.
     func takeLoopBack() {
         loopLock.takeBack()
-        // The last task may have said that it sleeps.
+        // The last task may have marked the poller as asleep.
         waker.noteAwake()
     }
 
@@ -160,7 +160,7 @@ final class Poller: SerialExecutor {
         }
     }
 
-    /// From now on jobs run on whatever thread enqueues them, one at a time: nothing waits for ever.
+    /// Ends the poller. Later jobs run on the thread that enqueues them, one at a time, so that none waits for ever.
     private func end(_ loop: PollerLoop) {
         let left = inbox.withLock { inbox in
             inbox.hasEnded = true
@@ -248,8 +248,8 @@ final class Poller: SerialExecutor {
     var isOnThread: Bool { thread.load(ordering: .relaxed) == currentThread() }
 }
 
-/// The poller's thread as tasks prefer it. It is an executor of its own, because a task that runs as if it were
-/// isolated to the poller would go through the queue again at each call of a function that is not.
+/// The task executor that runs on a poller's thread. It is a separate executor, because a task that runs as if it were
+/// isolated to the poller would be enqueued again at each call of a nonisolated function.
 final class PollerTasks: TaskExecutor {
     private let poller: Poller
 

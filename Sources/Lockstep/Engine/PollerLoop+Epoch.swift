@@ -90,7 +90,8 @@ extension PollerLoop {
         )
     }
 
-    /// The catalogue has changed: groups may have become active, or wait for a view in which they have more replicas.
+    /// Acts on a change of the catalogue: groups may have become active, or wait for a view in which they have more
+    /// replicas.
     func noteCatalogue() {
         enterGroups()
         if catalogue.state.wantsView(in: view) { membership.requestView(in: view.number) }
@@ -125,7 +126,7 @@ extension PollerLoop {
         }
     }
 
-    /// The process of a node has ended, or has nothing more to do with this cluster.
+    /// Notes that the process of a node has ended, or has left this cluster for good.
     func noteEnd(of node: UInt64) {
         ended.insert(node)
         reportEnds()
@@ -134,11 +135,11 @@ extension PollerLoop {
     private func reportEnds() {
         guard !ended.isEmpty else { return }
         for node in catalogue.state.waitsForEnds.intersection(ended) { announce(.ended(node: node)) }
-        // A later view may wait for the end of one that is a member now.
+        // A later view may wait for the end of a node that is a member now.
         ended.formIntersection(view.members.map(\.incarnation))
     }
 
-    /// The lease has begun again that some shards may have waited for.
+    /// Marks the shards that need the lease for a turn, because the lease holds again.
     func noteLease() {
         for (shard, engine) in shards.value.engines.enumerated() where engine?.value.needsLease == true {
             shards.value.noteChanged(shard)
@@ -155,7 +156,7 @@ extension PollerLoop {
         }
     }
 
-    /// Says that this node lacks the state of a shard, if the members search for one that has it.
+    /// Announces that this node lacks a shard's state, if the members are searching for that state.
     private func answerSearch(_ shard: Int) {
         guard let engine = shards.value[shard], catalogue.state.asksForState(of: engine.value.group, in: view),
             !engine.value.mayBeRestored
@@ -182,7 +183,7 @@ extension PollerLoop {
         engine.value.giveState(body)
     }
 
-    /// Another member's state has come.
+    /// Begins to restore a shard from another member's state, unless the shard cannot use it.
     func putState(_ shard: Int, position: UInt64, in number: UInt64, _ snapshot: ReplicaSnapshot) {
         guard number == view.number, let engine = shards.value[shard], engine.value.needsState,
             engine.value.active?.value.core.maySkip(to: position) == true
@@ -208,7 +209,7 @@ extension PollerLoop {
     private func refuseState(_ shard: Int, because error: LockstepError) {
         guard let engine = shards.value[shard] else { return }
         engine.value.refuseState(because: error)
-        // Without the catalogue this node can be nothing to the others.
+        // Without the catalogue this node cannot be a member.
         if shard == CatalogueShard.index { return membership.giveUp(error) }
         announce(.refused(group: engine.value.group.name, reason: error.message))
         answerSearch(shard)
@@ -251,25 +252,25 @@ extension PollerLoop {
 
 /// The requests that a poller makes to the membership of its node.
 protocol MembershipPort: Sendable {
-    /// A member waits to become a replica of a group, which it is from the next view on.
+    /// Requests a new view, such as one in which a waiting member becomes a replica of a group.
     func requestView(in view: UInt64)
 
-    /// This node has got the catalogue of a view, to which it came later than others.
+    /// Reports that this node, a late joiner, has received the catalogue in `view`.
     func noteCatalogue(in view: UInt64)
 
-    /// This node has got the state of a group in a view that it has wedged.
+    /// Reports that this node has received the state of a group in a view that it has wedged.
     func noteRestored(group: Int, in view: UInt64)
 
-    /// A replica needs the state of its group, from any of these.
+    /// Requests the state of a group from any of `sources`.
     func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64)
 
     /// Returns the progress of the last request for a shard's state.
     func transfer(to shard: Int) -> StateProgress?
 
-    /// This node cannot be a member.
+    /// Makes this node leave, because it cannot be a member.
     func giveUp(_ error: LockstepError)
 
-    /// This node, which is about to leave, has to stay for now, or need not any more.
+    /// Reports whether this node, which is about to leave, may do so now.
     func noteLeaving(_ mayLeave: Bool)
 
     /// The earliest deadline of the calls to single members; nil if none waits.

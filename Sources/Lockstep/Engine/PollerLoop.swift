@@ -9,7 +9,7 @@ final class PollerLoop {
     let poller: Poller
     let fabric: any Fabric
     var view: View
-    /// The differences of this view and earlier views from the last one in which no group rested.
+    /// The view changes since the last view in which no group was searching for its state.
     var changes: [View.Change] = []
     /// True when the view is over and the next has not begun.
     var isWedged = false
@@ -24,7 +24,7 @@ final class PollerLoop {
     let membership: any MembershipPort
     /// The multicast rules in force. A simulation disables some, to verify that its checkers notice.
     let rules: Rules
-    /// The first is the catalogue's.
+    /// The poller's shards; the first is the catalogue's.
     let shards = ThreadBound(ShardTable())
     private let work = ThreadBound(Poller.Work())
     private let spinner: ThreadBound<Spinner>
@@ -33,11 +33,11 @@ final class PollerLoop {
     private var isStopped = false
     private var replicaWaiters: [ReplicaWaiter] = []
     private var leaveWaiters: [PendingReply] = []
-    /// Nodes that have ended, as far as groups may still wait for that.
+    /// The ended nodes whose end a group may still wait for.
     var ended: Set<UInt64> = []
     /// True if this node was last told that it may leave; nil before it is told.
     private var mayLeave: Bool?
-    /// Turns without a rest after which deadlines are looked at all the same.
+    /// The most turns between two checks of the deadlines, if the thread never sleeps.
     private let turnsPerExpiryMax = 1024
     private let turnsToTheEndMax = 16
     private let helpsPerTurn = 64
@@ -90,11 +90,11 @@ final class PollerLoop {
         takeState()
     }
 
-    /// The groups of the cluster, as far as this thread has to know them.
+    /// The catalogue as this poller knows it.
     var catalogue: CatalogueCopy { ownCatalogue.map { CatalogueCopy($0) } ?? toldCatalogue }
 
-    /// The groups after everything that this node has received in a wedged view. Other members may have delivered it, and may have
-    /// a group's state by it.
+    /// The groups after everything that this node has received in a wedged view. Other members may have delivered those
+    /// messages, and may have a group's state as a result.
     var receivedCatalogue: CatalogueState {
         guard let ownCatalogue, ownCatalogue.isWhole, let engine = shards.value[CatalogueShard.index] else {
             return catalogue.state
@@ -102,7 +102,7 @@ final class PollerLoop {
         return ownCatalogue.state { body in engine.value.forEachUndelivered(body) }
     }
 
-    /// The catalogue is whole now.
+    /// Notes that this node has received the whole catalogue.
     func noteWholeCatalogue() { ownCatalogue?.isWhole = true }
 
     /// Stores the first poller's copy of the catalogue, on any other poller.
@@ -110,7 +110,7 @@ final class PollerLoop {
 
     private var isFirst: Bool { ownCatalogue != nil }
 
-    /// Turns until it is stopped.
+    /// Turns until the loop is stopped.
     func run() {
         var turns = 0
         while !isStopped { step(&turns) }
@@ -220,7 +220,7 @@ final class PollerLoop {
         membership.requestView(in: view.number)
     }
 
-    /// Turns the shard that was busy last, where the next news is likely, some times before others; false if there was
+    /// Gives a few early turns to the shard that was busy last, where the next news is likely; false if there was
     /// nothing to do.
     private func turnNear() -> Bool {
         guard shards.value.changed.isEmpty, let busy = near.value.busy, let engine = shards.value[busy] else {
@@ -236,7 +236,7 @@ final class PollerLoop {
         return true
     }
 
-    /// Turns the shards that others push in without a doorbell; false if there was nothing to do.
+    /// Turns the shards into which other members push without a doorbell; false if there was nothing to do.
     private func turnWatched() -> Bool {
         var hasWorked = false
         for shardID in fabric.watchedDoorbells {
@@ -365,7 +365,7 @@ final class PollerLoop {
         shards.value.noteChanged(shard)
     }
 
-    /// True if nothing that was left for this thread before has to come first.
+    /// Returns true if no earlier work of this thread has to come first.
     private func mayBeginToHelp(_ shard: Int) -> Bool {
         near.value.helpsLeft > 0 && !near.value.isDelivering && work.value.jobs.isEmpty && mayHelp(shard)
     }
@@ -412,7 +412,8 @@ final class PollerLoop {
 
     /// Runs one turn, if it may find work.
     private func turnOfTask(_ engine: ThreadBound<ShardEngine>.Place, _ shard: Int) -> Bool {
-        // To hide the task's values takes as long as a short turn. A shard that is in no view has to look for callers all the same.
+        // Hiding the task-local values takes as long as a short turn. A shard that is in no view has to look for
+        // callers all the same.
         guard !engine.value.isActive || engine.value.mayHaveNews else { return false }
         var turns = TurnsOfTask(loop: .passUnretained(self), shard: shard, engine: engine, awaited: nil)
         turns.run()
@@ -428,7 +429,7 @@ final class PollerLoop {
         enter(shard)
     }
 
-    /// Takes back a shard that could not be registered.
+    /// Removes a shard that could not be registered.
     func remove(shard: Int, because error: LockstepError) {
         guard let engine = shards.value[shard] else { return }
         engine.value.close(error)
@@ -441,7 +442,7 @@ final class PollerLoop {
     /// The mode of the thread when it is idle: it spins, or shares its core.
     var mode: NodeStatus.Mode { spinner.value.core == nil ? .sharing : .spinning }
 
-    /// Runs a call of a member to this one alone.
+    /// Runs a call that a member has sent to this member alone.
     func serve(_ call: MemberCall) {
         guard let engine = shards.value.engines.first(where: { $0?.value.group == call.group }) ?? nil else {
             return call.refuse("The member does not host \"\(call.group)\".")
@@ -473,7 +474,7 @@ final class PollerLoop {
                 waiter.reply.succeed(())
             }
         }
-        // Some have given up.
+        // This also removes the callers that have given up.
         replicaWaiters.removeAll { $0.reply.isAnswered }
     }
 
@@ -495,7 +496,7 @@ final class PollerLoop {
         leaveWaiters.removeAll()
     }
 
-    /// This node has been told that it may leave, and is still here. Other members may have died since, and newcomers
+    /// Checks again whether this node may leave, after it was told so. Other members may have died since, and newcomers
     /// may need its state: then it stays until they have it.
     private func followLeaving() {
         guard let mayLeave, failure == nil else { return }

@@ -11,7 +11,7 @@ final class Pollers: Sendable {
     let all: [Poller]
     /// The updates that take long, here and at the other members.
     let stalls = StallBoard()
-    /// The log of their durable groups; nil if the node has no data directory.
+    /// The log of the node's durable groups; nil if the node has no data directory.
     let log: NodeLog?
     private let tasks: [PollerTasks]
     private let placed = Mutex(Placed())
@@ -34,14 +34,14 @@ final class Pollers: Sendable {
     }
 
     var first: Poller { all[0] }
-    /// All but the first.
+    /// All pollers but the first.
     var others: ArraySlice<Poller> { all.dropFirst() }
     /// The node's lease, shared by all pollers: while it holds, the other members do not go on without this node.
     var lease: Lease { first.lease }
 
     // MARK: - The poller of a group
 
-    /// Gives a group that this node hosts its poller.
+    /// Assigns a poller to a group that this node hosts.
     func place(_ group: GroupID, shard: Int, on partition: Int) -> Poller {
         let poller = all[partition % all.count]
         placed.withLock { ($0.groups[group], $0.shards[shard]) = (poller, poller) }
@@ -59,10 +59,10 @@ final class Pollers: Sendable {
 
     func poller(ofShard shard: Int) -> Poller { placed.withLock { $0.shards[shard] } ?? first }
 
-    /// Tasks that prefer a poller's thread.
+    /// Returns the executor for tasks that prefer a poller's thread.
     func executor(of poller: Poller) -> PollerTasks { tasks[poller.index] }
 
-    // MARK: - Work for all of them
+    // MARK: - Work for all pollers
 
     /// Runs a command on every poller, in no particular order.
     func run(_ command: @escaping @Sendable (PollerLoop) -> Void) {
@@ -115,10 +115,10 @@ extension Pollers {
         }
     }
 
-    /// Ends a view at its trims, and begins the next on all of them.
+    /// Ends a view at its trims, and begins the next on all pollers.
     ///
     /// - Parameters:
-    ///   - connect: Connects each one's fabric with exactly the members of the next view.
+    ///   - connect: Connects each poller's fabric with exactly the members of the next view.
     ///   - then: Told whether this node has the whole catalogue.
     func install(
         _ view: View, _ installation: Installation, connect: @escaping @Sendable (any Fabric) -> Void,

@@ -6,7 +6,7 @@ protocol Replica: EffectRunner {
     /// Runs all deliverable messages in order; returns true if there were any.
     func deliver(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> Bool
 
-    /// Does the same up to the first message that has not proved to be short (``MethodPace``): a task's thread runs it.
+    /// Runs deliverable messages on a task's thread, up to the first that has not proved to be short (``MethodPace``).
     ///
     /// - Returns: Whether a message was delivered, and whether messages are left for the poller's thread.
     func deliverShort(
@@ -22,17 +22,17 @@ protocol Replica: EffectRunner {
     /// Runs a call to this member alone, between two updates, perhaps later.
     func serve(_ call: MemberCall)
 
-    /// Looks at the state between two updates, perhaps later, on the thread that has it; it is given nil if the state is
-    /// gone.
+    /// Runs `body` between two updates, perhaps later, on the thread that has the state; `body` is given nil if the
+    /// state is gone.
     func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void)
 
     /// Notes that the view ends: from now on deliverable messages are accepted even if there is no room.
     func noteEnd()
 
-    /// A view begins, with these replicas, which all support a level.
+    /// Begins a view with `replicas`, which all support `level`.
     func enter(_ view: View, _ replicas: [View.Member], at level: Int)
 
-    /// The actor hears of the view that has begun, if it wants to.
+    /// Tells the actor of the view that has begun, if it is ``ViewAware``.
     func note(_ change: GroupView)
 
     /// Begins a view in which the replica has the state.
@@ -41,10 +41,10 @@ protocol Replica: EffectRunner {
     /// True if a replica that comes later has to be given the state.
     var hasState: Bool { get }
 
-    /// Hands over the state that is there when everything delivered so far has been executed.
+    /// Gives `body` the state after all messages that were delivered so far have run.
     func takeSnapshot(_ body: @escaping @Sendable (Result<ReplicaSnapshot, any Error>) -> Void)
 
-    /// Goes on from where another replica was, perhaps later; nothing has changed if that fails.
+    /// Restores another replica's state, perhaps later; nothing has changed if that fails.
     func restore(from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void)
 
     /// Runs a message that was kept until the replica had the state.
@@ -65,7 +65,7 @@ protocol Replica: EffectRunner {
     /// Lets tasks and the outside see the updates that a canary has run ahead.
     func showResults()
 
-    /// Nothing is delivered or looked at any more.
+    /// Ends the replica: nothing is delivered or inspected any more.
     func close()
 }
 
@@ -101,16 +101,16 @@ protocol ReplicaState: AnyObject {
     /// Returns the outcome of any member's call; `isOver` is true if the shard delivers nothing more.
     func outcome(of call: MessageID, isOver: Bool) -> CallOutcome
 
-    /// A view begins, with these replicas, which all support a level.
+    /// Begins a view with `replicas`, which all support `level`.
     func enter(_ view: View, _ replicas: [View.Member], at level: Int)
 
-    /// The actor hears of the view that has begun, if it wants to.
+    /// Tells the actor of the view that has begun, if it is ``ViewAware``.
     func note(_ change: GroupView)
 
-    /// Everything that another replica needs to go on from here.
+    /// Returns everything that another replica needs to continue from this state.
     func takeSnapshot() throws -> ReplicaSnapshot
 
-    /// Goes on from where another replica was. If it throws, nothing has changed.
+    /// Restores another replica's state. If it throws, nothing has changed.
     func restore(from snapshot: ReplicaSnapshot) throws
 
     /// The divergence of this replica from another, if there is one.
@@ -156,18 +156,18 @@ protocol MessageRunner: ReplicaState, EffectRunner {
     /// Captures the state for a snapshot.
     func captureLogged() -> LoggedState
 
-    /// Begins to load a snapshot. It and the records behind it stay hidden from tasks and other members.
+    /// Begins to load a snapshot. The snapshot and the records after it stay hidden from tasks and other members.
     ///
     /// - Returns: A closure that decodes the state on any thread. Its result puts that state in place, on the actor's thread.
     func beginReplay(from state: LoggedState) throws -> @Sendable () throws -> @Sendable () -> Void
 
-    /// Ends a replay, after so many messages of each replica in the present view.
+    /// Ends a replay. `executed` counts the messages of each replica in the present view.
     func endReplay(executed: [UInt64])
 }
 
 /// A replica that runs an actor, itself or on a dedicated thread.
 protocol RunnerHost: Replica {
-    /// Runs a closure on the actor's thread, behind all earlier ones. It is given nil if the actor is gone.
+    /// Runs a closure on the actor's thread, after all earlier ones. It is given nil if the actor is gone.
     func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void)
 }
 
@@ -253,7 +253,7 @@ extension ReplicaState {
 /// The status of a replica, taken between two updates.
 struct ReplicaStatus: Sendable {
     let updates: UInt64
-    /// Hashes the state as it was then, on any thread.
+    /// Hashes the state as it was when the status was taken, on any thread.
     let hashState: @Sendable () -> StateHasher
     let effects: (timers: Int, outbox: Int)
     let divergence: Divergence?

@@ -7,7 +7,7 @@ import LockstepProtocol
 @usableFromInline
 struct RingSpace: @unchecked Sendable {
     let claim: Claim
-    /// The view whose ring it lies in.
+    /// The view whose ring contains the space.
     let view: UInt64
     @usableFromInline let count: Int
     @usableFromInline let first: UnsafeMutableRawPointer?

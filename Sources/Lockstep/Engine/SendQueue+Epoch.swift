@@ -5,7 +5,7 @@ import Synchronization
 
 // Carries a node's messages from one view to the next. Only the poller calls these methods, except for `carry`.
 extension SendQueue {
-    /// A view begins in which every replica is there and this one has the state: its ring opens, if it has one.
+    /// Opens this member's ring, if it has one, in a view in which every replica is present and this one has the state.
     func open(_ range: Range<Int>, in view: View, _ part: GroupPart) {
         let silent = part.layout.members.indices.filter { part.layout.members[$0].ring.isEmpty }
         questions.begin(part.members, silent: silent)
@@ -17,7 +17,7 @@ extension SendQueue {
         if !range.isEmpty { mark() }
     }
 
-    /// This node has no replica in the present view: calls fail until it has one.
+    /// Fails all calls until this node has a replica again; it has none in the present view.
     func refuse(because error: LockstepError) {
         let (unsent, dropped) = state.withLock { state in
             state.refusal = error
@@ -27,9 +27,9 @@ extension SendQueue {
         for waiting in dropped { waiting.fail(error, queries: error) }
     }
 
-    /// This node has a replica in a view, as others have: calls wait until the ring is open.
+    /// Notes that this node is one of the `replicas` of a view: calls wait until the ring is open.
     ///
-    /// - Parameter isCanary: True if it runs updates before the others.
+    /// - Parameter isCanary: True if this replica runs updates before the others.
     func enter(_ view: View, with replicas: [View.Member], isCanary: Bool) {
         state.withLock { state in
             (state.refusal, state.isCanary) = (nil, isCanary)

@@ -3,13 +3,13 @@ import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
-/// The way of a shard's messages from any task into this node's ring.
+/// Takes a shard's messages from any task into this node's ring.
 ///
 /// A task claims space, writes into it without suspending, and commits. The poller gives rounds in the order of the
 /// commits. When the ring is full, or not open yet, tasks wait in the order in which they came; none of them spins.
 @usableFromInline
 final class SendQueue: Sendable {
-    /// The longest message.
+    /// The size of the longest message, in bytes.
     let payloadMax: Int
     /// Longer messages are written without the lock.
     private static let writtenUnderLockMax = 1024
@@ -49,7 +49,7 @@ final class SendQueue: Sendable {
         /// A task that may do other things before it waits.
         static func pipelining(deadline: Int64) -> Caller { Caller(interest: .later, deadline: deadline) }
 
-        /// A task that waits next. It turns the poller's loop itself if it can.
+        /// A task that waits for the outcome at once. It turns the poller's loop itself if it can.
         static func awaiting(deadline: Int64) -> Caller { Caller(interest: .now, deadline: deadline) }
     }
 
@@ -74,7 +74,7 @@ final class SendQueue: Sendable {
         /// The error for calls while this node has no replica in the present view.
         var refusal: LockstepError?
         var unavailableMethods = UnavailableMethods()
-        /// No caller has an earlier deadline.
+        /// A lower bound of the callers' deadlines.
         var earliestDeadline = Int64.max
         /// The replicas of the present view.
         var replicas: [View.Member] = []
@@ -90,7 +90,7 @@ final class SendQueue: Sendable {
             return waiting.map(\.reply) + (queries + unordered).map(\.reply)
         }
 
-        /// A caller waits until then.
+        /// Records a caller's deadline.
         mutating func note(deadline: Int64) { earliestDeadline = min(earliestDeadline, deadline) }
 
         /// Returns the reply that a caller waits for, and notes its deadline.
@@ -98,7 +98,8 @@ final class SendQueue: Sendable {
         mutating func reply(for caller: Caller) -> PendingReply? {
             guard caller.interest != .none else { return nil }
             note(deadline: caller.deadline)
-            // The newest is in the cache. A task that pipelines still holds it, and has let go of the oldest.
+            // The newest spare reply is in the cache. A task that pipelines still holds it, and has let go of the
+            // oldest.
             guard var reply = caller.interest == .now ? spare.popLast() : spare.popFirst(),
                 isKnownUniquelyReferenced(&reply)
             else {
@@ -330,7 +331,7 @@ final class SendQueue: Sendable {
     }
 
     /// Claims as many of `count` messages as there is room for, at least one; nil if there is no room now, or if others
-    /// wait for it: then ``waitForSpace(_:upTo:deadline:)`` does the same.
+    /// wait for it. The caller then uses ``waitForSpace(_:upTo:deadline:)``.
     func claimNow(_ byteCount: Int, upTo count: Int) throws(LockstepError) -> RingSpace? {
         precondition(byteCount >= 0, "a message must have 0 bytes or more")
         try checkSize(byteCount)
@@ -483,7 +484,7 @@ final class SendQueue: Sendable {
         state.unordered = []
     }
 
-    /// True if a caller waits that the poller has taken.
+    /// True if a caller that the poller has taken still waits.
     var hasTakenCallers: Bool {
         if callers.undeliveredCount > 0 { return true }
         // The usual single caller is left for the next exchange, which takes the lock in any case.
@@ -541,7 +542,7 @@ final class SendQueue: Sendable {
 
     // MARK: - Deadlines and the end, from any thread
 
-    /// No caller has an earlier deadline.
+    /// A lower bound of the callers' deadlines.
     var earliestDeadline: Int64 { state.withLock { $0.earliestDeadline } }
 
     /// Fails the callers whose deadline has passed; callers that wait for room fail with `noRoom`. Committed messages

@@ -49,15 +49,15 @@ extension ShardEngine {
         serveEarly()
     }
 
-    /// The view has enough replicas after all.
+    /// Resumes a suspended shard, because the view has enough replicas after all.
     mutating func resume() {
         guard let active, active.value.isSuspended else { return }
         active.value.isSuspended = false
         if backlog == nil, active.value.mayChange { begin() }
     }
 
-    /// This node has no replica in this view. If it gets one again, that is given the state. Calls are refused with a reason; without
-    /// one, which means that this may change soon, they wait.
+    /// Makes this node a spare in this view; a later replica must be given the state. Calls are refused with `reason`.
+    /// If that is nil, this node may soon have a replica, and calls wait.
     mutating func becomeSpare(_ reason: LockstepError?) {
         (isRestored, backlog) = (false, nil)
         attempt += 1
@@ -68,8 +68,8 @@ extension ShardEngine {
         refuseEarly(reason)
     }
 
-    /// Freezes the shard: from now on it sends and receives nothing. Returns how far it has received; nil if it does
-    /// neither.
+    /// Freezes the shard: from now on it sends and receives nothing. Returns how far it has received; nil if it is not
+    /// active.
     ///
     /// A shard that has failed here reports too: other members have delivered messages that it had received, and a
     /// member that says nothing of a shard counts as one that has received nothing.
@@ -88,7 +88,7 @@ extension ShardEngine {
 
     /// Reads the messages that the wedged shard has received and not delivered.
     func forEachUndelivered(_ body: (OrderedMulticast.Message) -> Void) {
-        // Memory that a later view uses tells that this node is out: nothing depends on its report.
+        // If a later view already uses the memory, this node is out, and nothing depends on its report.
         if let active, !hasFailed { try? active.value.core.forEachUndelivered(body) }
     }
 
@@ -100,7 +100,7 @@ extension ShardEngine {
         } catch {
             fail(error)
         }
-        // Also of a shard that has failed: its peers' memory may go with the view.
+        // Also for a shard that has failed: its peers' memory may be released with the view.
         self.active = nil
         serveStateRequests()
     }
@@ -143,7 +143,7 @@ extension ShardEngine {
     /// Receives the state of a replica with its position, or nil if the replica has none to give.
     typealias StateRequest = @Sendable (_ given: (position: UInt64, snapshot: ReplicaSnapshot)?) -> Void
 
-    /// Hands over the state of the replica; that of a canary when its results may be shown.
+    /// Gives `request` the replica's state. A canary first waits until its results may be shown.
     mutating func giveState(_ request: @escaping StateRequest) {
         guard let active, hasState else { return request(nil) }
         guard !isHeld else { return stateRequests.append(request) }
@@ -170,14 +170,14 @@ extension ShardEngine {
         replica.restore(from: snapshot) { [attempt] in done(attempt, $0) }
     }
 
-    /// The state that came does not come to its end: another one is needed.
+    /// Notes that the state transfer broke off, so another one is needed.
     mutating func loseState() {
         guard let (view, part) = backlog?.loseState() else { return }
         replica.enter(view, part.members, at: part.level)
     }
 
-    /// The state that the replica was given cannot be taken. It does nothing any more, and receives all the same, so
-    /// that the others need not wait for it.
+    /// Stops a replica that cannot take the state that it was given. The shard still receives, so that the other
+    /// members need not wait for it.
     mutating func refuseState(because error: LockstepError) {
         backlog?.discard()
         endCalls(because: error)
@@ -208,7 +208,7 @@ extension ShardEngine.Active {
         }
     }
 
-    /// Takes this node's messages behind the trim with their callers, and fails the update that a replica has refused.
+    /// Takes this node's messages after the trim with their callers, and fails the update that a replica has refused.
     fileprivate mutating func takeDropped(but refused: RefusedUpdate?, _ queue: SendQueue) throws(ProtocolError)
         -> Carryover
     {

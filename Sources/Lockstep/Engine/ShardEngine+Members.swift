@@ -1,6 +1,6 @@
 import LockstepFabric
 
-// Calls of members to this one alone.
+// Calls that members send to this member alone.
 extension ShardEngine {
     /// Runs a call between two updates, as soon as this replica is in the caller's view and has the state.
     ///

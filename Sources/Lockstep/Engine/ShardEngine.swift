@@ -34,7 +34,7 @@ struct ShardEngine: ~Copyable {
     var early: [MemberCall] = []
     /// Requests for the state that came while the results of a canary were held back.
     var stateRequests: [StateRequest] = []
-    /// The last question about its placement that was answered.
+    /// The number of the last placement question that this shard has answered.
     private var answered: UInt64 = 0
 
     /// The state that exists only in a view where every member hosts the group.
@@ -53,7 +53,7 @@ struct ShardEngine: ~Copyable {
         var isSuspended: Bool
         /// True if a view could begin without any replica of this one: then nothing is delivered without a lease.
         let needsLease: Bool
-        /// The number that all members know the shard by, as far as a doorbell can tell it.
+        /// The shard's doorbell: its ID, or `Doorbell.all` if the ID is too large.
         var doorbell: Int { min(part.shardID, Doorbell.all) }
         var commits: [Commit] = []
         /// The largest number of callers that have waited at once for messages of this node.
@@ -84,7 +84,7 @@ struct ShardEngine: ~Copyable {
 
     var isActive: Bool { active != nil }
 
-    /// True if the view has used half of its positions: the next one begins anew with them.
+    /// True if the view has used half of its positions: a new view counts them from the start.
     var wantsView: Bool { active?.value.core.hasUsedHalf == true }
 
     var isHeld: Bool { active?.value.isHeld ?? false }
@@ -109,7 +109,7 @@ struct ShardEngine: ~Copyable {
     /// True if the shard delivers only while this node holds a lease.
     var needsLease: Bool { active?.value.needsLease ?? false }
 
-    /// The sender of the lowest rank runs the effects. A new view may change which member that is.
+    /// Sets whether this member runs the effects. The sender of the lowest rank does, so a new view may change that.
     mutating func setRunsEffects(_ runsEffects: Bool) {
         replica.setRunsEffects(runsEffects)
         effectsDue = replica.driveEffects()
@@ -352,7 +352,7 @@ extension ShardEngine.Active {
         for commit in commits where !core.send(commit) {
             queue.withClaims { core.sendLate(commit, from: &$0) }
         }
-        // One by one, because there is mostly one, and all of them at once take ten times as long as that.
+        // One by one: there is mostly one commit, and removing all at once takes ten times as long as removing one.
         while commits.popLast() != nil {}
         return true
     }

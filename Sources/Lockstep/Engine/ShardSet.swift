@@ -1,9 +1,9 @@
-/// Some of a poller's shards, in the order in which they were put in. Putting one in twice costs no more than looking.
+/// Some of a poller's shards, in the order of their insertion. Inserting a shard twice costs only a lookup.
 struct ShardSet: Sequence {
     private var isIn: [Bool] = []
     private var list: [Int] = []
 
-    /// Makes room for shards below a number.
+    /// Makes room for the shards below `count`.
     mutating func grow(to count: Int) {
         while isIn.count < count { isIn.append(false) }
     }
@@ -18,7 +18,7 @@ struct ShardSet: Sequence {
 
     var isEmpty: Bool { list.isEmpty }
 
-    /// True if there is none, or only this one.
+    /// Returns true if the set holds no shard other than `shard`.
     func isEmpty(but shard: Int) -> Bool { list.allSatisfy { $0 == shard } }
 
     mutating func removeAll() {

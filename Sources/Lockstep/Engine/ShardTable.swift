@@ -2,7 +2,7 @@ import LockstepFabric
 
 /// The shards of a poller, and which of them it has to look at.
 struct ShardTable {
-    /// By the shards' numbers on this node.
+    /// The engines, by the shards' numbers on this node.
     private(set) var engines: [ThreadBound<ShardEngine>?] = []
     /// The index of each active shard, by its ID.
     private var shardOfID: [Int?] = []
@@ -27,7 +27,7 @@ struct ShardTable {
 
     mutating func remove(_ shard: Int) { engines[shard] = nil }
 
-    /// From now on a doorbell means this shard.
+    /// Maps the doorbell `shardID` to a shard of this node.
     mutating func connect(_ shardID: Int, to shard: Int) {
         while shardOfID.count <= shardID { shardOfID.append(nil) }
         shardOfID[shardID] = shard
@@ -37,7 +37,7 @@ struct ShardTable {
 
     mutating func noteAwaited(_ shard: Int) { awaited.insert(shard) }
 
-    /// A doorbell was rung by another member.
+    /// Marks the shards for which another member has rung a doorbell as changed.
     mutating func noteDoorbell(_ shardID: Int) {
         if shardID == Doorbell.all {
             noteAllDoorbells()

@@ -40,7 +40,7 @@ final class StateWaiters: Sendable {
 
     var isEmpty: Bool { !hasAny.load(ordering: .relaxed) }
 
-    /// Adds one that has looked at the present state, on the replica's thread.
+    /// Adds a waiter that has checked the present state, on the replica's thread.
     func add(_ waiter: StateWaiter) {
         let failure = state.withLock { state -> LockstepError? in
             if let full = CallLimit.refusal(at: state.waiters.count, waitingFor: "a state of the replica") {
@@ -55,7 +55,7 @@ final class StateWaiters: Sendable {
         if let failure { waiter.reply.fail(failure) }
     }
 
-    /// Looks at a replica that has changed.
+    /// Checks the waiters' conditions after the replica has changed.
     func look(at actor: AnyObject) {
         let waiters = state.withLock(\.waiters)
         guard isHeld.load(ordering: .relaxed) else {
@@ -94,7 +94,7 @@ final class StateWaiters: Sendable {
         }
     }
 
-    /// Nothing is delivered any more.
+    /// Fails all present and future waiters, because nothing is delivered any more.
     func end(because error: LockstepError) {
         var (waiters, held) = state.withLock { state in
             state.failure = state.failure ?? error

@@ -4,7 +4,7 @@ import LockstepProtocol
 /// senders may use that part of their rings again, and leaves the rest to the dedicated thread.
 final class ThreadedReplica: RunnerHost {
     private let thread: DedicatedThread
-    /// True if it takes everything, because the view ends.
+    /// True if messages are taken beyond the backlog's limit, because the view ends.
     private var takesAll = false
 
     /// Makes a replica on a dedicated thread that has started.

@@ -19,15 +19,15 @@ public struct ClusterKey: Sendable, Hashable {
 
     private let source: Source
 
-    /// 32 random bytes, made on first use, in a file that its owner alone can read: `lockstep/key` in
-    /// `$XDG_STATE_HOME` or, without that, in `~/.local/state`. So all nodes of one user on one host have the same.
+    /// 32 random bytes, made on first use, in a file that its owner alone can read: `lockstep/key` in `$XDG_STATE_HOME`
+    /// or, without that, in `~/.local/state`. So all nodes of one user on one host have the same key.
     public static let ofThisUser = ClusterKey(source: .ofThisUser)
 
     /// The bytes of a file, all of them: 16 to 1024, random. Only the file's owner may be able to read or write it
     /// (mode 600 or 400).
     public static func file(_ path: String) -> ClusterKey { ClusterKey(source: .file(path)) }
 
-    /// These bytes: 16 to 1024, random.
+    /// A key of the given bytes: 16 to 1024, random.
     public static func secret(_ bytes: [UInt8]) -> ClusterKey { ClusterKey(source: .secret(bytes)) }
 
     /// Finds the key.
@@ -63,6 +63,6 @@ extension ClusterKey: CustomStringConvertible, CustomReflectable {
         }
     }
 
-    /// Nothing: a key must not get into a log.
+    /// An empty mirror: a key must not get into a log.
     public var customMirror: Mirror { Mirror(self, children: []) }
 }

@@ -23,7 +23,7 @@ struct Handshake {
     private(set) var isProven = false
 
     /// - Parameters:
-    ///   - address: Where the one end has called the other.
+    ///   - address: The address at which the caller has reached the called end.
     ///   - nonce: Never used twice; tests give one.
     init(as role: Role, at address: String, key: SecretKey, nonce: [UInt8] = Self.makeNonce()) {
         self.role = role
@@ -42,8 +42,8 @@ struct Handshake {
 
     /// Takes the other's next message, and returns the reply, if any.
     ///
-    /// - Throws: `ControlFlaw.otherKey` if the two keys differ, and `ControlFlaw.malformed` for a message that does not
-    ///   come at this time.
+    /// - Throws: `ControlFlaw.otherKey` if the two keys differ, and `ControlFlaw.malformed` for a message that is
+    ///   out of turn.
     mutating func take(_ message: HandshakeMessage) throws(ControlFlaw) -> HandshakeMessage? {
         switch (role, message, other) {
         case (.called, .greeting(let nonce), nil):
@@ -72,7 +72,7 @@ struct Handshake {
         isProven = true
     }
 
-    /// All parts but the last have one length or an end of their own, so that no two handshakes sign the same bytes.
+    /// All parts but the last have a fixed length or a terminator, so that no two handshakes sign the same bytes.
     private func signed(by signer: Role) -> [UInt8] {
         let (callers, calleds) = role == .caller ? (own, other) : (other, own)
         return Array(signer.rawValue.utf8) + [0] + (callers ?? []) + (calleds ?? []) + Array(address.utf8)

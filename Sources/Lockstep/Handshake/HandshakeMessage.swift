@@ -5,7 +5,7 @@ enum HandshakeMessage: Hashable, Codable {
     case greeting(nonce: [UInt8])
     /// The called end answers, and proves that it knows the key.
     case answer(nonce: [UInt8], proof: [UInt8])
-    /// The caller proves it, too.
+    /// The caller proves that it knows the key.
     case proof([UInt8])
     /// The caller finds that the answer's proof is of another key.
     case disagreement

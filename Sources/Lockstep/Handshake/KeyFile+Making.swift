@@ -11,7 +11,7 @@ extension KeyFile {
         return KeyFile(path: "\(folder)/lockstep/key", sizes: 32...32)
     }
 
-    /// As the XDG Base Directory Specification has it, which says that relative paths are to be ignored.
+    /// Returns the state folder of the XDG Base Directory Specification, which ignores relative paths.
     private static func stateFolder() -> String? {
         if let folder = variable("XDG_STATE_HOME") { return folder }
         return variable("HOME").map { "\($0)/.local/state" }
@@ -28,7 +28,8 @@ extension KeyFile {
         return try read()
     }
 
-    /// Of several nodes that make a key at once, one succeeds, and all read its key: it gets its name when it is whole.
+    /// Makes the key file. Of several nodes that do so at once, one succeeds, and all read its key: the file gets its
+    /// name only when it is complete.
     private func make() throws(LockstepError) {
         guard Self.makeFolder(String(path.prefix(upTo: path.lastIndex(of: "/") ?? path.endIndex))) else {
             throw failed("made")
@@ -45,7 +46,7 @@ extension KeyFile {
         guard link(draft, path) == 0 || errno == EEXIST else { throw failed("made") }
     }
 
-    /// With all folders above it; false leaves the reason in `errno`.
+    /// Makes a folder and all folders above it. On failure it returns false, and leaves the reason in `errno`.
     private static func makeFolder(_ path: String) -> Bool {
         if mkdir(path, 0o700) == 0 || errno == EEXIST { return true }
         guard errno == ENOENT, let slash = path.lastIndex(of: "/"), slash > path.startIndex else { return false }

@@ -9,7 +9,7 @@ struct KeyFile {
     var title = "The cluster's key"
     var remedy = otherWay
 
-    /// The key, all of the file.
+    /// Returns the key, which is the whole file.
     func read() throws(LockstepError) -> [UInt8] {
         guard let bytes = try readIfThere() else {
             throw problem(
@@ -22,7 +22,7 @@ struct KeyFile {
         return bytes
     }
 
-    /// Nil if there is no such file.
+    /// Returns the key; nil if there is no such file.
     func readIfThere() throws(LockstepError) -> [UInt8]? {
         // Non-blocking, so that opening a pipe does not wait for a writer.
         let number = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)

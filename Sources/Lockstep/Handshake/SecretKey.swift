@@ -1,4 +1,4 @@
-/// A key with which messages are signed: HMAC-SHA256, as RFC 2104 has it.
+/// A key with which messages are signed: HMAC-SHA256 (RFC 2104).
 struct SecretKey: Sendable, Hashable {
     /// The key, padded to the hash's block size.
     private let bytes: [UInt8]
@@ -13,7 +13,7 @@ struct SecretKey: Sendable, Hashable {
         SHA256.hash(bytes.map { $0 ^ 0x5C } + SHA256.hash(bytes.map { $0 ^ 0x36 } + message))
     }
 
-    /// True if a code is that of a message. It takes as long for a wrong code as for the right one.
+    /// Returns true if `code` authenticates `message`. It takes as long for a wrong code as for the right one.
     func isValid(_ code: [UInt8], of message: [UInt8]) -> Bool {
         let right = self.code(of: message)
         // Without the inner brackets one wrong code in 256 would pass.

@@ -1,6 +1,6 @@
 import LockstepLog
 
-/// A moment in the history of a group: behind all updates up to a version, or up to a time.
+/// A moment in the history of a group: after all updates up to a version, or up to a time.
 enum PastPoint: Sendable, Hashable, CustomStringConvertible {
     case version(UInt64)
     case time(Timestamp)
@@ -12,7 +12,7 @@ enum PastPoint: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// Returns true if no update before a position lies behind this point.
+    /// Returns true if no update before a position lies after this point.
     func includes(_ position: LogPosition) -> Bool {
         switch self {
         case .version(let version): position.version <= version
@@ -20,7 +20,7 @@ enum PastPoint: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// Returns true if all updates that follow the given one lie behind this point.
+    /// Returns true if all updates that follow the given one lie after this point.
     func isStable(after last: UpdateReceipt) -> Bool {
         switch self {
         case .version(let version): version <= last.version
@@ -58,7 +58,7 @@ extension HistoryReader {
     ) throws {
         do {
             try forEachJoinedRecord(from: first, to: last) { record in
-                // A view behind the last update may not be committed.
+                // A view after the last update may not be committed.
                 let (head, tail) = record.split {
                     point.includes($1) && ($0.kind != .view || point != .version($1.version))
                 }

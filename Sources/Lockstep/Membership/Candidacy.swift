@@ -70,7 +70,7 @@ struct Candidacy {
                 isReady = true
                 membership.tell { $0.machine.noteReady() }
             }
-            // Members that have come meanwhile have to know this node too.
+            // Members that have joined meanwhile have to know this node too.
             if asks { ask(current.members.map(\.incarnation)) }
             looks += 1
             try await rest()

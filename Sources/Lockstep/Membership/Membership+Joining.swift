@@ -2,7 +2,7 @@ import LockstepFabric
 import LockstepProtocol
 import Logging
 
-// The way of a node from the rendezvous into its first view.
+// Takes a node from the rendezvous into its first view.
 extension Membership {
     /// Finds the other nodes, and forms the first view with them or is taken into theirs. Nothing is left open if it throws.
     ///
@@ -56,7 +56,7 @@ extension Membership {
         try begin(machine.view, by: nil)
     }
 
-    /// Lets the join throw an error, unless it has succeeded meanwhile.
+    /// Makes the join throw an error, unless it has succeeded meanwhile.
     func failJoining(_ error: any Error) {
         guard !joined.isAnswered else { return }
         joined.fail(error)

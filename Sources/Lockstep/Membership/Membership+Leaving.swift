@@ -1,7 +1,7 @@
 import LockstepProtocol
 import Logging
 
-// The way of a node out of its cluster.
+// Takes a node out of its cluster.
 extension Membership {
     /// The time that this node waits for the other members when it leaves.
     private var patience: Duration { configuration.failureTimeout * 10 }

@@ -60,7 +60,7 @@ extension Membership {
         }
     }
 
-    /// True if nothing comes of a node any more.
+    /// Returns true if a node is dead or its connection is lost.
     private func isGone(_ record: MemberRecord) -> Bool {
         dead.contains(record.incarnation) || fabric.life(of: record.peer) == .lost
     }
@@ -154,8 +154,9 @@ extension Membership {
         }
     }
 
-    /// Ends this node if so many silent members have started again that its view can have no majority any more. They cannot be let
-    /// in, and can recover the groups once this node is gone. State in memory would be lost, so that is left to an operator.
+    /// Ends this node if so many silent members have started again that its view can have no majority any more. They
+    /// cannot be admitted, but can recover the groups once this node is gone. With groups in memory, whose state would
+    /// be lost, an operator decides.
     private func makeWayForRestarted(in view: MembershipView) async {
         guard ending == nil, !Task.isCancelled, resources.pollers.hasOnlyDurableGroups else { return }
         let candidates = places.values.filter { followers[$0.peer] == $0.incarnation && !isMember($0) }.map(\.name)

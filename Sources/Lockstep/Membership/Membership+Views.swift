@@ -125,7 +125,7 @@ extension Membership {
                 }
             }
         } catch {
-            // Some may run already.
+            // Some pollers may run already.
             pollers.run { $0.stop(because: error) }
             throw error
         }
@@ -136,7 +136,7 @@ extension Membership {
         if hasCatalogue { machine.noteInstalled(view.number) }
     }
 
-    /// Shows a view to the nodes that come later, and to the tasks of this one.
+    /// Publishes a view to joining nodes, and to the tasks of this node.
     private nonisolated func publish(_ view: View) {
         do {
             try rendezvous.setMembers(view.members.map { MeshNode($0) }, view: view.number)

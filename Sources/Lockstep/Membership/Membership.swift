@@ -46,8 +46,8 @@ public actor Membership {
     // MARK: - Peers
 
     let fabric: NodeFabric
-    /// The memory of every connected node, by incarnation. That of a departed node stays for two views, since it may be
-    /// read until then.
+    /// The memory of every connected node, by incarnation. A departed node's memory stays for two views, since it may
+    /// be read until then.
     var mirrors: [UInt64: any PeerMemory] = [:]
     /// The node at each place in the fabric's tables.
     var places: [Peer: MemberRecord] = [:]
@@ -156,8 +156,9 @@ public actor Membership {
 
     /// Goes on without members that are silent and have ended for good, where the rest are no majority.
     ///
-    /// On one host this is not needed: the kernel says which processes have ended, and the last one goes on alone. Across hosts no
-    /// node can tell a dead one from one that is cut off. So a person has to say it, here or with `lockstep members forget`.
+    /// On one host this is not needed: the kernel says which processes have ended, and the last one goes on alone.
+    /// Across hosts a dead node cannot be told from one that is cut off. So a person has to say it, here or with
+    /// `lockstep members forget`.
     ///
     /// > Warning: If the named members still run, and are a majority together, they may have gone on without this node.
     /// > Then there are two clusters until they hear from each other, and the updates that one of them has answered

@@ -26,10 +26,10 @@ final class MembershipThread: SerialExecutor {
     /// Starts the thread with a loop, which calls ``runJobs()`` before each sleep.
     func start(_ loop: @escaping @Sendable () -> Void) throws(ThreadError) {
         _ = try BlockingThread(name: Self.name) { [self] in
-            // The thread runs for microseconds and then sleeps. On busy cores it should not wait behind threads
-            // that run longer: a dying process holds its core for milliseconds. A real-time priority would do more,
-            // but starves all other threads on a host with hardly any processor left: the updates that the
-            // heartbeats vouch for then stall. A kernel without slices does without.
+            // The thread runs for microseconds and then sleeps. On busy cores it should not wait behind threads that
+            // run longer: a dying process holds its core for milliseconds. A real-time priority would do more, but
+            // starves all other threads on a host with hardly any processor left: the updates that the heartbeats vouch
+            // for then stall. On a kernel without slices the call has no effect.
             _ = lockstep_slice(Self.slice)
             thread.store(currentThread(), ordering: .relaxed)
             loop()
@@ -55,7 +55,7 @@ final class MembershipThread: SerialExecutor {
         })
     }
 
-    /// Queues a closure behind all earlier jobs.
+    /// Queues a closure after all earlier jobs.
     func run(_ job: @escaping @Sendable () -> Void) {
         let hasThread = queue.withLock { queue in
             queue.jobs.append(job)

@@ -13,7 +13,7 @@ final class MeshInbox: Sendable {
         var mirrors: [UInt64: any PeerMemory] = [:]
         /// The reason for the choice of fabric, for each such node.
         var reasons: [UInt64: String] = [:]
-        /// The newest view that a member has told.
+        /// The newest view that a member has reported.
         var told: MembershipView?
         /// The members' answers: true if a member lets this node follow its views.
         var answers: [UInt64: Bool] = [:]
@@ -21,7 +21,7 @@ final class MeshInbox: Sendable {
         var onRemoval: (@Sendable () -> Void)?
     }
 
-    /// Called on the mesh's thread.
+    /// Handles an event, on the mesh's thread.
     func note(_ event: MeshEvent) {
         switch event {
         case .connected(let node, let mirror, let reason):
@@ -84,7 +84,7 @@ final class MeshInbox: Sendable {
     /// Calls `body` when another member tells this node to leave.
     func onRemoval(_ body: @escaping @Sendable () -> Void) { state.withLock { $0.onRemoval = body } }
 
-    /// Hears no more, and holds nothing.
+    /// Stops passing events on, and releases all that the inbox holds.
     func close() {
         let former = state.withLock { state in
             defer { state = State() }
@@ -104,7 +104,7 @@ final class MeshInbox: Sendable {
     /// True if no node is connected any more.
     var isAlone: Bool { state.withLock(\.mirrors.isEmpty) }
 
-    /// The newest view that a member has told.
+    /// The newest view that a member has reported.
     var told: MembershipView? { state.withLock(\.told) }
 
     /// Returns true if a member lets this node follow; nil if the member has not answered.

@@ -2,7 +2,7 @@ import LockstepFabric
 import Logging
 
 /// A node's connections to the others of its cluster: they exchange their memory when they meet, and then small
-/// messages, apart from the memory through which groups speak.
+/// messages, apart from the memory through which groups communicate.
 ///
 /// For its own host each node listens at an address that its cluster and its incarnation give; only processes of its
 /// own user that know the cluster's key may connect. For others a node listens at its port, and memory is exchanged by
@@ -27,12 +27,12 @@ package final class Mesh: Sendable {
 
     deinit { close() }
 
-    /// Connects to a node, unless it is connected: ``MeshEvent/connected(_:_:)`` or
-    /// ``MeshEvent/failed(_:_:)`` follows. Both may do so at once: one connection stays.
+    /// Connects to a node, unless it is connected: ``MeshEvent/connected(_:_:because:)`` or ``MeshEvent/failed(_:_:)``
+    /// follows. Two nodes may call each other at once: one connection stays.
     package func connect(to node: MeshNode) { orders.give(.connect(node)) }
 
-    /// Connects anew with a node whose memory is out of reach: ``MeshEvent/disconnected(_:_:)`` comes before the rest, unless the
-    /// other side has begun.
+    /// Connects anew with a node whose memory is out of reach: ``MeshEvent/disconnected(_:_:)`` comes before the other
+    /// events, unless the other side has begun to reconnect.
     package func renew(_ node: MeshNode) { orders.give(.renew(node)) }
 
     /// Connects in a moment to a node that was not reached: it may only have had no time to answer.
@@ -72,7 +72,7 @@ extension Mesh: MeshPort {}
 
 /// The settings and resources that a mesh is made from.
 struct MeshPlan: Sendable {
-    /// Nodes of other clusters are refused.
+    /// The cluster's name. Nodes of other clusters are refused.
     let cluster: String
     let key: SecretKey
     let own: MeshNode
@@ -114,7 +114,7 @@ struct MeshNetwork: Sendable {
     let endpoint: StreamEndpoint
     /// This node's memory, whose threads are woken by incoming data.
     let region: SharedMemoryRegion
-    /// True if nodes of one host share memory all the same.
+    /// True if nodes of one host still share memory, despite the network.
     let sharesMemory: Bool
     let rdma: RDMAUse
 }

@@ -1,7 +1,7 @@
 import CLockstep
 import LockstepFabric
 
-/// One connection of a mesh, and the state of the node behind it.
+/// One connection of a mesh, and the state of the node at its other end.
 final class MeshConnection: Connection<MeshMessage> {
     /// The node that this node has called; nil for an incoming connection and for a branch.
     let called: MeshNode?

@@ -6,7 +6,7 @@ package enum MeshEvent: Sendable {
     case connected(MeshNode, any PeerMemory, because: String)
     /// A connected node has sent a message; messages of one node come in the order in which it sent them.
     case message(from: UInt64, kind: UInt16, [UInt8], Descriptor?)
-    /// A connection has ended, and not by this node.
+    /// A connection has ended, and this node did not ask for that.
     case disconnected(UInt64, GoneReason)
     /// There is no connection to a node that was to be connected, or that asked for it.
     case failed(MeshNode, MeshFailure)
@@ -24,7 +24,7 @@ package enum GoneReason: Sendable {
 package enum MeshFailure: Error {
     /// The node does not answer: it is gone, or stopped.
     case unreachable
-    /// The other side does not want it, and says why.
+    /// The other side refuses the connection, and says why.
     case refused(String)
     /// The other's memory cannot be mapped here.
     case unmappable(any Error)

@@ -27,7 +27,7 @@ extension MeshLoop {
         }
     }
 
-    /// Throws if nothing leads to a node that may be used.
+    /// Throws if RDMA is required and does not reach the node.
     func checkReach(of node: MeshNode) throws(FabricError) {
         guard let rdma = plan.network?.rdma, rdma.isRequired, let obstacle = rdma.obstacle(to: node) else { return }
         throw FabricError(
@@ -40,13 +40,13 @@ extension MeshLoop {
         return try device.memory(size: node.regionSize, pollers: node.traits.pollers)
     }
 
-    /// The other side has made its queue pairs.
+    /// Connects with the queue pairs that the other side offers.
     func take(_ offer: [UInt8], of node: MeshNode, over connection: MeshConnection) throws(ControlFlaw) {
         guard plan.network?.rdma.device != nil, connection.probedUntil == nil else {
             throw .malformed("it offers RDMA to a node that has asked for none")
         }
         if connection.called == nil, connection.memory != nil { throw .malformed("it offers RDMA twice") }
-        // Memory that is registered takes its time, on both sides.
+        // Registering memory takes time, on both sides.
         connection.silentUntil = lockstep_monotonic_ns() + plan.silenceNanoseconds
         do throws(FabricError) {
             if connection.called == nil {

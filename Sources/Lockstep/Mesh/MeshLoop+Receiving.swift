@@ -84,7 +84,8 @@ extension MeshLoop {
         plan.handler(.failed(node, .unmappable(error)))
     }
 
-    /// Of two nodes that call each other at once, the one with the lesser identity goes through: both see it so.
+    /// Returns true if a connection is kept. Of two nodes that call each other at once, both keep the call of the one
+    /// with the lesser identity.
     private func isWanted(_ connection: MeshConnection, from node: MeshNode) -> Bool {
         guard let other = connections.first(where: { $0 !== connection && $0.id == node.id }) else { return true }
         if other.node == nil, node.id < plan.own.id {

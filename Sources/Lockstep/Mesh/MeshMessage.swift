@@ -1,7 +1,7 @@
 /// A message between two nodes.
 @Wire
 enum MeshMessage: Equatable, Codable {
-    /// First in both directions.
+    /// The first messages in both directions.
     case handshake(HandshakeMessage)
     /// A node's introduction. On one host, the descriptor of its region comes with it.
     case hello(cluster: String, MeshNode)
@@ -16,7 +16,7 @@ enum MeshMessage: Equatable, Codable {
     case whole
     /// The addresses of the sender's queue pairs for RDMA.
     case rdma([UInt8])
-    /// No RDMA leads from one to the other after all.
+    /// RDMA does not connect the two nodes after all.
     case noRDMA(sentence: String)
 }
 

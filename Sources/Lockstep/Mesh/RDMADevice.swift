@@ -1,8 +1,8 @@
 import LockstepFabric
 import Synchronization
 
-/// A node's RDMA device, which memory of peers is made with. It is opened when the first peer needs it, since all of the
-/// node's memory is locked from then on.
+/// A node's RDMA device, through which it reaches the memory of peers. It is opened when the first peer needs it, since
+/// all of the node's memory is locked from then on.
 final class RDMADevice: Sendable {
     let choice: RDMAChoice
     /// The description of the device that other nodes receive.
@@ -48,11 +48,11 @@ final class RDMADevice: Sendable {
 
 /// A node's policy for using RDMA.
 enum RDMAUse: Sendable {
-    /// Nothing, and why.
+    /// Never uses RDMA, for the given reason.
     case never(because: String)
     /// Uses RDMA where it reaches the peer, and TCP otherwise.
     case preferred(RDMADevice)
-    /// Nothing else will do.
+    /// Uses only RDMA, and never falls back to TCP.
     case required(RDMADevice)
 
     static let byName = RDMAUse.never(because: "it is asked for by name")

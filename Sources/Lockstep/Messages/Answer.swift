@@ -16,7 +16,7 @@ public struct Answer<Value> {
 
     /// The result of the member's replica.
     ///
-    /// - Throws: Why there is none.
+    /// - Throws: The reason why there is no result.
     public var value: Value { get throws(LockstepError) { try result.get() } }
 
     init(_ member: View.Member, _ encoded: EncodedAnswer, decode: ([UInt8]) throws -> Value) {
@@ -72,7 +72,8 @@ extension EncodedAnswer {
             }
     }
 
-    /// The message that takes it to the member that asked, cut to so many bytes if it is an error.
+    /// Returns the message that takes the answer to the member that asked. An error's text is cut to fit `sizeMax`
+    /// bytes.
     func message(to question: UInt64, of rank: Int, method: UInt32, sizeMax: Int) -> [UInt8] {
         var writer = WireWriter()
         CallHeader(answering: question, method: method).write(to: &writer)
@@ -93,7 +94,7 @@ extension EncodedAnswer {
         return writer.bytes
     }
 
-    /// Takes a message apart; nil if it is none.
+    /// Decodes the message of an answer; nil if it is malformed.
     static func read(_ payload: UnsafeRawBufferPointer) -> (rank: Int, answer: EncodedAnswer)? {
         let start = CallHeader.size + 9
         guard payload.count >= start, let kind = Kind(rawValue: payload[start - 1]) else { return nil }

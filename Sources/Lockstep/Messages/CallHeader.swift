@@ -11,10 +11,10 @@ import LockstepProtocol
 /// | 6–7 | the size of the baggage, which follows the header |
 /// | 8–15 | the sender's clock, in nanoseconds since the beginning of 1970; in an answer, the number of the question |
 ///
-/// Numbers are little-endian. The baggage follows: of a call a map of strings, of a forwarded call its origin, of a timer its place, of a
-/// client's its ``ClientCallID``, and behind it such a map if there is one.
-/// Then, if all members are asked, comes the number of the question in 8 bytes; and then the arguments. All are in the
-/// format of ``WireWriter``.
+/// Numbers are little-endian. The baggage follows: a map of strings for a call, the origin for a forwarded call, the
+/// place for a timer, and for a client's call its ``ClientCallID``, then such a map if there is one. If all members are
+/// asked, the number of the question follows in 8 bytes. The arguments come last. All are in the format of
+/// ``WireWriter``.
 struct CallHeader {
     static let size = 16
     private static let version: UInt8 = 1
@@ -37,7 +37,7 @@ struct CallHeader {
         case askedQuery = 3
         /// A member's answer to the member that asked.
         case answer = 4
-        /// An update that one of another group has left.
+        /// An update that an update of another group has requested.
         case forwarded = 5
         /// A timer is due.
         case timer = 6
@@ -63,7 +63,7 @@ struct CallHeader {
     /// The sender's clock.
     var stamp: Int64 { stampOrQuestion }
 
-    /// The question that an answer is to.
+    /// The number of the question that an answer belongs to.
     var answered: UInt64 { UInt64(bitPattern: stampOrQuestion) }
 
     /// The offset of the arguments.
@@ -77,7 +77,7 @@ struct CallHeader {
         self.stampOrQuestion = stampOrQuestion
     }
 
-    /// The header of a message that is sent now, or was at another time.
+    /// Creates the header of a message, stamped with the present time by default.
     init(_ kind: Kind, method: UInt32 = 0, baggageSize: Int = 0, stamp: Int64 = lockstep_realtime_ns()) {
         self.init(kind, method: method, baggageSize: baggageSize, stampOrQuestion: stamp)
     }
@@ -134,7 +134,7 @@ struct CallHeader {
 }
 
 extension CallArguments {
-    /// Begins a message, in the memory of the one before.
+    /// Begins a message, reusing the memory of the previous one.
     mutating func begin(_ header: CallHeader) {
         removeAll()
         withWriter { header.write(to: &$0) }

@@ -3,22 +3,22 @@ import LockstepProtocol
 
 /// A message between nodes outside the protocol: for joining nodes, and for replicas that need state.
 enum ClusterMessage: Codable, Sendable {
-    /// From a node outside: which view is it?
+    /// Asks a member for its installed view.
     case whichView
     case view(ViewRecord)
     /// A node outside wants to follow the views at a place in the fabric's tables.
     case follow(NodeRecord)
     /// The answer to `follow`: true if the node may follow the views.
     case following(Bool)
-    /// A replica needs the state of a group in a view. The number of the question is in all that follows.
+    /// A replica needs the state of a group in a view. All later messages of the transfer carry `request`.
     case giveState(group: String, request: UInt64, view: UInt64, log: LogRequest? = nil)
-    /// The state as it is at a position comes in chunks: in slots of the memory that comes with the message, or in
+    /// Announces the state at a position. Its chunks follow in slots of the memory that comes with this message, or in
     /// messages.
     case state(request: UInt64, position: UInt64, updates: UInt64, executed: [UInt64], slots: StateChunk.Slots?)
     case chunk(request: UInt64, StateChunk)
-    /// So many chunks have been taken; no more are wanted if it is the largest number.
+    /// The receiver has taken `count` chunks; `.max` means that it wants no more.
     case tookChunks(request: UInt64, count: UInt64)
-    /// Not now; or not from this node at all, for a reason.
+    /// The state is not available now or, with a reason, not from this node at all.
     case noState(request: UInt64, reason: String?)
     /// An operator removes the receiver from the cluster.
     case leave
@@ -52,7 +52,7 @@ extension ClusterMessage.NodeRecord {
         )
     }
 
-    /// Nil if no correct node sends such a record.
+    /// The member's record; nil if no correct node sends such a record.
     var record: MemberRecord? {
         guard (0..<Peer.countMax).contains(peer), incarnation != 0, info.count <= MemberRecord.infoMax else {
             return nil
@@ -66,7 +66,7 @@ extension ClusterMessage.ViewRecord {
         self.init(number: view.number, members: view.members.map { ClusterMessage.NodeRecord($0) })
     }
 
-    /// Nil if no correct node sends such a view.
+    /// The view; nil if no correct node sends such a view.
     var view: MembershipView? {
         let records = members.compactMap(\.record)
         guard records.count == members.count, Set(records.map(\.peer)).count == records.count, number > 0 else {

@@ -7,7 +7,7 @@ public struct Delivery: Sendable {
     @usableFromInline let isEncoded: Bool
     private var encoded: Encoded?
 
-    /// An answer has a place of its own, because few calls have any.
+    /// A box for the answer, because few calls have one.
     private final class Encoded: Sendable {
         let answer: EncodedAnswer
         init(_ answer: EncodedAnswer) { self.answer = answer }
@@ -66,12 +66,12 @@ public struct Delivery: Sendable {
     @inlinable
     public mutating func endOfArguments() throws { try reader.finish() }
 
-    /// False, and the call has failed, if the method is newer than its group: it did not run on any replica.
+    /// Returns false, and fails the call, if the method is newer than its group's level. It then runs on no replica.
     ///
     /// - Parameters:
     ///   - name: The full name of the method.
     ///   - since: The level in the method's `@Since`.
-    ///   - level: That of the group.
+    ///   - level: The level of the group.
     public mutating func admits(_ name: String, since: Int, at level: Int) -> Bool {
         if since <= level { return true }
         fail(
@@ -86,7 +86,7 @@ public struct Delivery: Sendable {
         return false
     }
 
-    /// Says that the arguments could not be decoded, so that the method did not run on any replica.
+    /// Fails the call because its arguments cannot be decoded. The method runs on no replica.
     public mutating func reject(_ error: any Error) {
         fail(
             LockstepError(
@@ -97,7 +97,7 @@ public struct Delivery: Sendable {
         )
     }
 
-    /// Says that the actor has no method of this number.
+    /// Fails the call because the actor has no method of this number.
     public mutating func rejectUnknownMethod() {
         let number = ActorSchema.text(ofNumber: method)
         fail(

@@ -5,13 +5,13 @@ struct MemberCall: Sendable {
     /// The incarnation of the member that calls.
     let caller: UInt64
     let group: GroupID
-    /// The caller's view: it runs in this one or in a later one.
+    /// The caller's view. The call runs in that view or in a later one.
     let view: UInt64
     /// The consistency of a query. A direct method sees the state as it is.
     let way: QueryWay
     /// The time at which the caller stops waiting, on the monotonic clock.
     let deadline: Int64
-    /// A message as ``CallHeader`` has it, of the kind that one asked for an answer sends.
+    /// The encoded call: a ``CallHeader`` of a kind that asks for an answer, and the arguments.
     let payload: [UInt8]
     /// Takes the outcome to the caller; called once.
     let reply: @Sendable (MemberReply) -> Void
@@ -44,7 +44,7 @@ struct MemberCallBytes: Hashable, Sendable, Codable {
     let way: QueryWay
     /// The time that the caller waits, in nanoseconds.
     let patience: Int64
-    /// The call as ``CallHeader`` has it, with the number of the question.
+    /// The call in the format of ``CallHeader``, with the number of the question.
     let payload: [UInt8]
 
     /// The number by which the caller recognizes the answer.

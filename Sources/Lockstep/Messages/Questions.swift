@@ -1,6 +1,6 @@
 import Synchronization
 
-/// The calls of this node that all members answer, until they have.
+/// This node's calls to all members, until every member has answered.
 final class Questions: Sendable {
     private let state = Mutex(State())
 
@@ -52,7 +52,7 @@ final class Questions: Sendable {
         return (number, reply)
     }
 
-    /// A view is about to begin: questions asked since the previous view ended are sent to its members.
+    /// Prepares for a view: questions asked since the previous view ended are sent to its members.
     func begin(_ members: [View.Member], silent: [Int]) {
         state.withLock { state in
             (state.members, state.silent) = (members, silent)
@@ -73,7 +73,7 @@ final class Questions: Sendable {
         change(number) { question in question.answers = question.answers.map { $0 ?? .failure(error) } }
     }
 
-    /// The view is over, and no more answers come.
+    /// Ends all open questions, because the view is over and no more answers come.
     func end(because error: LockstepError) {
         for number in state.withLock({ Array($0.open.keys) }) { finish(number, because: error) }
     }

@@ -80,7 +80,7 @@ extension NodeReport {
     }
 }
 
-// The values of JSON.
+// Interpolations that write JSON values.
 extension DefaultStringInterpolation {
     fileprivate mutating func appendInterpolation(text: String?) {
         appendLiteral(text.map { "\"\($0.escaped(forJSON: true))\"" } ?? "null")

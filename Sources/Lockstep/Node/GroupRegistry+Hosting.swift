@@ -6,7 +6,7 @@ import Synchronization
 
 // How a node comes to have a replica of a group.
 extension GroupRegistry {
-    /// Makes a replica of an actor, and returns the way to its group.
+    /// Makes a replica of an actor, and returns the channel of its group.
     func host<Replica: ReplicatedActor>(
         _ group: GroupID, _ options: GroupOptions, _ placement: ReplicaPlacement,
         _ perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
@@ -48,7 +48,7 @@ extension GroupRegistry {
         return channel
     }
 
-    /// Makes a receiver, and returns the way to its group.
+    /// Makes a receiver, and returns the channel of its group.
     func hostRaw<Receiver: RawReceiver>(
         _ group: GroupID, _ order: RawOrder, _ options: GroupOptions, _ placement: ReplicaPlacement,
         _ make: @escaping @Sendable () -> Receiver
@@ -141,7 +141,7 @@ extension GroupRegistry {
         return replica
     }
 
-    /// Makes a reserved group callable once it is open, or takes everything back.
+    /// Makes a reserved group callable once it is open, or undoes the reservation.
     private func publish(_ channel: CallChannel, _ open: () async throws -> Void) async throws {
         let group = channel.group
         do {

@@ -29,10 +29,10 @@ final class Incarnation: Sendable {
         memoryWatch = MemoryWatch(limitBytes: membership.configuration.memoryLimitBytes, registry)
     }
 
-    /// Joins the cluster, with everything new.
+    /// Joins the cluster, with new resources.
     ///
     /// - Parameters:
-    ///   - feed: Where the views go on if this is not the node's first incarnation.
+    ///   - feed: The view feed of the node's earlier incarnations, if it had any.
     ///   - mayFound: See ``Founding/isAllowed``.
     static func join(
         _ configuration: NodeConfiguration, feed: ViewFeed? = nil, mayFound: Bool = true, logger: Logger,
@@ -169,9 +169,9 @@ final class Incarnation: Sendable {
         await registry.pollers.log?.close()
     }
 
-    /// A poller does not get on with a step. The callers that wait for it are told at their deadlines all the same.
+    /// Decides whether this node stays while a poller is stalled in a step. Callers still fail at their deadlines.
     ///
-    /// - Returns: False if this node has left because of that.
+    /// - Returns: False if this node has left because of the stall.
     private func judge(
         _ step: PollerProgress.Snapshot, of poller: Poller, after duration: Duration, limit: Duration
     ) -> Bool {
@@ -193,7 +193,7 @@ final class Incarnation: Sendable {
             abandon(step, after: duration)
             return false
         }
-        // Once for each limit.
+        // Logged once in each period of `limit`.
         if duration.nanoseconds % limit.nanoseconds < limit.nanoseconds / Int64(StallCount.looks) {
             logger.error(
                 "\(kind == .query ? "a query" : "an update") takes long; this node stays, because no other replica has shown that it is at fault",

@@ -43,7 +43,7 @@ extension LogReplay {
     private static let variable = "LOCKSTEP_REPLAY"
     /// The line that the program prints before its replay.
     package static let firstLine = "lockstep-replay-begins"
-    /// The start of the line that the program prints behind its report. The command's exit code follows.
+    /// The start of the line that the program prints after its report. The command's exit code follows.
     package static let lastLinePrefix = "lockstep-replay-ends "
 
     /// The entry of the environment that asks a program for this replay.

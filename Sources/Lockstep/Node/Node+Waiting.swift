@@ -1,14 +1,14 @@
 extension Node {
-    /// Waits until the cluster has a number of members, and returns the view in which it has.
+    /// Waits until the cluster has a number of members, and returns the first view that has them.
     ///
     /// ```swift
     /// let view = try await node.wait(forMembers: 3)
     /// ```
     ///
-    /// There may be fewer again when it returns. It may be cancelled. For the members of one group see
-    /// ``Group/wait(forMembers:timeout:)``.
+    /// The cluster may have fewer members again when the call returns. The wait may be cancelled. For the members of
+    /// one group see ``Group/wait(forMembers:timeout:)``.
     ///
-    /// - Parameter timeout: For how long.
+    /// - Parameter timeout: The longest time to wait.
     /// - Throws: ``LockstepError/Code/timedOut``; ``LockstepError/Code/notMember`` or ``LockstepError/Code/excluded`` when
     ///   the node is out of the cluster; or `CancellationError`.
     @discardableResult

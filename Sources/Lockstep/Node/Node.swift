@@ -32,8 +32,8 @@ public final class Node: Sendable {
 
     /// Finds the other nodes of the cluster and forms the first view with them.
     ///
-    /// It returns on all nodes when all have come. If the task is cancelled, the others go on waiting.
-    /// Nodes that restart with durable groups need not all come: see ``NodeConfiguration/expecting``.
+    /// The call returns on all nodes when all have arrived. If the task is cancelled, the others go on waiting. Nodes
+    /// that restart with durable groups need not all arrive: see ``NodeConfiguration/expecting``.
     ///
     /// - Parameters:
     ///   - configuration: The cluster's name, this node's, and how many are expected.
@@ -96,7 +96,7 @@ public final class Node: Sendable {
     ///   - group: The group's name.
     ///   - placement: Which of the nodes that host the group have replicas; the same on all of them.
     ///   - options: How this node takes part.
-    ///   - perform: Does an effect, on one member, and again if it throws. The identity is the same each time.
+    ///   - perform: Performs an effect on one member, and runs again if it throws. The ID is the same each time.
     ///   - make: Makes the replica.
     public func host<Replica: ReplicatedActor>(
         _ group: GroupID, placement: ReplicaPlacement = .everyone, options: GroupOptions = GroupOptions(),
@@ -116,7 +116,7 @@ public final class Node: Sendable {
     ///
     /// - Parameters:
     ///   - group: The group's name.
-    ///   - order: Whether messages come in one total order, or as soon as they are here.
+    ///   - order: Whether messages come in one total order, or as soon as they arrive.
     ///   - placement: Which of the nodes that host the group receive; the same on all of them.
     ///   - options: The size of this node's ring, and whether it sends.
     ///   - make: Creates the receiver, on the poller's thread, which it never leaves.
@@ -151,14 +151,14 @@ public final class Node: Sendable {
         }
     }
 
-    /// Runs tasks on this node's first poller: they send without a hop to another thread, and are never in two places at
-    /// once with the replicas. A task that computes for long delays every group of this node.
+    /// Runs tasks on this node's first poller: they send without a hop to another thread, and never run at the same
+    /// time as that poller's replicas. A task that computes for long delays every group of that poller.
     ///
     /// ```swift
     /// Task(executorPreference: node.executor) { try await ticks.post(byteCount: 8) { … } }
     /// ```
     ///
-    /// Where a node has several pollers, ``executor(for:)`` gives that of a group.
+    /// Where a node has several pollers, ``executor(for:)`` returns the executor of a group's poller.
     public var executor: any TaskExecutor { executor(of: lifecycle.incarnation.registry.pollers.first) }
 
     /// Runs tasks on the poller of a group that this node hosts; on the first, if it does not host it.
@@ -172,7 +172,7 @@ public final class Node: Sendable {
 
     /// The status of this node and of the groups that it hosts. `lockstep status` prints it for all nodes of this host.
     ///
-    /// It takes a second where a replica, or the node's own thread, is busy for longer.
+    /// Reading it waits up to a second for a replica, or a thread of the node, that is busy.
     ///
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
     public var status: NodeStatus { get async throws { try await lifecycle.incarnation.status() } }
@@ -181,10 +181,11 @@ public final class Node: Sendable {
     ///
     /// The other members repeatedly promise not to go on without this node for a while: see ``Consistency/leased``,
     /// also for its assumptions about clocks. In a change of views no member promises anything, until some heartbeats
-    /// after it: less than ``NodeConfiguration/failureTimeout`` means nothing.
+    /// after it: a value below ``NodeConfiguration/failureTimeout`` is no sign of trouble.
     public var timeSinceLeaseExpired: Duration { .nanoseconds(lifecycle.incarnation.registry.pollers.lease.age) }
 
-    /// A value that a library keeps with this node, until that leaves: one of each type, made when it is first asked for.
+    /// A value that a library keeps with this node until the node leaves: one of each type, made when it is first asked
+    /// for.
     ///
     /// ```swift
     /// extension Node {
@@ -201,7 +202,8 @@ public final class Node: Sendable {
         try await lifecycle.nodeLocals.value { [self] in try await make(self) }
     }
 
-    /// Zeroed memory of this node's region, at the same offset on all nodes that take the same in the same order.
+    /// Returns the offset of zeroed memory in this node's region. The offset is the same on all nodes that allocate the
+    /// same sizes in the same order.
     package func allocate(_ byteCount: Int) throws -> Int { try lifecycle.incarnation.registry.allocate(byteCount) }
 
     /// Runs a measurement on the poller, which does nothing else meanwhile.
@@ -227,8 +229,8 @@ public final class Node: Sendable {
     /// Stays until the task is cancelled, the node leaves or its service group shuts down, and leaves within
     /// ``NodeConfiguration/leaveTimeout``.
     ///
-    /// The node leaves on `SIGTERM` too, unless other code in the process handles that signal. So a program that ends
-    /// with this has the exit code 0 then, also as the first process of a container, which the signal would not end. A
+    /// The node leaves on `SIGTERM` too, unless other code in the process handles that signal. A program that ends with
+    /// this call then exits with code 0, even as the first process of a container, which the signal would not end. A
     /// second signal ends the process at once.
     ///
     /// - Throws: ``LockstepError`` if the node is out though it was not asked to leave: ``LockstepError/Code/excluded``

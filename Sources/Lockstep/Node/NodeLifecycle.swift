@@ -4,7 +4,7 @@ import Synchronization
 /// A node through all its incarnations: the present one, and the data needed to make the next, when the others have
 /// gone on without this one.
 ///
-/// The next incarnation has everything new, its memory too: the previous one's may still be read. The channels of
+/// The next incarnation has new resources, including its memory: the previous memory may still be read. The channels of
 /// users' handles, the registry of their references and the feed of their views carry over to it.
 final class NodeLifecycle: Sendable {
     /// The pause between two attempts to rejoin.
@@ -22,9 +22,9 @@ final class NodeLifecycle: Sendable {
     private struct State {
         var incarnation: Incarnation
         var hosted: [Hosted] = []
-        /// Brings the node back.
+        /// The task that rejoins the cluster after an exclusion.
         var keeper: Task<Void, Never>?
-        /// True if it is not to come back: from here on the incarnation is the last.
+        /// True if the node will not rejoin: the present incarnation is the last.
         var isLeaving = false
     }
 

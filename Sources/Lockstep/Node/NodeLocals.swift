@@ -39,7 +39,7 @@ final class NodeLocals: Sendable {
         for worker in workers.withLock(\.self) { await worker.prepareToLeave() }
     }
 
-    /// Lets go of all values.
+    /// Releases all values.
     func removeAll() {
         values.withLock { $0 = [:] }
         workers.withLock { $0 = [] }

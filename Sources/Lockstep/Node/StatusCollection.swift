@@ -2,6 +2,7 @@ extension GroupRegistry {
     /// The time that a thread may take to answer before it counts as busy.
     private static let patience = Duration.seconds(1)
 
+    /// Returns the status of this node and of its groups.
     ///
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
     func status(

@@ -4,7 +4,7 @@ import Synchronization
 
 /// The signal that asks a process to end.
 enum Termination {
-    /// True as soon as the signal is taken note of: one that comes before is lost.
+    /// True once the signal's source is registered. A signal that comes earlier is lost.
     static let isAwaited = Atomic<Bool>(false)
 
     /// Returns a stream of future `SIGTERM` signals; nil if other code in this process handles the signal.

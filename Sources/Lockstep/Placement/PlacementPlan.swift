@@ -1,4 +1,4 @@
-/// A placement as the members compare it; all but a user's own function is here.
+/// A placement as the members compare it: everything but a user's own function.
 enum PlacementPlan: Codable, Sendable, Hashable {
     case everyone(atLeast: Int)
     case spread(shards: Int, replicas: Int, atLeast: Int)
@@ -9,7 +9,7 @@ enum PlacementPlan: Codable, Sendable, Hashable {
 
     var shardCount: Int { if case .spread(let shards, _, _) = self { shards } else { 1 } }
 
-    /// With fewer replicas of a shard the group is suspended.
+    /// The number of replicas of a shard below which the group is suspended.
     var least: Int {
         switch self {
         case .everyone(let least), .spread(_, _, let least): least

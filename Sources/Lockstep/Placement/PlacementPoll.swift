@@ -70,7 +70,7 @@ struct PlacementPoll: Codable, Sendable {
         return chosen.isEmpty ? .suspends("the placement \(plan) gave no replicas") : .replicas(Set(chosen))
     }
 
-    /// These are the replicas from the next view on; false if they have moved too often.
+    /// Plans `replicas` for the next view; returns false if they have moved too often.
     mutating func plan(_ replicas: Set<UInt64>) -> Bool {
         moves += 1
         if moves <= Self.movesMax { planned = replicas }
@@ -79,6 +79,6 @@ struct PlacementPoll: Codable, Sendable {
 
     mutating func takePlanned() -> Set<UInt64>? { planned.take() }
 
-    /// The replicas are where they ought to be.
+    /// Notes that the replicas are where the placement wants them.
     mutating func settle() { (planned, moves) = (nil, 0) }
 }

@@ -25,21 +25,22 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     /// A replica on every node that hosts the group.
     public static let everyone = ReplicaPlacement(.everyone(atLeast: 1))
 
-    /// A replica on every node that hosts the group, which is suspended where there are fewer than so many.
+    /// A replica on every node that hosts the group. With fewer than `least` replicas the group is suspended.
     public static func everyone(atLeast least: Int) -> ReplicaPlacement { ReplicaPlacement(.everyone(atLeast: least)) }
 
     /// Places `count` replicas on nodes that are apart: in different zones, or else racks, or else hosts, as far as
     /// their ``NodeLabels`` tell. The other nodes are **spares**: they take over from replicas that are gone.
     ///
-    /// - Parameter least: With fewer the group is suspended; by default more than half of `count`.
+    /// - Parameter least: With fewer replicas the group is suspended; by default more than half of `count`.
     public static func replicas(_ count: Int, atLeast least: Int? = nil) -> ReplicaPlacement {
         .shards(1, replicas: count, atLeast: least)
     }
 
-    /// A group in parts, each with so many replicas that are apart, and the parts spread evenly. A group of more than one
-    /// part can be placed, but cannot be hosted yet.
+    /// Divides a group into evenly spread shards, each with `count` replicas on nodes that are apart. A group of more
+    /// than one shard can be placed, but cannot be hosted yet.
     ///
-    /// - Parameter least: With fewer replicas of any part the group is suspended; by default more than half of `count`.
+    /// - Parameter least: With fewer replicas of any shard the group is suspended; by default more than half of
+    ///   `count`.
     public static func shards(_ shardCount: Int, replicas count: Int, atLeast least: Int? = nil) -> ReplicaPlacement {
         ReplicaPlacement(.spread(shards: shardCount, replicas: count, atLeast: least ?? count / 2 + 1))
     }
@@ -56,7 +57,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     /// ```
     ///
     /// - Parameters:
-    ///   - name: Tells it from others: all members must give the same.
+    ///   - name: Identifies the placement. All members must give the same name.
     ///   - function: Returns the members that hold each shard's replicas. A result without replicas suspends the group.
     public static func custom(
         _ name: String, _ function: @escaping @Sendable (PlacementContext) throws -> [[View.Member]]
@@ -80,7 +81,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
         }
     }
 
-    /// A readable summary, such as `3 replicas`.
+    /// A readable summary, such as `3 replicas, at least 2`.
     public var description: String { plan.description }
 
     func check() throws(LockstepError) {
@@ -90,7 +91,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
 
 /// The input of a placement.
 public struct PlacementContext: Sendable, Hashable {
-    /// The nodes that may have replicas, in rank order: longer members come first.
+    /// The nodes that may have replicas, in rank order: older members come first.
     public let members: [View.Member]
     /// For each shard, the members that have its replicas already; fewer shards, or none, as long as there are no
     /// replicas.

@@ -106,7 +106,7 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
         try await channel.queue.waitForSpace(byteCount, upTo: count, deadline: channel.deadline)
     }
 
-    /// A call that may wait costs more than one that may not, so this is tried first.
+    /// Claims space without waiting. It is tried first, because a call that can suspend costs more.
     @usableFromInline
     func claimNow(_ byteCount: Int, upTo count: Int) throws -> RingSpace? {
         try channel.queue.claimNow(byteCount, upTo: count)

@@ -32,7 +32,7 @@ extension RawReceiver {
 
 /// The sender and position of a raw message.
 public struct RawMessage: Sendable, Hashable {
-    /// The rank of the sender.
+    /// The sender's position among the members that receive in the group, in rank order.
     public let sender: Int
     /// The message's position in the total order, the same at every member. Positions in between may be empty.
     public let position: UInt64
@@ -44,7 +44,7 @@ public struct RawMessage: Sendable, Hashable {
     }
 }
 
-/// In which order a raw group delivers.
+/// The order in which a raw group delivers.
 public enum RawOrder: Sendable, Hashable {
     /// In one total order, as soon as every member holds a message.
     case total

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// A node's hold of its cluster's address.
+/// A node's hold on its cluster's address.
 final class ClusterAddress: Sendable {
     private enum State {
         case free
@@ -14,8 +14,8 @@ final class ClusterAddress: Sendable {
 
     init(_ request: RendezvousRequest) { self.request = request }
 
-    /// Holds a copy of it that came with a proposal or from a cluster that runs, or its own port. The registrar has it
-    /// already. False if none came.
+    /// Holds the copy of the address that came with a proposal or from a running cluster, or else this node's own port.
+    /// The registrar holds the address already. Returns false if there is nothing to hold.
     func hold(_ copy: Descriptor?) -> Bool {
         let network = request.network
         guard let listener: any ControlListener = network?.endpoint.visitors ?? copy.map({ LocalListener($0) })
@@ -27,7 +27,7 @@ final class ClusterAddress: Sendable {
         return true
     }
 
-    /// Lets go of a proposal's copy; as the registrar, this node goes on to gather.
+    /// Releases a proposal's copy of the address. A registrar keeps gathering.
     func release() {
         state.withLock { state in
             if case .held = state { state = .free }

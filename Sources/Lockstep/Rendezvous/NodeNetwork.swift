@@ -8,7 +8,7 @@
 struct NodeNetwork: Sendable {
     let endpoint: StreamEndpoint
     let seeds: [NodeAddress]
-    /// True if nodes of one host share memory all the same.
+    /// True if nodes of one host still share memory, despite the network.
     let sharesMemory: Bool
     var rdma = RDMAUse.byName
 

@@ -88,7 +88,7 @@ extension Registrar {
     /// Sends a node that came late to the members of the cluster, with the address that all of them hold.
     private func refer(_ connection: RegistrarConnection, to cluster: RunningCluster) {
         let message = RendezvousMessage.formed(view: cluster.view, members: cluster.members)
-        // Without room for it the node finds its connection ended, and comes again.
+        // If the message cannot be sent, the node finds its connection ended, and tries again.
         _ = connection.send(message, with: address)
         close(connection)
     }

@@ -6,7 +6,7 @@ struct RunningCluster: Sendable, Equatable {
     let members: [MeshNode]
 }
 
-/// One connection to the registrar, and the state of the node behind it.
+/// One connection to the registrar, and the state of the node at its other end.
 final class RegistrarConnection: Connection<RendezvousMessage> {
     /// The time by which the node must have introduced itself.
     private let silentUntil: Int64

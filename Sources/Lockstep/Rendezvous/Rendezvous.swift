@@ -9,10 +9,9 @@ import LockstepFabric
 /// the view. A node that comes later is told the members, connects to all of them, and is a **candidate**.
 /// After a restart, fewer nodes form the first view if they may recover their durable groups (``VoteSummary``).
 ///
-/// **There are never two first views under one name while a member of the one lives.** To propose a view is to hand
-/// over the listening socket itself: a node holds a copy of it from before it says that it is ready until it leaves,
-/// dies, or finds that the proposal came to nothing. The kernel keeps the address taken as long as any node holds a
-/// copy. So:
+/// **No other first view forms under a cluster's name while a member of that cluster lives.** A proposal hands over the
+/// listening socket itself: a node holds a copy of it from before it says that it is ready until it leaves, dies, or
+/// finds that the proposal came to nothing. The kernel keeps the address taken as long as any node holds a copy. So:
 ///
 /// - No node can listen there anew, and gather another first view, while a member lives. The address needs no
 ///   successor when the registrar dies, nothing is polled, and no stranger can take it.

@@ -7,7 +7,7 @@ private enum NextStep {
 }
 
 extension RendezvousClient {
-    /// The outcome, or nil if the connection ended before there was one.
+    /// Follows the registrar's messages, and returns the outcome; nil if the connection ended before there was one.
     func converse(over link: Link) throws -> Rendezvous.Outcome? {
         while case .message(let message, let copy) = try nextWhileAskingSeeds(from: link) {
             switch try follow(message, copy) {
@@ -51,7 +51,7 @@ extension RendezvousClient {
 // MARK: - The first view
 
 extension RendezvousClient {
-    /// False if the proposal makes no sense.
+    /// Accepts a proposal and connects to its members; false if the proposal is invalid.
     private func take(_ offer: Proposal, _ copy: Descriptor?) -> Bool {
         let mine = offer.members[offer.rank]
         guard proposal == nil, offer.members.count <= request.expected, mine.name == request.name,
@@ -65,7 +65,7 @@ extension RendezvousClient {
         return true
     }
 
-    /// Tells the registrar when this node is connected to all others. False if it does not listen any more.
+    /// Tells the registrar when this node is connected to all others. Returns false if the registrar is gone.
     func sayIfReady(over link: Link) throws -> Bool {
         guard let proposal, !proposal.isReady else { return true }
         if case .unmappable(let error)? = control.failures.values.first(where: \.isUnmappable) {
@@ -109,14 +109,14 @@ extension RendezvousClient {
         if case .unmappable(let error)? = control.failures.values.first(where: \.isUnmappable) {
             throw RendezvousError.mappingFailed(error)
         }
-        // The first view was installed while this node lost its registrar: its place in it is there.
+        // The first view was installed while this node lost its registrar: the node is a member of that view.
         if view == 1, let rank = members.firstIndex(where: { $0.id == request.incarnation }) {
             return try found(rank: rank, members)
         }
         return try ids.isDisjoint(with: control.connected) ? refused() : .candidate(view: view, members: members)
     }
 
-    /// Nil if the members are gone, and an error if they do not want this node.
+    /// Returns nil if the members are gone, and throws if they refuse this node.
     private func refused() throws -> Rendezvous.Outcome? {
         for case .refused(let sentence) in control.failures.values { throw RendezvousError.rejected(sentence) }
         return nil

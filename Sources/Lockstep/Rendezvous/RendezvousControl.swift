@@ -36,13 +36,13 @@ final class RendezvousControl: Sendable {
         }
     }
 
-    /// Without effect once the node has joined.
+    /// Cancels the join, unless the node has joined already.
     func cancel() {
         state.withLock { if $0.phase == .joining { $0.phase = .cancelled } }
         wake.wake()
     }
 
-    /// Waits for the end of the thread, which has said how it ends.
+    /// Waits for the end of the thread, after it has reported its outcome.
     func finish() {
         let thread = state.withLock { state in
             defer { state.thread = nil }
@@ -87,7 +87,7 @@ extension RendezvousControl {
         state.withLock { $0.failures }
     }
 
-    /// True if a node was not reached, once.
+    /// Returns true if a node was not reached, and forgets that failure.
     func takeUnreachable(_ node: UInt64) -> Bool {
         state.withLock { state in
             guard case .unreachable? = state.failures[node] else { return false }

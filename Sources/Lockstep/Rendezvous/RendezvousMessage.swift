@@ -1,4 +1,4 @@
-/// A node's introduction; the descriptor of its region comes with it.
+/// A node's introduction. On one host, the descriptor of its region comes with it.
 @Wire
 struct RendezvousHello: Equatable, Sendable, Codable {
     var cluster: String
@@ -13,12 +13,13 @@ struct RendezvousHello: Equatable, Sendable, Codable {
 /// One message between a node and the registrar.
 @Wire
 enum RendezvousMessage: Equatable, Codable {
-    /// First in both directions.
+    /// The first messages in both directions.
     case handshake(HandshakeMessage)
     case hello(RendezvousHello)
     case reject(RejectCode, sentence: String)
     case waiting(present: [String], expected: Int, missing: [String])
-    /// With the cluster's address itself: a descriptor of the listening socket. The members come in rank order.
+    /// Proposes the first view, with its members in rank order. The cluster's address comes with it, as a descriptor of
+    /// the listening socket.
     case propose(attempt: UInt64, rank: Int, members: [MeshNode])
     /// The node is connected to all other members.
     case ready(attempt: UInt64)

@@ -2,17 +2,17 @@ import Glibc
 import LockstepFabric
 import Logging
 
-/// The parameters that a node needs to find the others of its cluster on this host.
+/// The parameters that a node needs to find the others of its cluster.
 package struct RendezvousRequest: Sendable {
     /// The cluster's name: 1 to 64 bytes of `[A-Za-z0-9._-]`.
     package var cluster: String
     package var name: String
     /// The number of nodes in the first view.
     package var expected: Int
-    /// A random number, new for each start of the process.
+    /// A random number, new for each attempt to join.
     package var incarnation: UInt64
     package var region: SharedMemoryRegion
-    /// On the clock of `lockstep_monotonic_ns`.
+    /// The deadline of the join, on the clock of `lockstep_monotonic_ns`.
     package var deadline: Int64
     /// The key that the nodes of the cluster prove to each other that they know.
     var key: SecretKey
@@ -25,7 +25,7 @@ package struct RendezvousRequest: Sendable {
     var network: NodeNetwork?
     /// The time that a connection to the registrar here may be silent; tests shorten it.
     var silenceNanoseconds = ControlLimit.silenceNanoseconds
-    /// The function with which the mesh maps the memory of other nodes; tests refuse to.
+    /// The function with which the mesh maps the memory of other nodes; tests make it fail.
     var map = MeshPlan.map
 
     init(
@@ -61,7 +61,7 @@ package struct RendezvousRequest: Sendable {
         }
     }
 
-    /// The mesh of this node.
+    /// Returns the plan for this node's mesh.
     func meshPlan(_ handler: @escaping Mesh.Handler) throws(RendezvousError) -> MeshPlan {
         let own = MeshNode(
             name: name, incarnation: incarnation, process: getpid(), regionSize: region.region.size, traits: traits,

@@ -36,7 +36,7 @@ extension ActorReplica {
                 try await queue.send(call, for: .none)
             }
         } catch {
-            // The view is over, as it is where the asker waits.
+            // The view is over, also for the member that asked.
         }
     }
 

@@ -2,12 +2,12 @@ import LockstepFabric
 import LockstepProtocol
 import Logging
 
-// The results that a canary holds back, and the message at which one ended.
+// The results that a canary holds back, and the message in which a canary's process ended.
 extension ActorReplica {
     func holdResults() {
         guard !counts.value.isHeld else { return }
         counts.value.isHeld = true
-        // One by one: to share the array would make the next update copy it.
+        // One by one: sharing the array would make the next update copy it.
         for place in counts.value.executed.indices { counts.value.shown[place] = counts.value.executed[place] }
         queue.changes.hold()
         queue.waiters.hold()
@@ -75,7 +75,7 @@ extension ActorReplica {
         }
     }
 
-    /// The client sends such a message again.
+    /// The error for a skipped message of a client's session. The client sends that message again.
     private static var skippedSession: LockstepError {
         LockstepError(.notExecuted, "A replica was lost while it ran a message of the client's session.")
     }

@@ -70,7 +70,7 @@ extension ActorReplica {
         return outcome.failure
     }
 
-    // MARK: - Doing it
+    // MARK: - Driving effects
 
     func setRunsEffects(_ runsEffects: Bool) {
         actor.actorSystem.withEffects { driver.setRunsEffects(runsEffects, of: &$0) }

@@ -50,7 +50,7 @@ extension ActorReplica {
         take(other, with: snapshot)
     }
 
-    /// The state is decoded elsewhere, so that the poller goes on receiving: all members wait for that.
+    /// Decodes the state on another thread, so that the poller keeps receiving: all members wait for its receipts.
     func restore(from snapshot: ReplicaSnapshot, then done: @escaping @Sendable (Result<Void, any Error>) -> Void) {
         // The new instance is not shared until it is decoded, and this replica is touched on the poller only.
         nonisolated(unsafe) let replica = self

@@ -6,8 +6,9 @@
     /// The choice of the queries that are checked for changes of the state.
     ///
     /// Where the state is small it is hashed before and after the query, and a query that changed it is refused. Each
-    /// method is checked the first 64 times, so that a test finds the same each time it runs, and then for a hundredth of
-    /// the time. A large state is hashed on another thread, also for a hundredth of the time, and the log reports any change.
+    /// method is checked the first 64 times, so that a test has the same result in every run, and then for a hundredth
+    /// of the time. A large state is hashed on another thread, also for a hundredth of the time, and the log reports
+    /// any change.
     struct QueryCheck {
         private static let firstTimes = 64
         /// The number of calls, by method number.
@@ -28,7 +29,7 @@
         mutating func end(at time: Int64 = now()) { next = time + 99 * (time - began) }
     }
 
-    /// The state before a method that may not change it, as far as it is looked at.
+    /// The hash of the state before a method that must not change it, if the state is checked.
     enum CheckedState {
         case small(UInt64)
         case large(@Sendable () -> StateHasher)
@@ -40,7 +41,7 @@
         /// The earliest time at which the next check may begin.
         private let next = Atomic<Int64>(.min)
 
-        /// True if a check may begin. It has to come to its end then.
+        /// Returns true if a check may begin. The caller must then end that check.
         func begin() -> Bool {
             guard next.load(ordering: .relaxed) <= now() else { return false }
             next.store(.max, ordering: .relaxed)
@@ -61,7 +62,7 @@
     }
 
     extension ActorReplica {
-        /// The state as it is before a method that may not change it.
+        /// Hashes or captures the state before a method that must not change it.
         func stateToCheck(of actor: isolated Actor) -> CheckedState {
             let hasher = Self.hash(of: actor, isQuick: true)
             if !hasher.isFull { return .small(hasher.finalize()) }

@@ -7,9 +7,9 @@ import Logging
 /// This node's copy of a replicated actor.
 final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private(set) var actor: Actor
-    /// Makes another instance, which has the state of the first.
+    /// Makes another instance of the actor, in its initial state.
     private let make: @Sendable () throws -> Actor
-    /// The actor's own.
+    /// The actor system of `actor`.
     private(set) var system: LockstepSystem
     private let restoring: ThreadBound<Restoring>
     let counts: ThreadBound<ReplicaCounts>
@@ -28,7 +28,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     /// Nil unless this is the hosted replica of a durable group.
     var crashNote: CrashNote?
     let history = ThreadBound(CallHistory())
-    /// The answers of a canary to its own node's calls of all members, until they may be shown.
+    /// The answers of a canary to its own node's calls to all members, until they may be shown.
     let heldAnswers = ThreadBound([(answer: EncodedAnswer, question: UInt64)]())
     private let execution: GroupOptions.Execution
     let progress: PollerProgress
@@ -206,7 +206,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         }
     }
 
-    /// Goes on with another instance.
+    /// Replaces the actor by another instance.
     func use(_ other: Actor) { (actor, system) = (other, other.actorSystem) }
 
     /// The error that kept the replica from being restored, if any.
@@ -219,7 +219,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         var writer = StateWriter()
         actor.writeState(to: &writer)
         var effects = StateHasher(keepingFields: true)
-        // Their hash is kept, and takes no time.
+        // The hash of the effects is kept up to date, so this takes no time.
         actor.actorSystem.hashState(into: &effects)
         let state = writer.finish()
         return { [effects] in
@@ -231,7 +231,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
 
     /// Hashes the state now.
     ///
-    /// - Parameter isQuick: True if that must not take long. A large state fills the hasher then.
+    /// - Parameter isQuick: True if hashing must not take long. A large state fills the hasher then.
     static func hash(of actor: isolated Actor, isQuick: Bool) -> StateHasher {
         var hasher = StateHasher(keepingFields: true, isQuick: isQuick)
         actor.hashState(into: &hasher)
@@ -263,7 +263,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         defer { if let start { pace.value.end(header.method, begunAt: start) } }
         switch header.kind {
         case .call where header.baggageSize == 0:
-            // Nearly all, and so the shortest way.
+            // Nearly all messages are such calls, so they take the shortest path.
             system.begin(header, position: message.position, from: message.sender)
             var delivery = Delivery(header.method, header.arguments(in: message.payload), pending)
             actor.deliver(&delivery)
@@ -285,7 +285,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         noteUpdate(header.method, on: actor)
     }
 
-    /// An update has run.
+    /// Finishes an update that has run.
     @inline(__always)
     private func noteUpdate(_ method: UInt32, on actor: isolated Actor) {
         system.end()
@@ -362,7 +362,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         } else {
             CallBaggage.with(UnsafeRawBufferPointer(rebasing: baggage)) { actor.deliver(&delivery) }
         }
-        // To copy one that is not there takes longer than many methods do.
+        // Copying an absent answer takes longer than many methods do.
         return header.kind.isEncoded ? delivery.answer : nil
     }
 
@@ -411,7 +411,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         watch.value.begin()
     }
 
-    /// Tells the others a hash, and compares it with theirs that came before.
+    /// Sends a hash to the other members, and compares it with their reports that arrived earlier.
     private func publish(_ hash: StateAudit.Hash) {
         let report = audit.value.note(hash)
         // The report is dropped if the ring is full. A member that does not send only compares.

@@ -16,20 +16,20 @@ struct CallHistory {
         let delivered: UInt64
         /// The numbers of its messages that all replicas have passed over.
         let skipped: [UInt64]
-        /// Nil if it is not in the next view.
+        /// The member's rank in the next view; nil if it is not in that view.
         var rankAfter: Int?
     }
 
     /// The result of looking up a call.
     enum Trace {
         case ended(CallOutcome)
-        /// In the view that goes on, as the call that it has become there.
+        /// The call belongs to the present view, under this ID.
         case goesOn(MessageID)
     }
 
     var use: ResourceUse { ResourceUse(.keptOutcomes, views.count, of: Self.viewsMax) }
 
-    /// A view ends here.
+    /// Records how a view has ended.
     mutating func note(_ view: View, _ replicas: [View.Member], _ counts: ReplicaCounts) {
         var members: [Int: Member] = [:]
         for (place, replica) in replicas.enumerated() {
@@ -41,7 +41,7 @@ struct CallHistory {
         if views.count > Self.viewsMax { views.removeFirst() }
     }
 
-    /// The next one begins.
+    /// Records the members' ranks in the view that begins.
     mutating func begin(_ view: View) {
         guard let last = views.indices.last else { return }
         for member in view.members {

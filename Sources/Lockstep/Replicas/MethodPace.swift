@@ -4,8 +4,8 @@ import LockstepProtocol
 ///
 /// A task that waits for a call may run the messages delivered meanwhile, in place of the poller (``LoopLock``). It is
 /// on a thread of Swift's pool then, of which there are as many as cores: a method that blocks there would keep other
-/// tasks from running, also the one that it waits for. So only methods run there that were short on the poller several
-/// times in a row.
+/// tasks from running, also the one that it waits for. So a method runs there only after it was short on the poller
+/// several times in a row.
 struct MethodPace {
     /// The longest run that is short, in nanoseconds: about the time to wake the poller and to be woken by it.
     static let limit: Int64 = 100_000

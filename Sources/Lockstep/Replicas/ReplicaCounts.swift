@@ -1,7 +1,6 @@
 /// The counters of a replica.
 ///
-/// It is not part of the replica, which is generic: then the language would make up the type while the program runs, for
-/// each message.
+/// The type is not nested in the generic replica: Swift would then instantiate it at run time, for each message.
 struct ReplicaCounts {
     var updates: UInt64 = 0
     /// Queries answered in this turn.
@@ -15,6 +14,6 @@ struct ReplicaCounts {
     /// The messages of this view that all replicas have passed over, by their senders' places and their numbers.
     var skipped: [(place: Int, number: UInt64)] = []
 
-    /// Notes that the last message that was counted of a sender has not run.
+    /// Notes that a sender's last counted message has not run.
     mutating func noteSkipped(of place: Int) { skipped.append((place, executed[place] - 1)) }
 }

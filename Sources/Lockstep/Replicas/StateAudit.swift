@@ -5,10 +5,10 @@ import Synchronization
 /// At versions that all members know, each hashes its state and reports the hash in the group's order. A member that
 /// gets a report compares it with its own for that version: it has executed every update that the reporter had.
 struct StateAudit {
-    /// The hashes of a state, in all and by property.
+    /// The hash of a whole state, and of each property.
     struct Report: Sendable, Equatable {
         struct Field: Sendable, Equatable {
-            /// The hash of its name.
+            /// The hash of the property's name.
             let name: UInt64
             let hash: UInt64
         }
@@ -28,7 +28,7 @@ struct StateAudit {
 
     /// Versions between two reports; 0 for none.
     private let interval: UInt64
-    /// So many of the versions are left out while hashing takes too much of the time, as a power of two.
+    /// The number of times that the interval is doubled, because hashing takes too much of the time.
     private var thinning: UInt64 = 0
     private var lastHashed: Int64 = 0
     /// The time for which the last report occupied the replica, in nanoseconds. The next one takes about as long.
@@ -77,7 +77,7 @@ struct StateAudit {
         return report
     }
 
-    /// Compares another member's report with this node's; true if that is how a difference was found.
+    /// Compares another member's report with this node's; true if this finds the first difference.
     mutating func compare(_ report: Report, of member: String) -> Bool {
         guard divergence == nil else { return false }
         guard let mine = own.first(where: { $0.version == report.version }) else {
@@ -129,7 +129,7 @@ final class LargeStateHash: Sendable {
         }
     }
 
-    /// The last hash, once.
+    /// Takes the finished hash; nil if there is none.
     func take() -> StateAudit.Hash? {
         progress.withLock { progress in
             guard case .finished(let hash) = progress else { return nil }
@@ -164,7 +164,7 @@ extension StateAudit.Report {
         return writer.bytes
     }
 
-    /// Reads a message; nil if it is none.
+    /// Decodes a report; nil if the message is malformed.
     init?(_ payload: UnsafeRawBufferPointer) {
         let words = (payload.count - CallHeader.size) / 8
         guard words >= 2, words % 2 == 0, (payload.count - CallHeader.size) % 8 == 0 else { return nil }
