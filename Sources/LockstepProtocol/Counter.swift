@@ -2,7 +2,7 @@
 package struct ViewTag: Hashable, Sendable {
     /// Never 0, so that zeroed memory has no tag. Views that are 65,535 apart share one.
     let bits: UInt64
-    /// False if every word counts, to see that a simulation notices.
+    /// False if words with any tag count, to test that a simulation notices.
     private(set) var isChecked = true
 
     package init(view number: UInt64) { bits = number % 65_535 + 1 }
@@ -42,17 +42,17 @@ package enum CounterRow {
 
     /// Rounds that the member has filled, with messages or with nothing.
     static let sent = 0
-    /// The longest gap-free prefix of the total order that it holds.
+    /// The longest gap-free prefix of the total order that the member holds.
     static let received = 8
-    /// The prefix whose ring bytes it no longer needs.
+    /// The prefix whose ring bytes the member no longer needs.
     static let released = 24
-    /// The round after its last message: a hint that tells messages from nulls without reading the ring.
+    /// The round after the member's last message: a hint that tells messages from nulls without reading the ring.
     static let messagesBelow = 32
     /// The ``CanaryStep`` of the canary; at another member, the last step of an announcing canary that it has seen.
     /// A durable group has no canary, and counts the entries on the member's disk here.
     static let canaryStep = 40
     /// One more than the position that the canary runs, 0 between two batches. It is written for each message, and read when a
-    /// view ends, like the next.
+    /// view ends, like ``survived``.
     static let running = 64
     /// The prefix that the canary has run.
     static let survived = 72

@@ -129,8 +129,8 @@ extension OrderedMulticast {
         return others.contains { $0.hasBegun && $0.load(CounterRow.wedged) != running }
     }
 
-    /// Marks this member as wedged. Returns how far the canary had got behind that mark, and whether it may be in the middle of the
-    /// next message.
+    /// Marks this member as wedged. Returns how far the canary had got, read after that mark, and whether it may be in
+    /// the middle of the next message.
     mutating func findCanary() -> (position: UInt64, canary: ReceivedAtWedge.Canary) {
         region.storeReleasing(Counter.pack(1, tag), at: layout.members[layout.me].row + CounterRow.wedged)
         atomicMemoryFence(ordering: .sequentiallyConsistent)

@@ -12,7 +12,7 @@ extension OrderedMulticast {
     }
 
     /// Freezes the shard, and returns how far this member has received: that never changes again. In a shard with a canary it
-    /// returns how far that one got.
+    /// returns how far the canary got.
     ///
     /// The host publishes once more, and delivers messages that become stable until it learns the trim; with a canary
     /// it waits for the trim.
@@ -36,7 +36,7 @@ extension OrderedMulticast {
         stable = rules.contains(.drop) ? trim : row.received
     }
 
-    /// Takes the message behind the trim, which every member has received, and none runs.
+    /// Takes the message just after the trim, which every member has received and no member runs.
     package mutating func skipNext(_ body: (Message) -> Void) throws(ProtocolError) {
         precondition(stage == .trimmed, "what is left out is known when the epoch has ended")
         let trim = stable

@@ -21,7 +21,7 @@ extension OrderedMulticast {
 
     /// Passes the messages that ``observe()`` has found to `accepts`, and receives all before the first one refused.
     ///
-    /// - Parameter accepts: Is given only messages before all that it has refused.
+    /// - Parameter accepts: Receives only messages that precede every message that it has refused.
     package mutating func screen(_ accepts: (Message) -> Bool) throws(ProtocolError) {
         guard owesScreening else { return }
         // This member reads its own ring before it is published, and nulls may have filled the rounds behind its last record.

@@ -22,13 +22,13 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// The number of rounds that an idle sender keeps ahead of the rounds in use, so that no member waits for its
     /// nulls.
     private let nullWindow: UInt64
-    /// A view that delivers up to here has to end.
+    /// The position up to which a view may deliver before it must end.
     private let positionMax: UInt64
     /// This node's place among the senders, nil if it does not send.
     let sendingPlace: Int?
     var others: [Other]
 
-    /// Unused if this node does not send.
+    /// The writer of this node's ring; unused if this node does not send.
     private(set) var writer: RingWriter
     var sources: [Source]
     /// True if rounds were filled that this member has not examined yet.
@@ -38,29 +38,29 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     private var published = Counters()
     /// The member that runs each message before the others; nil if there is none.
     let canary: Canary?
-    /// No message from here on may run yet: `.max` without a canary.
+    /// The position from which no message may run yet: `.max` without a canary.
     var cleared: UInt64
     /// True if the canary has taken messages, and has not noted yet that it has survived them.
     package internal(set) var isAhead = false
     /// The value of ``stable`` for which everything that may run has been taken.
     var restedAt: UInt64 = 0
-    /// No position from here on is received yet: `.max` unless this member screens messages.
+    /// The position from which nothing is received yet: `.max` unless this member screens messages.
     var screened = UInt64.max
     var screening = Screening()
     private var hasSentThisTurn = false
     private var releasedBytes = 0
     private let releasedBytesMax: Int
-    /// Nothing from here on has been delivered, and in the total order everything below has.
+    /// The position from which nothing has been delivered. In the total order, everything below it has been.
     private(set) var cursor: UInt64 = 0
-    /// Padding up to here has been stepped over, also in rounds that are not stable yet.
+    /// The position up to which padding has been stepped over, also in rounds that are not stable yet.
     private var paddedBelow: UInt64 = 0
-    /// Every position below is stable.
+    /// The position below which every position is stable.
     package internal(set) var stable: UInt64 = 0
     /// The stage that the epoch has reached.
     var stage = EpochStage.running
     /// The position that this member reported as it wedged, and how it found the canary; nil before that.
     var atWedge: (position: UInt64, canary: ReceivedAtWedge.Canary)?
-    /// The stability that others have been woken for.
+    /// The stable position for which other members have been woken.
     private var announced: UInt64 = 0
     /// The copies of taken messages; nil if messages are read in the memory of their senders.
     private nonisolated(unsafe) let copies: ThreadBound<MessageCopies>.Place?
@@ -74,7 +74,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var reader: RingReader
         /// The position of the next message in its ring, `.max` if there was none at the last look.
         var next = UInt64.max
-        /// Rounds that it has filled, as far as seen.
+        /// The rounds that the sender has filled, as far as seen.
         var filled: UInt64 = 0
     }
 
@@ -223,8 +223,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     // MARK: - Sending
 
-    /// Gives committed messages the next rounds of this sender. False if claims behind this one have been given theirs
-    /// already, and then nothing has changed: ``sendLate(_:from:)`` sends it.
+    /// Gives committed messages the next rounds of this sender. Returns false, and changes nothing, if later claims
+    /// already have their rounds: ``sendLate(_:from:)`` then sends the commit.
     package mutating func send(_ commit: Commit) -> Bool {
         precondition(isSender && stage == .running, "only a sender may send, and not in a wedged view")
         if commit.isAbandoned {
@@ -422,7 +422,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             paddedBelow: paddedBelow
         )
         var count = 0
-        // With the array at hand, because a message costs little more than looking it up.
+        // The array is accessed once, because taking a message costs little more than an array lookup.
         sources.withUnsafeMutableBufferPointer { sources in
             while count < countMax, !run.isDamaged, run.findNext(in: sources, stable: stable) {
                 let room = countMax &- count
@@ -569,9 +569,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// The kind of data pushed after a turn.
     package enum Publication: Sendable {
         case nothing
-        /// Peers that sleep wait for it if ``OrderedMulticast/completesStability()`` says so.
+        /// Progress in receiving, which sleeping peers wait for if ``OrderedMulticast/completesStability()`` is true.
         case progress
-        /// Peers that sleep wait for it.
+        /// Data that sleeping peers wait for.
         case news
     }
 
@@ -620,8 +620,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         noteFilled(row.sent, at: sendingPlace)
     }
 
-    /// Says with which rounds the ring becomes free. Much padding behind the last message takes a null, so that it is
-    /// released although nothing follows.
+    /// Marks the rounds whose release frees the ring. Large padding after the last message gets a null round, so that
+    /// it is released although nothing follows.
     @inline(__always)
     private mutating func markRing() {
         guard isSender else { return }
@@ -652,7 +652,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     @inline(__always)
     func position(_ round: UInt64, _ place: Int) -> UInt64 { round * UInt64(sources.count) + UInt64(place) }
 
-    /// Up to where messages may be delivered.
+    /// The position below which messages may be delivered.
     private var deliverable: UInt64 { delivery == .total ? min(stable, cleared) : .max }
 
     @inline(__always)

@@ -3,7 +3,7 @@ import LockstepFabric
 /// The format of messages in a ring: two words of header, then the payloads of one or more messages of one length, each
 /// at a multiple of 8 bytes, to a multiple of 16.
 ///
-/// **Long** payloads begin with a cache line each, behind padding if need be, because accessing words that span two
+/// **Long** payloads each begin at a cache line, after padding if need be, because accessing words that span two
 /// cache lines takes half as long again. Their records go on to where the next such header lies.
 ///
 /// The first word is the round of the first message with the view tag; 0 means that nothing has been written behind
@@ -21,7 +21,7 @@ package enum Record {
         case messages = 1
         /// A number of bytes to skip.
         case padding = 2
-        /// One payload that was stepped over before. It begins a header's size behind the place that the number is.
+        /// One payload that was stepped over before. It begins one header's size after the ring offset in the number.
         case late = 3
     }
 
@@ -77,7 +77,7 @@ struct RecordHeader {
     let count: Int
 
     /// Reads the header at a place of a ring; nil if no record of this view and of a round below `sent` is there
-    /// yet. Only such a round vouches for the second word: the two of a later one may arrive in any order.
+    /// yet. Only such a round vouches for the second word: the two words of a later record may arrive in any order.
     @inline(__always)
     init?(
         at place: Int, ring: Range<Int>, of mirror: Mirror, tag: ViewTag, below sent: UInt64

@@ -69,12 +69,12 @@ package struct Commit: Sendable {
 /// open message 16 bytes stay free, in case it commits after others behind it: then it needs a header of its own.
 package struct RingClaims {
     private let ringSize: Int
-    /// Everything below is claimed, and everything below `tail` is free again.
+    /// Everything below `head` is claimed, and everything below `tail` is free again.
     private var head: UInt64 = 0
     private var tail: UInt64 = 0
-    /// Claimed and not settled yet.
+    /// The number of messages that are claimed and not settled yet.
     private var openMessages = 0
-    /// Claimed, and neither committed nor abandoned yet.
+    /// The number of messages that are claimed, and neither committed nor abandoned yet.
     private(set) package var uncommitted = 0
     private var commits: [Commit] = []
     private(set) package var messagesEver: UInt64 = 0
@@ -99,7 +99,7 @@ package struct RingClaims {
         let stride = Record.stride(payload: payloadSize)
         let messages =
             count == 1
-            // Most claims are for one, and a division takes longer than all else here.
+            // Most claims are for one message, and a division takes longer than all the rest.
             ? (free >= stride + Record.headerSize && piece >= stride ? 1 : 0)
             : min(count, free / (stride + Record.headerSize), stride > 0 ? piece / stride : count)
         guard messages > 0 else { return nil }
@@ -142,7 +142,7 @@ package struct RingClaims {
         swap(&commits, &list)
     }
 
-    /// The header of a late record goes behind everything that is claimed.
+    /// Claims the header of a late record, after everything claimed so far.
     mutating func claimLateHeader() -> UInt64 {
         defer { head += UInt64(Record.headerSize) }
         openMessages -= 1

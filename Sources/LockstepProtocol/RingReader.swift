@@ -17,7 +17,7 @@ struct RingReader {
     private var stride = 0
     /// The bytes that the record takes besides its payloads. They are passed with the first payload.
     private var overhead = 0
-    /// The rounds below it vouch for all padding that was stepped over.
+    /// The rounds below this one vouch for all padding that was stepped over.
     private(set) var paddedBelow: UInt64 = 0
 
     init(mirror: Mirror, ring: Range<Int>, tag: ViewTag) {
@@ -62,7 +62,7 @@ struct RingReader {
         return nil
     }
 
-    /// Hands over as many of the messages of the record at hand as are wanted and there are, and returns how many.
+    /// Passes up to `count` messages of the current record to `body`, and returns how many.
     @inline(__always)
     mutating func take(upTo count: Int, _ body: (UnsafeRawBufferPointer) -> Void) -> Int {
         let taken = min(count, left)
@@ -75,7 +75,7 @@ struct RingReader {
         return taken
     }
 
-    /// The next message of the record at hand, which stays there; nil if none is.
+    /// The next message of the current record, without taking it; nil if none is left.
     var next: UnsafeRawBufferPointer? {
         left > 0 ? mirror.bytes(Range(uncheckedBounds: (payload, payload &+ length))) : nil
     }

@@ -39,9 +39,9 @@ struct RingWriter {
     private struct Gap {
         let start: UInt64
         let end: UInt64
-        /// Bytes of it whose claims are open.
+        /// The bytes of the gap whose claims are open.
         var openBytes: UInt64
-        /// The last round in it.
+        /// The last round in the gap.
         var round: UInt64?
     }
 
@@ -101,7 +101,7 @@ struct RingWriter {
             vouchedBelow = written
             // Readers count all bytes before a late header with its message.
             mark(round)
-            // Whole words travel.
+            // The range is rounded up, because whole words are pushed.
             lateUnpublished.append(payload.lowerBound..<payload.lowerBound + claim.stride)
         }
         endInGap(claim, round: first + UInt64(claim.count) - 1)
@@ -196,7 +196,7 @@ struct RingWriter {
         region.fetchToWrite(start..<min(start + Self.preparedSize, ring.upperBound))
     }
 
-    /// A short message with two headers.
+    /// The size of a short message with two headers.
     private static let preparedSize = 192
 
     // MARK: - Using space again

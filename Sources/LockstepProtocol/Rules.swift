@@ -1,4 +1,4 @@
-/// The rules of the ordered multicast that a simulation can turn off, to see that its checkers notice.
+/// The rules of multicast, membership and durability that a simulation can turn off, to see that its checkers notice.
 package struct Rules: OptionSet, Sendable {
     package let rawValue: Int
 
@@ -20,10 +20,10 @@ package struct Rules: OptionSet, Sendable {
     package static let viewTag = Rules(rawValue: 1 << 6)
     /// Wake sleeping peers when this node is the last to receive.
     package static let wake = Rules(rawValue: 1 << 7)
-    /// Mark the end of the own ring's records before screening them.
+    /// Mark the end of the records in this node's ring before screening them.
     package static let endMarker = Rules(rawValue: 1 << 40)
 
-    /// Take a peer for heard only while it echoes my heartbeats.
+    /// Count a peer as heard only while it echoes this node's heartbeats.
     package static let hearing = Rules(rawValue: 1 << 8)
     /// Decide nothing without more than half of a view.
     package static let majority = Rules(rawValue: 1 << 9)
@@ -90,7 +90,7 @@ package struct Rules: OptionSet, Sendable {
     package static let writeAhead = Rules(rawValue: 1 << 36)
     /// Tell other members of a vote or an entry when it is on disk.
     package static let persistedBeforePublished = Rules(rawValue: 1 << 37)
-    /// Take a damaged log for damaged, and not for short.
+    /// Treat a damaged log as damaged, not as short.
     package static let tornOrDamaged = Rules(rawValue: 1 << 38)
     /// Drop the entries of a term that lie behind the point at which a recovery has ended it.
     package static let voidBeyondTrim = Rules(rawValue: 1 << 39)

@@ -3,7 +3,7 @@
 public struct ActorSchema: Sendable, Hashable, Codable {
     /// The actor's type.
     public let type: String
-    /// The release of the actor, as it counts them: the argument of ``Replicated(level:)``.
+    /// The actor's release level: the argument of ``Replicated(level:)``.
     public let level: Int
     /// The methods, in the order of the source.
     public let methods: [Method]
@@ -11,7 +11,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     public let properties: [String: String]
     /// The shapes of the types, by name.
     public let types: [String: TypeShape]
-    /// True if the actor hears of changes of views: it is ``ViewAware``.
+    /// True if the actor is ``ViewAware``, and so is told of view changes.
     public let isViewAware: Bool
 
     /// Describes an actor.
@@ -81,7 +81,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
         return hash
     }
 
-    /// A number as messages spell it, where the name is not known.
+    /// Formats a method's number for messages, where its name is not known.
     static func text(ofNumber number: UInt32) -> String { "0x\(String(number, radix: 16))" }
 
     /// The number of a method if other methods have its full name, too, and take other types.

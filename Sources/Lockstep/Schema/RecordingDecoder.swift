@@ -1,15 +1,15 @@
 /// A record of the values that an `init(from:)` has requested.
 final class TypeRecord {
-    /// The values that it gets: some types refuse the first, such as a `UUID` the empty string.
+    /// The kind of values given to the initializer. Some types refuse empty values: `UUID` refuses the empty string.
     enum Attempt: CaseIterable {
         case empty, identifiers
     }
 
     let describer: TypeDescriber
     let attempt: Attempt
-    /// The number of a case, and how many there are, if an enum is read as that case.
+    /// The index of the enum case to decode, and the number of cases; nil unless a case is decoded.
     private let wantedCase: (number: Int, count: Int)?
-    /// The name of that case in the bytes.
+    /// The encoded name of the wanted case.
     private var caseName: String?
     var isWhole = false
     private var fields: [TypeShape.Field]?
@@ -66,7 +66,7 @@ final class TypeRecord {
 
     func noteOpaque() { isOpaque = true }
 
-    /// A value of a type, made up.
+    /// Returns a made-up value of a type.
     func value<T: Decodable>(_ type: T.Type) throws -> T {
         if attempt == .identifiers, let text = "00000000-0000-0000-0000-000000000000" as? T { return text }
         guard let sample = describer.samples[describer.describe(type)] else { throw NoSample() }
@@ -111,19 +111,19 @@ extension RecordingDecoder: SingleValueDecodingContainer {
     }
 }
 
-/// The fields that are asked for.
+/// A keyed container that records the requested fields.
 private struct RecordingFields<Key: CodingKey>: KeyedDecodingContainerProtocol {
     let record: TypeRecord
     var codingPath: [any CodingKey] { [] }
 
-    /// Unknown, but for the case of an enum.
+    /// The key of the wanted enum case. Any other use makes the type opaque.
     var allKeys: [Key] {
         if let key = record.keyOfCase(Key.self) { return [key] }
         record.noteOpaque()
         return []
     }
 
-    // Where these are asked first, as for an optional `Int`, the value is the next thing that is asked for.
+    // An initializer that calls these two first, as for an optional `Int`, requests the value next.
 
     func contains(_ key: Key) -> Bool {
         record.noteOptional(key.stringValue)

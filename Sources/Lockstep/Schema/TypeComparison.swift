@@ -4,7 +4,7 @@ struct TypeComparison {
     let there: String
     private let types: [String: TypeShape]
     private let others: [String: TypeShape]
-    /// The pairs that were compared, or are just being: a type may hold itself.
+    /// The pairs whose comparison has begun, since a type may contain itself.
     private var compared: Set<Pair> = []
 
     private struct Pair: Hashable {
@@ -95,7 +95,7 @@ struct TypeComparison {
         return nil
     }
 
-    /// A case that the other member could not read.
+    /// Describes a case that only one of the members has; nil if there is none.
     private func missingCase(_ names: Set<String>, _ others: Set<String>, at place: Place) -> String? {
         if let name = names.subtracting(others).min() {
             return "\(place.words) may be \"\(name)\" on \(here), and not on \(there)"
@@ -110,7 +110,7 @@ extension [String: TypeShape] {
     /// Returns the type that determines the encoding: the type itself, or the content of its transparent wrappers.
     fileprivate func withoutWrappers(_ type: String) -> String {
         var type = type
-        // A schema that a peer sends may go in circles.
+        // A schema that a peer sends may contain cycles.
         for _ in 0..<WireLimit.depth {
             guard case .single(let inner)? = self[type] else { break }
             type = inner

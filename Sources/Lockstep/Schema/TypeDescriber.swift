@@ -35,7 +35,7 @@ final class TypeDescriber {
         samples[name] = sample
     }
 
-    /// The name as a source spells it, which types in different scopes may share.
+    /// Returns a type's name as the source spells it, with a number if a type of another scope has that name.
     private func newName(of type: Any.Type) -> String {
         if type == Void.self { return "Void" }
         let (name, taken) = ("\(type)", Set(names.values))
@@ -54,14 +54,14 @@ final class TypeDescriber {
         }
     }
 
-    /// Describes an enum; false if the type is none, or if its cases cannot be found out.
+    /// Describes an enum; false if the type is not an enum, or if its cases cannot be found out.
     private func describeCases(of type: any Decodable.Type, named name: String) -> Bool {
         guard let count = EnumCases.count(of: type) else { return false }
         if let type = type as? any (RawRepresentable & Codable).Type { return describeRawValues(of: type, named: name) }
         return recordCases(of: type, count, named: name)
     }
 
-    /// Describes an enum with raw values, unless it reads others too.
+    /// Describes an enum with raw values, unless it also decodes other values.
     private func describeRawValues<T: RawRepresentable & Codable>(of type: T.Type, named name: String) -> Bool {
         guard let cases = EnumCases.values(of: type), !Self.reads(type, Self.otherValue(than: cases)) else {
             return false
@@ -71,7 +71,7 @@ final class TypeDescriber {
         return true
     }
 
-    /// A text or a number, encoded, that is the raw value of none of these.
+    /// Returns an encoded string or number that is not the raw value of any of `cases`.
     private static func otherValue<T: RawRepresentable>(than cases: [T]) -> [UInt8] {
         if T.RawValue.self == String.self { return encoded("\0") ?? [] }
         let taken = Set(cases.map { "\($0.rawValue)" })
@@ -81,7 +81,7 @@ final class TypeDescriber {
     /// Describes an enum by the values that its `init(from:)` asks for in each case.
     private func recordCases<T: Decodable>(of type: T.Type, _ count: Int, named name: String) -> Bool {
         var records: [TypeRecord] = []
-        // The second time, there is a value of the type for cases that hold one.
+        // The second pass has a sample of the type, for recursive cases.
         for _ in 0..<2 {
             records = (0..<count).map { TypeRecord(self, case: $0, of: count) }
             for record in records {
@@ -111,7 +111,7 @@ final class TypeDescriber {
         if samples[name] == nil, Self.reads(type, Self.emptyArray) { samples[name] = Self.emptyArray }
     }
 
-    /// An encoded empty array, which a type of elements, such as Foundation's `Data`, can read.
+    /// An encoded empty array, which a collection type, such as Foundation's `Data`, can read.
     fileprivate static let emptyArray = [WireTag.array.rawValue, 0]
 
     private static func reads<T: Decodable>(_ type: T.Type, _ bytes: [UInt8]) -> Bool {

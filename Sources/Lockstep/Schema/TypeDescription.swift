@@ -13,7 +13,7 @@ public struct TypeDescription {
     private var cases: [TypeShape.Case] = []
     /// A value of the type, encoded, if one could be made.
     private(set) var sample: [UInt8]?
-    /// The names and values of the fields of the sample; nil as soon as there is none of one.
+    /// The names and values of the fields of the sample; nil once a field has no sample.
     private var sampleFields: [String: [UInt8]]? = [:]
 
     init(_ describer: TypeDescriber) {

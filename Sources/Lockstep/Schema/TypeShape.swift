@@ -7,22 +7,22 @@ public enum TypeShape: Sendable, Hashable, Codable {
     case single(String)
     /// Nil, or a value.
     case optional(String)
-    /// Values in an order.
+    /// An array, with its element type.
     case array(String)
-    /// Different values.
+    /// A set, with its element type.
     case set(String)
-    /// Values by keys.
+    /// A dictionary, with its key and value types.
     case dictionary(key: String, value: String)
     /// A struct, or a class. There may be more fields if it is not whole.
     case fields([Field], isWhole: Bool)
     /// An enum with the values of each case.
     case cases([Case])
-    /// An enum with a raw value of a type: the values.
+    /// An enum with raw values: their type, and the values.
     case rawValues(of: String, [String])
 
     /// One field.
     public struct Field: Sendable, Hashable, Codable {
-        /// The name in the bytes.
+        /// The name in the encoding.
         public let name: String
         /// The name of the type.
         public let type: String
@@ -30,9 +30,9 @@ public enum TypeShape: Sendable, Hashable, Codable {
 
     /// One case of an enum.
     public struct Case: Sendable, Hashable, Codable {
-        /// The name in the bytes.
+        /// The name in the encoding.
         public let name: String
-        /// The values that it carries.
+        /// The case's associated values.
         public let fields: [Field]
     }
 }

@@ -2,7 +2,7 @@
 enum ClientLimit {
     /// The maximum size in bytes of a client's arguments, of a result, and of a published change.
     static let valueBytesMax = 1 << 24
-    /// The bytes of a message with such a value.
+    /// The maximum size in bytes of a message that carries such a value.
     static let messageBytesMax = valueBytesMax + ControlLimit.messageBytesMax
     /// The most bytes that wait for the other side to read: two such messages.
     static let waitingBytesMax = 2 * messageBytesMax
@@ -10,9 +10,9 @@ enum ClientLimit {
     static let baggageBytesMax = 4096
     /// The limit of unanswered requests on one connection; clients keep below it.
     static let requestsMax = 256
-    /// The sessions by which one connection may watch groups.
+    /// The limit of sessions through which one connection watches groups.
     static let watchesMax = 1024
-    /// A member has no more clients at a time.
+    /// The limit of a member's simultaneous clients.
     static let connectionsMax = 1024
     /// The time that a client may be silent, in nanoseconds.
     static let silenceNanoseconds: Int64 = 60_000_000_000

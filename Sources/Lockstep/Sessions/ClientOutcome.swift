@@ -3,7 +3,7 @@
 enum ClientOutcome: Codable, Sendable, Hashable {
     /// The call's encoded result.
     case result([UInt8])
-    /// The call threw, or its result cannot be had.
+    /// The call threw, or its result is not available.
     case failed(code: String, message: String)
     /// The call threw an error that can be encoded. The message is for clients without its type.
     case threw(ThrownError, message: String)
@@ -82,13 +82,13 @@ enum ClientOutcome: Codable, Sendable, Hashable {
 /// An error of a user's type, on its way to another process.
 @Wire
 struct ThrownError: Codable, Sendable, Hashable {
-    /// The name by which the language finds the type.
+    /// The name by which Swift finds the type.
     let type: String
     let bytes: [UInt8]
 
     private static let bytesMax = 1 << 15
 
-    /// Nil if it cannot be encoded, or is too large to be worth it.
+    /// Returns nil if the error cannot be encoded, or is too large.
     init?(_ error: any Error) {
         guard let error = error as? any Error & Codable, let type = _mangledTypeName(Swift.type(of: error)),
             let bytes = TypeDescriber.encoded(error), bytes.count <= Self.bytesMax, type.fitsSentence
@@ -98,7 +98,7 @@ struct ThrownError: Codable, Sendable, Hashable {
 
     init(type: String, bytes: [UInt8]) { (self.type, self.bytes) = (type, bytes) }
 
-    /// The error; nil if this program lacks its type, or has another one of the name.
+    /// The error; nil if this program lacks its type, or has a different type of that name.
     var value: (any Error)? {
         guard let type = _typeByName(type) as? any (Error & Decodable).Type else { return nil }
         return try? bytes.withUnsafeBytes { bytes in
@@ -113,7 +113,7 @@ struct ThrownError: Codable, Sendable, Hashable {
 /// A member's answer to a client's request, with its place in the group's order.
 @Wire
 struct ClientAnswer: Sendable, Hashable, Codable {
-    /// The version of the group there; 0 if it went through no order.
+    /// The group's version at the request's position; 0 if the request was not ordered.
     let version: UInt64
     let outcome: ClientOutcome
 }

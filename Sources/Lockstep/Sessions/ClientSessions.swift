@@ -1,18 +1,18 @@
 import HeapModule
 
-/// The sessions of clients with a group, and the outcomes of their last updates: state of the replica, equal on all of
-/// them but for which ends this node has proposed.
+/// The sessions of clients with a group, and the outcomes of their last updates. This is replicated state, equal on all
+/// replicas except for the expiries that this node has proposed.
 ///
 /// A repeated update, through whichever member, is answered with its stored outcome. A session ends when its client is
 /// silent for the session's timeout; after that none of its updates runs. The member that measures this uses its
 /// monotonic clock, which cannot be set, and names the last contact: if the client was heard since, the session goes
 /// on.
 struct ClientSessions {
-    /// More are refused.
+    /// The limit of open sessions; more are refused.
     static let countMax = 4096
-    /// So many updates of a session may be unanswered.
+    /// The limit of a session's unanswered updates.
     static let windowMax: UInt64 = 64
-    /// Results that take more than this together are not kept.
+    /// The limit of a session's kept results, in bytes. A result that would exceed it is not kept.
     static let keptBytesMax = 1 << 18
     /// The allowed timeouts of a silent session, in nanoseconds.
     static let timeouts: ClosedRange<Int64> = 100_000_000...86_400_000_000_000
@@ -25,7 +25,7 @@ struct ClientSessions {
         /// The time at which the client was last heard, on this node's monotonic clock: no part of the state. A replica
         /// that receives the state measures anew.
         var heardAt = now()
-        /// The client has the outcomes below this.
+        /// The update number below which the client has all outcomes.
         var settled: UInt64 = 0
         var outcomes: [UInt64: ClientOutcome] = [:]
         var keptBytes = 0
@@ -61,12 +61,12 @@ struct ClientSessions {
         case settled
         /// A preceding update has not run, or the client has too many unanswered updates.
         case tooEarly
-        /// There is no such session, or no more.
+        /// The session does not exist, or has ended.
         case noSession
     }
 
     private var sessions: [SessionKey: Session] = [:]
-    /// One for each session whose end was not proposed here, perhaps too early, and some of sessions that ended.
+    /// An alarm, perhaps early, for each session whose end was not proposed here, and some for ended sessions.
     private var alarms = Heap<Alarm>()
 
     init() {}
@@ -94,7 +94,8 @@ struct ClientSessions {
     /// Ends a session at its client's request; false if there is no such session.
     mutating func close(_ key: SessionKey) -> Bool { sessions.removeValue(forKey: key) != nil }
 
-    /// Ends a session whose client was heard so often and not since; false if it was, or if the session has ended before.
+    /// Ends a session whose client was heard exactly `heard` times; false if it was heard since, or the session has
+    /// already ended.
     mutating func expire(_ key: SessionKey, heard: UInt64) -> Bool {
         guard let session = sessions[key] else { return false }
         guard session.heard == heard else {
@@ -107,7 +108,7 @@ struct ClientSessions {
         return true
     }
 
-    /// An update of a client has come.
+    /// Decides whether a client's incoming update runs.
     mutating func admit(_ call: ClientCallID, at now: Int64) -> Admission {
         guard note(alive: call.session, at: now) else { return .noSession }
         sessions[call.session]?.settle(below: call.settled)
@@ -117,7 +118,7 @@ struct ClientSessions {
         return call.sequence - session.settled < Self.windowMax && session.mayRun(call) ? .runs : .tooEarly
     }
 
-    /// An update that was admitted has run.
+    /// Records the outcome of an admitted update.
     mutating func note(_ outcome: ClientOutcome, of call: ClientCallID) {
         sessions[call.session]?.keep(outcome, of: call.sequence)
     }
@@ -146,8 +147,8 @@ struct ClientSessions {
     /// Returns the time at which to call ``proposeDue(at:_:)`` next, on the monotonic clock.
     mutating func nextDue() -> Int64? { nextAlarm()?.alarm.due }
 
-    /// Proposes the ends of sessions whose clients are silent, with how often they were heard; `propose` is false if it has to be
-    /// asked again.
+    /// Proposes the ends of sessions whose clients are silent, with how often they were heard; `propose` returns false
+    /// if it must be called again later.
     ///
     /// Each session is checked twice. A member that was paused finds all clients silent, and has not yet read their
     /// latest messages.
@@ -185,7 +186,7 @@ struct ClientSessions {
 
     // MARK: - As state of the replica
 
-    /// The words of an error may differ from replica to replica: only which updates have run counts.
+    /// Hashes which updates have run, but not their outcomes: an error's text may differ between replicas.
     func hash(into hasher: inout StateHasher) {
         guard !sessions.isEmpty else { return }
         hasher.combine(sessions.reduce(into: 0 as UInt64) { $0 &+= $1.value.hash(as: $1.key) }, named: Self.name)
@@ -207,7 +208,7 @@ extension ClientSessions.Session {
         heardAt = now
     }
 
-    /// True if nothing has to run before an update, or if that has.
+    /// True if an update has no predecessor, or its predecessor has run or is settled.
     fileprivate func mayRun(_ call: ClientCallID) -> Bool {
         call.previous == call.sequence || call.previous < settled || outcomes[call.previous] != nil
     }

@@ -1,6 +1,6 @@
 import CLockstep
 
-/// An update of a client, as all attempts at it are known by. It travels before the baggage of the call.
+/// The identity of a client's update, shared by all attempts at it. It travels before the baggage of the call.
 ///
 /// | bytes | content |
 /// | --- | --- |
@@ -44,7 +44,7 @@ struct ClientCallID: Sendable, Hashable, Codable {
 
 /// An event of a session, in the order of its group.
 enum SessionRecord: Codable, Sendable {
-    /// A client opens one, which ends when nothing is heard for so many nanoseconds.
+    /// A client opens a session, which ends after `timeout` nanoseconds of silence.
     case open(nonce: UInt64, timeout: Int64)
     /// The session's client is alive.
     case alive(SessionKey)

@@ -27,7 +27,7 @@ package final class SimulatedClient {
     /// Waits until there is a member, as ``Client/connect(_:logger:)`` does.
     package func connect() async throws -> Client { try await Client(through: core) }
 
-    /// Lets the client's thread go on as far as it can without sleeping.
+    /// Runs the client's thread as far as it can go without sleeping.
     package func step() { if runs { runs = loop.turn() } }
 
     /// Closes the client, and lets its tasks come to their end.

@@ -24,7 +24,7 @@ package final class SimulatedMember: @unchecked Sendable {
     private let rules: Rules
     /// The host of all nodes, if they share their memory.
     private let host: HostIdentity
-    /// The thread that serves clients; nil as long as none has come.
+    /// The thread that serves clients; nil until a client connects.
     private var clients: (listener: SimulatedListener, loop: ClientServerLoop)?
     /// The key shared by the simulated nodes and clients.
     static let key = SecretKey([1, 2, 3])
@@ -51,7 +51,7 @@ package final class SimulatedMember: @unchecked Sendable {
     ///   - time: The time on the node's clocks.
     ///   - callTimeout: In nanoseconds, by these clocks.
     ///   - rules: The rules of the multicast that hold.
-    ///   - sharesMemory: True if the nodes read each other's memory as it is.
+    ///   - sharesMemory: True if the nodes read each other's memory directly.
     ///   - storage: The data directory, if the node has one.
     /// - Throws: If this process has no memory for it, or the directory cannot be opened.
     package init(
@@ -148,7 +148,7 @@ package final class SimulatedMember: @unchecked Sendable {
     package enum Request {
         /// A view is to begin in which groups have other replicas.
         case view(after: UInt64)
-        /// This node has all that it needs to be in a view.
+        /// This node has the catalogue, which it needs to be in the view.
         case hasCatalogue(view: UInt64)
         case restored(group: Int, view: UInt64)
         /// Sends a message to another node, identified by its incarnation.
@@ -169,7 +169,7 @@ package final class SimulatedMember: @unchecked Sendable {
         return port.requests
     }
 
-    /// Another node has sent a message.
+    /// Handles a message from another node.
     package func take(_ message: Message, from node: UInt64) {
         guard message.kind == ClusterMessage.kind else { return calls.take(message.kind, message.bytes, from: node) }
         if let message = try? ClusterMessage(message.bytes) { exchange.take(message, from: node, nil) }
@@ -215,7 +215,7 @@ package final class SimulatedMember: @unchecked Sendable {
     ///
     /// - Parameters:
     ///   - connect: Connects the fabric with the members of the next view.
-    ///   - then: Told whether this node has all that it needs.
+    ///   - then: Receives whether this node has the catalogue.
     package func install(
         _ installation: Installation, connect: @escaping @Sendable (any Fabric) -> Void,
         then: @escaping @Sendable (_ hasCatalogue: Bool) -> Void
@@ -236,12 +236,12 @@ package final class SimulatedMember: @unchecked Sendable {
         calls.keep(only: members)
     }
 
-    /// The other members do not go on without this one before then, by the node's clock.
+    /// Records a lease: the other members do not go on without this one before `end`, by the node's clock.
     package func noteLease(until end: Int64) {
         if pollers.lease.set(until: end) { pollers.run { $0.noteLease() } }
     }
 
-    /// Less than a majority of the view is heard.
+    /// Fails the calls in flight, because less than a majority of the view is heard.
     package func noteNoMajority() { pollers.run { $0.failInFlight(.noMajority) } }
 
     /// Ends every group, and with it every call.
@@ -331,7 +331,7 @@ package final class SimulatedMember: @unchecked Sendable {
     /// Returns the address at which clients reach a node.
     package static func address(of peer: Peer) -> NodeAddress { NodeAddress("node", port: peer.index + 1) }
 
-    /// A client has connected.
+    /// Accepts a client's connection.
     ///
     /// - Throws: If this process has no descriptors left.
     package func admit(_ socket: SimulatedSocket) throws {

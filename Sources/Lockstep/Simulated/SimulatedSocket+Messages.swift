@@ -4,7 +4,7 @@ extension SimulatedSocket {
         if case .change? = try? ClientMessage(decoding: bytes) { true } else { false }
     }
 
-    /// An update of a client with another number; nil if the message is no update.
+    /// Returns a client's update with another sequence number; nil if the message is not an update.
     package static func renumbered(_ bytes: [UInt8]) -> [UInt8]? {
         guard
             case .request(

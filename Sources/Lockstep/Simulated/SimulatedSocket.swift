@@ -21,7 +21,7 @@ package final class SimulatedSocket: ControlSocket, @unchecked Sendable {
 
     deinit { carry(nil) }
 
-    /// A message has come from the other end; nil: that end is closed.
+    /// Queues a message from the other end; nil means that the other end has closed.
     package func arrive(_ message: [UInt8]?) {
         if let message { arrived.append(message) } else { hasEnded = true }
         wake.wake()

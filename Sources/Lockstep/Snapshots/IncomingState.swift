@@ -14,9 +14,9 @@ final class IncomingState: Sendable {
 
     /// The progress reported to the node that sends the state.
     enum Progress {
-        /// So many chunks have been read, and their memory may be used again.
+        /// The number of chunks that have been read, whose memory may be used again.
         case taken(UInt64)
-        /// No more is read; whether the whole had come.
+        /// Reading has ended; `isWhole` is true if the last chunk had arrived.
         case isOver(isWhole: Bool)
     }
 
@@ -40,7 +40,7 @@ final class IncomingState: Sendable {
 
         fileprivate let place: Place
         let isLast: Bool
-        /// The chunks that it ends.
+        /// The number of chunks read once this part is read.
         fileprivate let taken: UInt64
 
         /// Lends the bytes, which must not leave `body`.
@@ -52,7 +52,7 @@ final class IncomingState: Sendable {
         }
     }
 
-    /// Makes one whose chunks are in slots of a block of memory, or in messages where there is none.
+    /// Creates a state whose chunks arrive in the slots of `block`, or in messages if that is nil.
     init(
         in block: SharedMemoryBlock? = nil, _ slots: StateChunk.Slots? = nil,
         tell: @escaping @Sendable (Progress) -> Void
@@ -62,7 +62,7 @@ final class IncomingState: Sendable {
 
     // MARK: - From the mesh
 
-    /// The next chunk has come.
+    /// Queues the next chunk.
     func put(_ chunk: StateChunk) {
         change { state in
             guard state.interruption == nil else { return }
@@ -84,7 +84,7 @@ final class IncomingState: Sendable {
         return chunk.bytes.isEmpty && (0...slots.size).contains(chunk.size) && state.chunks.count < slots.count
     }
 
-    /// No more will come.
+    /// Ends the transfer: no more chunks will arrive.
     func end(because interruption: StateInterruption) {
         change { $0.interruption = $0.interruption ?? interruption }
     }
@@ -142,7 +142,7 @@ final class IncomingState: Sendable {
         }
     }
 
-    /// Nothing more is read.
+    /// Ends the reading, and tells the sender.
     func finish() {
         let (isNew, isWhole) = state.withLock { state in
             defer { state.isOver = true }

@@ -1,7 +1,7 @@
 import LockstepFabric
 import Synchronization
 
-/// A state that is given to another node, chunk after chunk, as fast as that takes them.
+/// A state that is sent to another node, chunk after chunk, as fast as the receiver takes them.
 ///
 /// One thread writes the chunks, and waits here; other threads report which chunks were taken.
 final class OutgoingState: Sendable {
@@ -22,7 +22,7 @@ final class OutgoingState: Sendable {
         var interruption: StateInterruption?
     }
 
-    /// Makes one for a state that takes about so many bytes.
+    /// Prepares to send a state whose approximate size is `bytes`.
     ///
     /// - Parameters:
     ///   - handsOverMemory: False if chunks have to travel in messages.
@@ -50,7 +50,7 @@ final class OutgoingState: Sendable {
 
     // MARK: - From the mesh
 
-    /// The other node has taken so many chunks.
+    /// Records the number of chunks that the receiver has taken.
     func note(taken: UInt64) { change { $0.taken = max($0.taken, taken) } }
 
     /// Ends the transfer, because the rest of the state is no longer awaited.

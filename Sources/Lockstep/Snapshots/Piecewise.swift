@@ -1,4 +1,4 @@
-/// A collection that can be written and read piece by piece, so that its two ends work at the same time.
+/// A collection that can be written and read piece by piece, so that sender and receiver work at the same time.
 ///
 /// Unlike in the encoding of one value, the members of sets and maps come in any order: these bytes are never compared,
 /// and sorting is most of the work.
@@ -31,7 +31,7 @@ struct PieceHead: Equatable {
         self.init(tag: tag, count: count)
     }
 
-    /// The count, if a collection with elements of such a size could be in memory.
+    /// Returns the count; throws if that many elements of `size` bytes cannot fit in memory.
     func reserved(for size: Int) throws -> Int {
         guard count <= PhysicalMemory.bytes / max(size, 1) else {
             throw WireError.malformed(offset: 0, reason: "\(count) elements do not fit into this host's memory")

@@ -21,11 +21,11 @@ struct ReplicaSnapshot: Sendable {
     enum State: Sendable {
         /// The state as it was captured, to be encoded elsewhere.
         case captured(CapturedState)
-        /// Encoded.
+        /// The encoded state.
         case encoded([UInt8])
-        /// On its way from another node.
+        /// A state that is arriving from another node.
         case incoming(IncomingState)
-        /// In the log of a durable group. The closure blocks, and sends the part that another member lacks.
+        /// A state in the log of a durable group. The closure blocks, and sends the part that another member lacks.
         case logged(@Sendable (LogRequest, _ open: (_ bytes: Int) throws -> OutgoingState) throws -> Void)
     }
 
@@ -42,7 +42,7 @@ struct ReplicaSnapshot: Sendable {
         }
     }
 
-    /// Nothing more of it is read.
+    /// Ends the reading of an incoming state.
     func finish() {
         if case .incoming(let state) = state { state.finish() }
     }

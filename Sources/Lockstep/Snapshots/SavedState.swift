@@ -17,7 +17,7 @@ public struct SavedState: Sendable {
         fields = try Self.undamaged { try snapshot.withUnsafeBytes { try Self.fields(in: $0) } }
     }
 
-    /// The value of a property, or nil if there is none of the name.
+    /// Returns the value of a property, or nil if there is no such property.
     ///
     /// - Throws: ``LockstepError/Code/decodingFailed``, which names the property, if it is of another type.
     public func read<Value: Decodable>(_ name: String, as type: Value.Type = Value.self) throws -> Value? {
@@ -26,7 +26,7 @@ public struct SavedState: Sendable {
         }
     }
 
-    /// Puts a value in the place of a property, which need not be there yet and may have been of another type.
+    /// Sets a property, which need not exist yet and may have had another type.
     ///
     /// - Throws: Any error from encoding the value.
     public mutating func write(_ value: some Encodable, named name: String) throws {
@@ -35,20 +35,20 @@ public struct SavedState: Sendable {
         written[name] = writer.bytes
     }
 
-    /// Puts an encoded value in the place of a property.
+    /// Sets a property to an encoded value.
     mutating func put(_ bytes: [UInt8], named name: String) { written[name] = bytes }
 
-    /// True if there is a property of the name.
+    /// True if there is a property with this name.
     func has(_ name: String) -> Bool { written[name] != nil || fields[name] != nil }
 
-    /// Lends the encoded value of a property, which must not leave `body`; nil if there is none of the name.
+    /// Lends the encoded value of a property, which must not leave `body`; nil if there is no such property.
     func withBytes<Result>(of name: String, _ body: (UnsafeRawBufferPointer) throws -> Result) throws -> Result? {
         if let bytes = written[name] { return try bytes.withUnsafeBytes(body) }
         guard let field = fields[name] else { return nil }
         return try snapshot.withUnsafeBytes { try body(UnsafeRawBufferPointer(rebasing: $0[field])) }
     }
 
-    /// Reads a property, and says of an error which one could not be decoded.
+    /// Reads a property, and names it in any decoding error.
     static func decoding<Value>(_ name: String, _ body: () throws -> Value) throws -> Value {
         try reading(orSaying: "The property \"\(name)\" of the snapshot cannot be decoded", body)
     }

@@ -1,26 +1,26 @@
 /// A part of a state on its way from one replica to another.
 struct StateChunk: Codable, Sendable {
-    /// Counts the chunks of a state, from 0.
+    /// The chunk's index in its state, from 0.
     let number: UInt64
-    /// The bytes in the chunk's slot of shared memory, if it is there.
+    /// The chunk's size in bytes, whether it travels in shared memory or in `bytes`.
     let size: Int
     /// The bytes, if there is no shared memory.
     let bytes: [UInt8]
-    /// True if the next chunk has to be put behind this one before either can be read.
+    /// True if the next chunk must be appended to this one before either can be read.
     let goesOn: Bool
     /// True if no other chunk follows.
     let isLast: Bool
     /// The fraction of the state that has been sent.
     let progress: Double
 
-    /// The slots in which chunks travel, one after the other and again from the first: of shared memory, or messages.
+    /// The slots in which chunks travel, used in rotation: parts of shared memory, or messages.
     struct Slots: Codable, Sendable {
         let count: Int
         let size: Int
 
-        /// For states that take more than a message or two.
+        /// The slots for states that take more than a message or two.
         static let large = Slots(count: 8, size: 1 << 20)
-        /// So many messages may be on their way, each with so many bytes.
+        /// The limits of messages in flight: their number, and the bytes in each.
         static let messages = Slots(count: 16, size: 32 << 10)
 
         var bytes: Int { count * size }
@@ -31,7 +31,7 @@ struct StateChunk: Codable, Sendable {
             return start..<start + size
         }
 
-        /// False if no correct node has them so.
+        /// False if no correct node uses this count or size.
         var isSound: Bool {
             (1...64).contains(count) && (1...1 << 30).contains(size)
         }

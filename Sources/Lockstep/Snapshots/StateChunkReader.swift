@@ -18,7 +18,7 @@ struct StateChunkReader {
         }
     }
 
-    /// Reads so many elements, between any two of which a chunk may end.
+    /// Reads `count` elements, between any two of which a chunk may end.
     mutating func read(_ count: Int, _ body: (inout WireReader) throws -> Void) throws {
         var rest = count
         while rest > 0 {
@@ -31,7 +31,7 @@ struct StateChunkReader {
         }
     }
 
-    /// Reads so many bytes, between any two of which a chunk may end.
+    /// Reads `count` bytes, between any two of which a chunk may end.
     mutating func readBytes(_ count: Int) throws -> [UInt8] {
         try [UInt8](unsafeUninitializedCapacity: count) { memory, filled in
             let memory = UnsafeMutableRawBufferPointer(memory)
@@ -46,9 +46,9 @@ struct StateChunkReader {
         }
     }
 
-    /// Reads a value as it is encoded alone.
+    /// Reads a value, and returns its stand-alone encoding.
     ///
-    /// - Parameter head: Where the value comes in pieces.
+    /// - Parameter head: The head of a value that comes in pieces; otherwise nil.
     mutating func readEncoded(_ head: PieceHead?) throws -> [UInt8] {
         var writer = WireWriter()
         guard let head else {
@@ -86,7 +86,7 @@ struct StateChunkReader {
         return try presentPart()
     }
 
-    /// Nothing more is read.
+    /// Ends the reading.
     func finish() { incoming.finish() }
 }
 

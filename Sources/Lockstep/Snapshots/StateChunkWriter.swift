@@ -3,17 +3,17 @@
 /// `docs/state-transfer.md` describes the chunk format.
 struct StateChunkWriter: ~Copyable {
     private let outgoing: OutgoingState
-    /// The bytes of the whole state, about. A value in one piece counts as soon as its size is known.
+    /// The approximate size of the whole state, in bytes. A value in one piece counts as soon as its size is known.
     private var weight: Int
     /// The number of bytes of the state written so far.
     private var done = 0
-    /// The fraction of the state that has been sent, about. It never falls.
+    /// The approximate fraction of the state that has been sent. It never falls.
     private var sent = 0.0
     private var number: UInt64 = 0
     /// The writer of the current chunk, used directly where nothing can fail.
     private(set) var writer: WireWriter
 
-    /// Makes the writer of a state that takes about so many bytes.
+    /// Creates the writer of a state of about `weight` bytes.
     init(to outgoing: OutgoingState, weight: Int) throws {
         self.outgoing = outgoing
         self.weight = max(weight, 1)
@@ -127,7 +127,7 @@ extension CapturedState {
     /// The state's approximate size in memory.
     var weight: Int { fields.reduce(0) { $0 + ($1.pieces()?.weight ?? 0) } }
 
-    /// As they were written, but for the level: it says how to read the others.
+    /// Returns the fields in the order written, but with the level first: it says how to read the others.
     private func orderedFields() throws -> [Field] {
         guard Set(fields.map(\.name)).count == fields.count else { throw WireError.ambiguous(type: "\(Self.self)") }
         return fields.filter { $0.name == StateReader.levelName } + fields.filter { $0.name != StateReader.levelName }

@@ -3,7 +3,7 @@ struct StateFields {
     private var chunks: StateChunkReader
     /// The properties that have been skipped.
     private(set) var kept = SavedState()
-    /// The property that has come next.
+    /// The next property, once its name has been read.
     private var next: Field?
     private var hasEnded = false
 
@@ -15,10 +15,10 @@ struct StateFields {
 
     init(_ chunks: StateChunkReader) { self.chunks = chunks }
 
-    /// Nothing more is read.
+    /// Ends the reading.
     func finish() { chunks.finish() }
 
-    /// The property that comes next.
+    /// Returns the next property without consuming it; nil at the end.
     mutating func peek() throws -> Field? {
         guard next == nil, !hasEnded else { return next }
         next = try SavedState.undamaged {

@@ -1,9 +1,9 @@
-/// Gives the properties of a replica as a snapshot has them. Code that ``Replicated(level:)`` generates asks it.
+/// Reads the properties of a replica from a snapshot. Code that ``Replicated(level:)`` generates calls it.
 ///
 /// A property that the snapshot lacks keeps its value, and one that the replica lacks is passed over, so that
 /// snapshots outlive changes to the actor.
 public struct StateReader: Sendable {
-    /// The name by which a snapshot tells its level, if that is not the first.
+    /// The name under which a snapshot stores a level above 1.
     static let levelName = "lockstep.level"
 
     private var source: Source
@@ -25,7 +25,7 @@ public struct StateReader: Sendable {
         level = try saved.read(Self.levelName) ?? 1
     }
 
-    /// Reads a snapshot that another node gives, as it comes.
+    /// Reads a snapshot from another node, as it arrives.
     init(_ stream: StateStream) throws {
         source = .stream(stream)
         level = try stream.nextName == Self.levelName ? try stream.read(Self.levelName) ?? 1 : 1
@@ -66,7 +66,7 @@ public struct StateReader: Sendable {
         }
     }
 
-    /// The value of a property, or another one where the snapshot has none.
+    /// Returns the value of a property, or `current` if the snapshot lacks it.
     ///
     /// - Throws: ``LockstepError/Code/decodingFailed``, which names the property.
     public func read<Value: Codable & Sendable>(_ name: String, or current: Value) throws -> Value {

@@ -8,11 +8,11 @@ final class StateStream: Sendable {
 
     init(_ incoming: IncomingState) { state = Mutex(StateFields(StateChunkReader(incoming))) }
 
-    /// The value of a property, or nil if there is none of the name.
+    /// Returns the value of a property, or nil if there is no such property.
     func read<Value: Decodable>(_ name: String, as type: Value.Type = Value.self) throws -> Value? {
         try state.withLock { state in
             guard try state.find(name) else { return try state.kept.read(name) }
-            // Not as an optional, which would be another type, and a slower way.
+            // Reading it as an optional would be another type, and take a slower path.
             let value: Value = try state.readValue()
             return value
         }
@@ -23,7 +23,7 @@ final class StateStream: Sendable {
         get throws { try state.withLock { try $0.peek()?.name } }
     }
 
-    /// The encoded value of a property, or nil if there is none of the name.
+    /// Returns the encoded value of a property, or nil if there is no such property.
     func bytes(of name: String) throws -> [UInt8]? {
         try state.withLock { state in
             if try state.find(name) { try state.keep() }
@@ -31,7 +31,7 @@ final class StateStream: Sendable {
         }
     }
 
-    /// All that there is, once it has come.
+    /// Waits for the rest of the state, and returns the kept properties.
     func gather() throws -> SavedState {
         try state.withLock { state in
             while try state.peek() != nil { try state.keep() }
@@ -39,6 +39,6 @@ final class StateStream: Sendable {
         }
     }
 
-    /// Nothing more is read.
+    /// Ends the reading.
     func finish() { state.withLock { $0.finish() } }
 }

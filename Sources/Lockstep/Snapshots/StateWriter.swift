@@ -13,13 +13,13 @@ public struct StateWriter: ~Copyable, Sendable {
         fields.append(
             CapturedState.Field(
                 name: name, write: { try $0.write(value) },
-                // The type decides, for a value would be looked at through an optional.
+                // The type is tested first, because casting the value would unwrap an optional.
                 pieces: { Value.self is any Piecewise.Type ? value as? any Piecewise : nil }
             )
         )
     }
 
-    /// Says of which level the release is that writes the snapshot, if it is not the first.
+    /// Records the level of the release that writes the snapshot, for levels above 1.
     public mutating func write(level: Int) { write(level, named: StateReader.levelName) }
 
     /// The snapshot, not encoded yet.
@@ -39,7 +39,7 @@ package struct CapturedState: Sendable {
 
     let fields: [Field]
 
-    /// Encodes it.
+    /// Encodes the state.
     ///
     /// - Throws: ``LockstepError/Code/encodingFailed``, which names the property, or if two have one name.
     package func encoded() throws -> [UInt8] {
@@ -48,7 +48,7 @@ package struct CapturedState: Sendable {
         return writer.bytes
     }
 
-    /// Hashes it: equal states have equal hashes, also in releases of other levels.
+    /// Hashes the state: equal states have equal hashes, also in releases of other levels.
     func hash(into hasher: inout StateHasher) {
         for field in fields where field.name != StateReader.levelName {
             hasher.combine(named: field.name, field.write)
@@ -73,7 +73,7 @@ package struct CapturedState: Sendable {
         LockstepError(.encodingFailed, "The property \"\(field.name)\" cannot be encoded: \(error)", cause: error)
     }
 
-    /// In the order of their encoded names.
+    /// Returns the fields in the order of their encoded names.
     private func sortedFields() throws -> [(key: [UInt8], field: Field)] {
         let keyed = fields.map { field in
             var writer = WireWriter()

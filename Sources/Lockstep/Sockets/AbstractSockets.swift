@@ -3,7 +3,7 @@ import Glibc
 /// Returns the part after `prefix` of the names of this network namespace's abstract sockets. A connection has the name
 /// of the socket that accepted it.
 func abstractSocketNames(after prefix: String) -> Set<String> {
-    // Of thousands of sockets few are wanted, so the others are not made strings.
+    // Few of the thousands of sockets match, so only those are converted to strings.
     let prefix = Array("@\(prefix)".utf8)
     var names: Set<String> = []
     for line in bytes(of: "/proc/net/unix").split(separator: UInt8(ascii: "\n")) {

@@ -1,6 +1,6 @@
 import Glibc
 
-/// The address of a node of this host for clients of the same user: an abstract address, as its status has one.
+/// The abstract socket address at which a node of this host serves clients of the same user.
 struct ClientAddress: Hashable {
     let cluster: String
     let node: String
@@ -10,7 +10,7 @@ struct ClientAddress: Hashable {
         self.node = node
     }
 
-    /// The names have no `/` in them.
+    /// The address as text; the names contain no `/`.
     var text: String { Self.prefix + "\(cluster)/\(node)" }
 
     /// Returns the address that the handshake names when a client calls from another host.

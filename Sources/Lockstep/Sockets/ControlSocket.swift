@@ -3,8 +3,8 @@ import LockstepFabric
 
 /// One end of a connection on which two processes send each other whole messages; it never blocks.
 package protocol ControlSocket {
-    /// Sends a message, with descriptors if both ends are on one host. 0, or a negated errno; `EAGAIN`: the other side
-    /// does not read.
+    /// Sends a message, with descriptors if both ends are on one host. Returns 0, or a negated errno: `EAGAIN` if the
+    /// other side does not read.
     func send(_ bytes: [UInt8], numbers: [Int32]) -> Int32
 
     func receive() -> ControlArrival
@@ -53,10 +53,10 @@ protocol ControlListener: Sendable {
     /// The entry to poll for incoming connections.
     var polled: pollfd { get }
 
-    /// Takes a bounded number, so that a flood of connections cannot keep others waiting.
+    /// Accepts a bounded number of connections, so that a flood of connections cannot keep others waiting.
     mutating func acceptAll() -> [IncomingSocket]
 
-    /// Set while connections wait that this process has no room for.
+    /// The end of a pause in accepting, set while this process has no room for waiting connections.
     var restsUntil: Int64? { get }
 
     mutating func endRestIfDue()

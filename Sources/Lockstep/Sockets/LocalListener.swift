@@ -4,7 +4,7 @@ import Glibc
 /// An address at which connections come in.
 struct LocalListener: ControlListener {
     let descriptor: Descriptor
-    /// Set while connections wait that this process has no descriptors or memory for.
+    /// The end of a pause in accepting, set while this process lacks descriptors or memory for waiting connections.
     private(set) var restsUntil: Int64?
 
     init(_ descriptor: Descriptor) { self.descriptor = descriptor }
@@ -28,7 +28,7 @@ struct LocalListener: ControlListener {
         if let restsUntil, restsUntil <= lockstep_monotonic_ns() { self.restsUntil = nil }
     }
 
-    /// Takes a bounded number, so that a flood of connections cannot keep others waiting.
+    /// Accepts a bounded number of connections, so that a flood of connections cannot keep others waiting.
     mutating func acceptAll() -> [IncomingSocket] {
         var sockets: [IncomingSocket] = []
         let acceptedMax = 64

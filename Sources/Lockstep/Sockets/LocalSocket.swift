@@ -5,7 +5,7 @@ import Glibc
 struct LocalSocket: ControlSocket {
     let descriptor: Descriptor
 
-    /// 0, or a negated errno.
+    /// Sends a message. Returns 0, or a negated errno.
     func send(_ bytes: [UInt8], numbers: [Int32] = []) -> Int32 {
         lockstep_send(descriptor.number, bytes, bytes.count, numbers, UInt32(numbers.count))
     }
@@ -14,7 +14,7 @@ struct LocalSocket: ControlSocket {
         var descriptors: [Descriptor] = []
         var bytes: [UInt8] = []
         var length = receive(&bytes, &descriptors)
-        // A peer that closed without reading everything resets the connection once, before its last words.
+        // A peer that closed without reading everything resets the connection once, before its last messages are read.
         if length == -Int(ECONNRESET) { length = receive(&bytes, &descriptors) }
         return switch length {
         case 1...: .message(bytes, descriptors)

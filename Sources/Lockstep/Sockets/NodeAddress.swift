@@ -9,10 +9,10 @@
 public struct NodeAddress: Sendable, Hashable, Codable {
     /// A name that the system can resolve, or an address of IPv4 or IPv6.
     public var host: String
-    /// 0 lets the system choose one, where a node listens.
+    /// The port. In a listening address, 0 lets the system choose one.
     public var port: Int
 
-    /// An address from its parts.
+    /// Creates an address from its parts.
     public init(_ host: String, port: Int) {
         self.host = host
         self.port = port
@@ -33,17 +33,17 @@ public struct NodeAddress: Sendable, Hashable, Codable {
         self.init(String(host), port: port)
     }
 
-    /// True if the host fits a name of the DNS, and the port 16 bits.
+    /// True if the host has the length of a DNS name, and the port fits in 16 bits.
     var isValid: Bool { (1...255).contains(host.utf8.count) && (0...65_535).contains(port) }
 }
 
 extension NodeAddress: CustomStringConvertible {
-    /// `host:port`, as it can be read again.
+    /// The address as `host:port`, in a form that can be parsed again.
     public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
 extension NodeAddress: ExpressibleByStringLiteral {
-    /// `host:port`; anything else is a mistake of the program.
+    /// Parses `host:port`; any other text is a programming error, and traps.
     public init(stringLiteral text: String) {
         guard let address = NodeAddress(text) else { preconditionFailure("\"\(text)\" must be host:port") }
         self = address

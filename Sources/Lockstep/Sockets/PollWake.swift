@@ -29,7 +29,7 @@ package final class PollWake: Sendable {
         ends.withLock { ends in
             guard let ends else { return }
             var byte: UInt8 = 1
-            // A full pipe wakes as well as one byte more.
+            // If the pipe is full, the reader wakes without this byte.
             _ = write(ends.writer.number, &byte, 1)
         }
     }
@@ -41,7 +41,7 @@ package final class PollWake: Sendable {
         }
     }
 
-    /// Only the woken thread calls it, when it will not poll again.
+    /// Closes the pipe; only the woken thread calls it, when it will not poll again.
     package func close() {
         ends.withLock { $0 = nil }
     }

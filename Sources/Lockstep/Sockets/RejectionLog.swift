@@ -14,7 +14,7 @@ package struct RejectionLog {
         note(["process": "\(process)", "told": "\(sentence)"])
     }
 
-    /// A caller from another host that could be told nothing.
+    /// Logs a caller from another host that could not be sent a reason.
     package mutating func note(because sentence: String) { note(["because": "\(sentence)"]) }
 
     private mutating func note(_ metadata: Logger.Metadata) {

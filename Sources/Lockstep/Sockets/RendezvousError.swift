@@ -74,7 +74,7 @@ extension Descriptor {
     }
 }
 
-/// The names in one sentence.
+/// Returns the names separated by commas, or "none".
 func listed(_ names: [String]) -> String {
     names.isEmpty ? "none" : names.joined(separator: ", ")
 }

@@ -13,7 +13,7 @@ final class StateExchange: Sendable {
     /// Returns true if a node can be handed memory; nil if there is no connection to the node.
     private let sharesMemory: @Sendable (_ node: UInt64) -> Bool?
     private let state = Mutex(State())
-    /// After a refusal the next one is asked; that one may be a moment away from having it.
+    /// The pause after a refusal before the next member is asked, which may be about to get the state.
     private let pause = Duration.milliseconds(5)
     /// The interval between checks that other nodes are still taking chunks.
     private let lookPause = Duration.milliseconds(20)
@@ -71,7 +71,7 @@ final class StateExchange: Sendable {
         for outgoing in outgoing { outgoing.end(because: .isGone) }
     }
 
-    /// This node is out of the cluster.
+    /// Ends all transfers, because this node is out of the cluster.
     func close() {
         let former = state.withLock { state in
             defer { state = State(hasEnded: true) }
@@ -83,7 +83,7 @@ final class StateExchange: Sendable {
 
     // MARK: - Asking
 
-    /// Asks one after the other, until one gives it or the view is over.
+    /// Asks the sources in turn for a group's state, until one sends it or the view ends.
     func ask(_ sources: [View.Member], for group: GroupID, shard: Int, in view: UInt64) {
         guard !sources.isEmpty else { return }
         state.withLock { state in
@@ -127,7 +127,7 @@ final class StateExchange: Sendable {
 
     // MARK: - Taking
 
-    /// Takes a message of another node: a question for a state, or an answer to one.
+    /// Takes a message of another node: a request for a state, or an answer to one.
     func take(_ message: ClusterMessage, from node: UInt64, _ descriptor: Descriptor?) {
         switch message {
         case .giveState(let group, let request, let view, let log):
@@ -165,7 +165,7 @@ final class StateExchange: Sendable {
                 slots.isSound ? try? SharedMemoryBlock(mapping: $0.number, size: slots.bytes) : nil
             }
             guard block != nil else {
-                // It is asked for again: there may be memory for it then.
+                // The state is requested again: there may be memory for it then.
                 refuse(request, because: nil)
                 return nil
             }
@@ -194,7 +194,7 @@ final class StateExchange: Sendable {
         let (shard, incoming) = state.withLock { state in
             (state.searches.refuse(request, because: reason), state.incoming[request]?.state)
         }
-        // If it had begun to come, the replica asks again when it has noticed that.
+        // If the state had begun to arrive, the replica asks again once it notices the interruption.
         incoming?.end(because: .cannotBeGiven(reason ?? "The member that sent the state no longer has it."))
         guard let shard else { return }
         Task {
@@ -231,7 +231,7 @@ final class StateExchange: Sendable {
         pollers.poller(of: group).run { [self] loop in
             loop.giveState(of: group, in: view) { [self] given in
                 guard let (position, snapshot) = given else { return refuse(nil) }
-                // It is encoded elsewhere, so that the replica goes on meanwhile.
+                // The state is encoded on another thread, so that the replica keeps running.
                 BlockingThread.run(named: "lockstep-state") { [self] in
                     defer { state.withLock { _ = $0.outgoing.removeValue(forKey: receiver) } }
                     let open = { try self.open(snapshot, bytes: $0, at: position, to: receiver) }
@@ -252,7 +252,7 @@ final class StateExchange: Sendable {
         }
     }
 
-    /// Tells a member that a state of about so many bytes comes, and returns the way for its chunks.
+    /// Announces a state of about `bytes` bytes to a member, and returns the sender of its chunks.
     private func open(_ snapshot: ReplicaSnapshot, bytes: Int, at position: UInt64, to receiver: Receiver) throws
         -> OutgoingState
     {

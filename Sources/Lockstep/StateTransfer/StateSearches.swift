@@ -13,7 +13,7 @@ struct StateSearches {
         var next = 0
         /// The last question.
         var request: UInt64 = 0
-        /// True if the state comes, or has come.
+        /// True if the state is arriving, or has arrived.
         var isAnswered = false
         /// The members that cannot send the state at all, with their reasons.
         var failures: [UInt64: String] = [:]

@@ -4,7 +4,7 @@ public struct Divergence: Sendable, Hashable, Codable, CustomStringConvertible {
     public let member: String
     /// The updates among which the difference arose: before them the replicas were equal.
     public let versions: ClosedRange<UInt64>
-    /// The stored properties that differ, as far as they can be told.
+    /// The stored properties that differ, as far as they can be identified.
     public let properties: [String]
 
     /// Such as `the replica of b differs in "stock" since one of the updates 1 to 1024`.

@@ -3,7 +3,7 @@ import Glibc
 
 /// An order to a node, from a process of the same user on its host.
 package enum NodeOrder: Codable, Sendable {
-    /// Take members for dead: see ``Membership/forget(_:)``.
+    /// Treat members as dead: see ``Membership/forget(_:)``.
     case forget([String])
     /// Let a durable group go on without the holders that it waits for.
     case acceptLoss(group: String)
@@ -11,7 +11,7 @@ package enum NodeOrder: Codable, Sendable {
     case drain(isForced: Bool)
     /// Tell another member to leave at once, on the same condition.
     case remove(String, isForced: Bool)
-    /// Only answer.
+    /// Change nothing, and answer with the members.
     case listMembers
 
     /// The time that both ends have for an order and its answer.
@@ -27,7 +27,7 @@ package enum NodeOrder: Codable, Sendable {
 
     // MARK: - At the node
 
-    /// Receives an order, carries it out, and answers. Anything else than an order ends the connection.
+    /// Receives an order, carries it out, and answers. Anything other than an order ends the connection.
     static func serve(_ socket: LocalSocket, _ body: (NodeOrder) async throws -> View) async {
         guard let bytes = await receive(from: socket), let order: NodeOrder = try? WireReader.value(in: bytes) else {
             return
@@ -57,7 +57,7 @@ package enum NodeOrder: Codable, Sendable {
 
     // MARK: - At the other process
 
-    /// Tells a node of this host and user; it blocks until the node has answered.
+    /// Sends the order to a node of this host and user, and blocks until the node has answered.
     ///
     /// - Returns: The incarnation of each member by its name, in the view in which the order arrived.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/noAnswer``, or the reason of the node with

@@ -7,7 +7,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     /// The time at which the cluster hosted its first group, by the clock of the member that did; nil before.
     ///
     /// A cluster keeps its state as long as one member lives. If this is later than you expect, all members had ended, and this is
-    /// another cluster of the name, which began empty.
+    /// another cluster of the same name, which began empty.
     public let began: Timestamp?
     /// The number of the view that the node is in.
     public let view: UInt64
@@ -59,13 +59,13 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     public struct RDMA: Sendable, Hashable, Codable {
         /// The device's name.
         public let device: String
-        /// The port of it.
+        /// The device's port number.
         public let port: Int
         /// Writes (work requests) to all peers.
         public let requests: Int
-        /// Times that the device was told of writes.
+        /// The number of times that the device was notified of writes.
         public let doorbells: Int
-        /// Completions of writes that were asked for, and have come.
+        /// The requested write completions that have arrived.
         public let completions: Int
         /// Writes that woke a sleeping peer.
         public let wakes: Int
@@ -83,7 +83,7 @@ public struct NodeStatus: Sendable, Hashable, Codable {
 
     /// The activity of one of the node's own threads.
     public enum Mode: String, Sendable, Hashable, Codable {
-        /// The poller waits for news with a core that it has for itself.
+        /// The poller waits for news on a core of its own.
         case spinning
         /// The poller shares its core with others, and sleeps when there is nothing to do.
         case sharing

@@ -5,7 +5,7 @@ import Glibc
 /// connection.
 enum StatusMessage {
     private static let partSize = 1 << 14
-    /// A status that is longer is no status.
+    /// The maximum size of a status, in bytes.
     private static let sizeMax = 1 << 26
     private static let patience = Duration.seconds(5)
 
@@ -25,7 +25,7 @@ enum StatusMessage {
         }
     }
 
-    /// Receives one; it blocks.
+    /// Receives a node's status. It blocks.
     ///
     /// - Throws: ``LockstepError/Code/noAnswer``, also if the node is of another release.
     static func receive(from address: StatusAddress) throws(LockstepError) -> NodeStatus {

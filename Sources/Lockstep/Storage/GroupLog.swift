@@ -35,7 +35,7 @@ final class GroupLog: Sendable {
 
     /// Reads and checks the stored history, and writes nothing. It blocks.
     ///
-    /// - Parameter decode: Reads a snapshot of another release on trial.
+    /// - Parameter decode: Checks that a snapshot of another release can be decoded.
     init(
         _ group: GroupID, _ schema: ActorSchema, build: UInt64, _ policy: SnapshotPolicy,
         signing: HistorySigning? = nil, in node: NodeLog,
@@ -113,7 +113,8 @@ final class GroupLog: Sendable {
 
     func endSession() { state.withLock { $0.session.take() }?.end() }
 
-    /// Makes a history that of this release, and of a group that skips exactly these entries. Its snapshots must agree with them.
+    /// Marks a history as written by this release, and as skipping exactly `skipped`. Its snapshots must agree with
+    /// these skips.
     func adopt(_ history: inout GroupHistory, skipping skipped: Set<LogEntryID>) {
         var stored = history.stored
         if !stored.skipped.isSubset(of: skipped) {

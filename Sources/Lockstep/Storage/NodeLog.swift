@@ -11,9 +11,9 @@ final class NodeLog: Sendable {
     let configuration: NodeConfiguration
     let rules: Rules
     let logger: Logger
-    /// The time by which the leases have ended that the directory's former process has granted.
+    /// The time by which all leases granted by the directory's former process have ended.
     let formerLeasesEnd: Int64
-    /// The groups whose next recovery may lose updates. An operator's word counts for one start only.
+    /// The groups whose next recovery may lose updates. An operator's consent counts for one start only.
     let acceptedLosses: Mutex<Set<String>>
     /// The bytes written since the start, with padding.
     let bytesWritten = Atomic<Int>(0)
@@ -228,8 +228,8 @@ final class NodeLog: Sendable {
         for case .change(_, _, let done) in work { done(failure) }
     }
 
-    /// Finds a write that hangs, and groups whose snapshot is due though they rest. It counts looks and not time, so a pause of the
-    /// whole process is no fault of its disk.
+    /// Finds a write that hangs, and idle groups whose snapshot is due. It counts checks and not time, so a pause of
+    /// the whole process is not blamed on the disk.
     private func watch() async throws {
         var (lastTurn, looks) = (0, 0)
         while true {

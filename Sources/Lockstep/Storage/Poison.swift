@@ -1,6 +1,6 @@
 import LockstepLog
 
-/// An entry behind the last snapshot that ends the process that runs it.
+/// An entry after the last snapshot that crashes the process that runs it.
 package struct Poison: Sendable {
     let entry: LogEntryID
     let version: UInt64

@@ -1,12 +1,12 @@
 /// The transport between the nodes of a cluster. A transport requested by name is used, or joining fails.
 public enum FabricChoice: Sendable, Hashable {
-    /// Shared memory between nodes of one host. Between nodes of different hosts RDMA where both have a device that
-    /// leads to the other, and else TCP; the log and `lockstep status` say which, and why. Nodes that have neither
+    /// Shared memory between nodes of one host. Between hosts, RDMA where both nodes have a device that reaches the
+    /// other, and otherwise TCP; the log and `lockstep status` say which, and why. Nodes that have neither
     /// ``NodeConfiguration/listen`` nor ``NodeConfiguration/seeds`` are all on one host.
     ///
     /// RDMA traffic is not encrypted, whatever protects the connections: where the network of the devices is not yours
-    /// alone, choose ``tcp(_:)``. ``NodeConfiguration/regionBytes`` of memory are locked then for the node itself, and
-    /// as many for each peer that is reached so.
+    /// alone, choose ``tcp(_:)``. ``NodeConfiguration/regionBytes`` of memory are locked for a node that uses RDMA, and
+    /// as many for each peer that it reaches over RDMA.
     case auto(Security = .tls())
     /// Memory that the processes of one host share: they need no address and no port.
     case sharedMemory
@@ -18,7 +18,7 @@ public enum FabricChoice: Sendable, Hashable {
     /// ```
     case tcp(Security = .tls())
     /// RDMA (InfiniBand or RoCE v2), between nodes of any hosts, which need ``NodeConfiguration/listen`` and
-    /// ``NodeConfiguration/seeds``: over connections that `Security` protects they agree on how their devices speak.
+    /// ``NodeConfiguration/seeds``: they agree on their devices' settings over connections that `Security` protects.
     /// The devices' traffic is not encrypted, so their network has to be yours alone. ``NodeConfiguration/regionBytes``
     /// of memory are locked for the node itself, and as many for each peer.
     ///
@@ -31,8 +31,8 @@ public enum FabricChoice: Sendable, Hashable {
     ///
     /// - Parameters:
     ///   - device: The device, such as `mlx5_0`. If nil, one is chosen: one that has the address of
-    ///     ``NodeConfiguration/listen``, if there is such.
-    ///   - port: The port of it, from 1; any if nil.
+    ///     ``NodeConfiguration/listen``, if there is one.
+    ///   - port: The device's port, from 1; any if nil.
     case verbs(device: String? = nil, port: Int? = nil, Security = .tls())
 
     /// The protection of connections in transit.

@@ -26,7 +26,7 @@ enum LinkedModules {
     }
 }
 
-/// Hears that the service group shuts down in which a task runs.
+/// Observes the shutdown of the service group in which a task runs.
 package protocol ShutdownListener: AnyObject, Sendable {
     /// Runs `body`, and cancels it when the group shuts down.
     func cancelWhenShuttingDown(_ body: @escaping @Sendable () async -> Void) async

@@ -10,10 +10,10 @@ final class StreamEndpoint: Sendable {
     let caller: StreamCaller
     private let port: any StreamPort
 
-    /// Listens.
+    /// Listens at an address.
     ///
     /// - Parameter logger: Receives why connections were refused.
-    /// - Throws: `RendezvousError.rejected` if that address cannot be had.
+    /// - Throws: `RendezvousError.rejected` if the address is not available.
     init(at address: NodeAddress, _ caller: StreamCaller, logger: Logger) async throws {
         let (visitors, nodes, clients) = (try StreamQueue(), try StreamQueue(), try StreamQueue())
         port = try await caller.network.listen(at: address, caller.security, logger: logger) { stream in

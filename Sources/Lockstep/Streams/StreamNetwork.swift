@@ -1,8 +1,8 @@
 import LockstepFabric
 import Logging
 
-/// Connections to other hosts. `LockstepNetwork` makes them, and is found at run time: so it is compiled together with
-/// SwiftNIO while this module is, and a program that stays on one host needs neither.
+/// Connections to other hosts. `LockstepNetwork` makes them, and is found at run time: so it and SwiftNIO compile in
+/// parallel with this module, and a program that stays on one host needs neither.
 package protocol StreamNetwork: AnyObject, Sendable {
     /// Reads the certificate and the key of a node, and the authority that it trusts.
     ///
@@ -14,7 +14,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
 
     /// Listens at an address. `take` receives each connection that has stated its purpose, and returns false to end it.
     ///
-    /// - Throws: `RendezvousError.rejected` if the address cannot be had.
+    /// - Throws: `RendezvousError.rejected` if the address is not available.
     func listen(
         at address: NodeAddress, _ security: StreamSecurity, logger: Logger,
         take: @escaping @Sendable (IncomingStream) -> Bool
@@ -22,7 +22,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
 
     /// Answers HTTP requests at an address.
     ///
-    /// - Throws: ``LockstepError/Code/invalidConfiguration`` if the address cannot be had.
+    /// - Throws: ``LockstepError/Code/invalidConfiguration`` if the address is not available.
     func serveHTTP(at address: NodeAddress, _ respond: @escaping HTTPResponder) async throws -> any MonitoringPort
 
     /// Connects to another node. Messages sent before the connection is there wait for it; if none can be made, the socket closes.

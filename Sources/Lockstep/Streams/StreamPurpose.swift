@@ -9,7 +9,7 @@ package enum StreamPurpose: UInt8, Sendable {
     case membership
     /// The caller is a client, not a node, and wants a node to serve it.
     case clients
-    /// Of nodes with more pollers than one.
+    /// The fabric's connections for further pollers, on nodes that have more than one.
     case polling1, polling2, polling3, polling4, polling5, polling6, polling7
 
     private static let further: [StreamPurpose] = [

@@ -26,7 +26,7 @@ public struct NodeCertificate: Sendable, Hashable {
             self.authority = authority
         }
 
-        /// As `lockstep certificate` names them.
+        /// Uses the file names that `lockstep certificate` writes.
         package init(in folder: String) {
             self.init(
                 certificate: "\(folder)/node.pem", key: "\(folder)/node.key", authority: "\(folder)/authority.pem")
@@ -41,7 +41,7 @@ public struct NodeCertificate: Sendable, Hashable {
     /// A folder as `lockstep certificate node` makes it: with `node.pem`, `node.key` and `authority.pem`.
     public static func folder(_ path: String) -> NodeCertificate { NodeCertificate(source: .files(Files(in: path))) }
 
-    /// Three files.
+    /// Uses three files at the given paths.
     ///
     /// - Parameters:
     ///   - certificate: The node's certificate, followed by any intermediate certificates. It names the node, as

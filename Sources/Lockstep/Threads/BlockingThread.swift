@@ -67,7 +67,7 @@ final class BlockingThread: Sendable {
         return nil
     }
 
-    /// Waits for the thread's end; on the thread itself it only lets go of it.
+    /// Waits for the thread's end; on the thread itself, only detaches it.
     func finish() {
         let thread = handle.withLock { handle in
             defer { handle = nil }

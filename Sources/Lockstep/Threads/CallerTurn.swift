@@ -9,7 +9,7 @@ import CLockstep
 enum CallerTurn {
     /// True if the thread has computed for a few milliseconds since this was last true.
     ///
-    /// - Parameter count: It looks at the clock once in so many calls, since that takes as long as a short call.
+    /// - Parameter count: The clock is read once in `count` calls, since reading it takes as long as a short call.
     @usableFromInline
     static func isOver(lookingOneIn count: UInt32) -> Bool { lockstep_turn_is_over(count) }
 }

@@ -22,7 +22,7 @@ struct CoreSet: Equatable, Sequence {
 
     private init(cores: lockstep_cores, count: Int) { (self.cores, self.count) = (cores, count) }
 
-    /// Asked for each peer, so it does not go through all cores.
+    /// True if the set has a core. It is called for each peer, so it does not scan all cores.
     func contains(_ core: Int) -> Bool {
         var cores = cores
         return lockstep_cores_next(&cores, Int32(clamping: core)) == core

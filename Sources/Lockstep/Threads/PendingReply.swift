@@ -6,7 +6,7 @@ import Synchronization
 /// If the outcome arrives before the task waits, the task goes on without being suspended.
 ///
 /// `@unchecked Sendable`: the outcome is written once, by the first thread that answers, before `phase` says so, and is only read after.
-/// So the language need not check at run time that accesses do not overlap, and that would take longer than they do.
+/// So Swift need not check exclusive access at run time, which would take longer than the accesses.
 @usableFromInline
 final class PendingReply: @unchecked Sendable {
     @usableFromInline let phase = Atomic<UInt8>(Phase.pending)
@@ -37,7 +37,7 @@ final class PendingReply: @unchecked Sendable {
     }
 
     private struct Waiters {
-        // They need no check of their own: each is resumed once, and never dropped.
+        // The continuations need no checks: each is resumed once, and never dropped.
         var first: UnsafeContinuation<Void, Never>?
         /// The waiting tasks after `first`; nil rather than empty, because most calls have none.
         var others: [UnsafeContinuation<Void, Never>]?
@@ -81,7 +81,7 @@ final class PendingReply: @unchecked Sendable {
         phase.store(Phase.pending, ordering: .relaxed)
     }
 
-    /// True if it keeps nothing alive.
+    /// True if the reply retains no error and no object.
     var isPlain: Bool { error == nil && result.box == nil }
 
     /// The error of the reply, if it has failed.
@@ -185,8 +185,8 @@ final class PendingReply: @unchecked Sendable {
 
 /// Room for one value of any type.
 ///
-/// Values of a few plain words stay in place: a generic property would cost more, since the language finds out while
-/// the program runs how to destroy it.
+/// Values of a few plain words stay in place: a generic property would cost more, since Swift would look up at run time
+/// how to destroy it.
 @usableFromInline
 struct ReplySlot {
     @usableFromInline private(set) var words: (UInt64, UInt64, UInt64) = (0, 0, 0)
@@ -217,8 +217,8 @@ struct ReplySlot {
     @inlinable @inline(__always)
     func holds<Value>(_ type: Value.Type) -> Bool { self.type == ObjectIdentifier(type) }
 
-    /// The value, which must be of this type. It is not optional, because the language would make up the type of the
-    /// optional while the program runs, each time.
+    /// The value, which must be of this type. It is not optional, because Swift would look up the optional's type at
+    /// run time on every call.
     @inlinable
     func get<Value>() -> Value {
         guard Self.fits(Value.self) else {

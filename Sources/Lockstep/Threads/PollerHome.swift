@@ -1,5 +1,5 @@
 /// The location of a poller and of its memory.
 struct PollerHome: Sendable, Hashable {
-    /// Nil for wherever the scheduler puts it.
+    /// The poller's NUMA node; nil if the scheduler places the poller.
     var numaNode: Int?
 }

@@ -13,13 +13,13 @@ final class PollerProgress: Sendable {
     struct Snapshot: Sendable, Equatable {
         fileprivate static let noShard = -1
 
-        /// Differs from that of any later step.
+        /// The step count, which differs at any later step.
         let steps: UInt64
-        /// True if it sleeps, or is about to.
+        /// True if the poller sleeps, or is about to.
         let isParked: Bool
         /// The shard that the poller delivers to; nil if it is not delivering.
         let shard: Int?
-        /// The number of the method that it runs or ran last, 0 if there was none in this shard.
+        /// The number of the method that the poller runs or ran last, 0 if there was none in this shard.
         let method: UInt32
         /// The size of that call in bytes.
         let size: Int

@@ -27,7 +27,7 @@ enum ProcessorQuota {
         return number(after: "throttled_usec").map { $0 / 1e6 } ?? number(after: "throttled_time").map { $0 / 1e9 }
     }
 
-    /// The files with the quotas of the groups that `/proc/self/cgroup` tells, and of the groups around them.
+    /// Returns the quota files of the groups that `/proc/self/cgroup` lists, and of their ancestors.
     static func files(for memberships: String) -> [String] {
         memberships.split(separator: "\n").flatMap { line -> [String] in
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
@@ -54,7 +54,8 @@ enum ProcessorQuota {
         return Set(["/cpu", "/\(controllers)"]).sorted().map { ($0, "cpu.cfs_quota_us") }
     }
 
-    /// `/a/b`, `/a` and the root, which inside a container is the container's own group.
+    /// Returns a group and its ancestors: `/a/b`, `/a` and the root, which inside a container is the container's own
+    /// group.
     static func groupsOutwards(from path: Substring) -> [String] {
         let names = path.split(separator: "/")
         return (0...names.count).reversed().map { count in names.prefix(count).map { "/\($0)" }.joined() }

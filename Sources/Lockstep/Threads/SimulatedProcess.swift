@@ -2,7 +2,7 @@ import CLockstep
 import DequeModule
 import Synchronization
 
-/// A simulated process's replacement for the language's thread pool, timers and random numbers.
+/// A simulated process's replacement for Swift's thread pool, timers and random numbers.
 ///
 /// One thread steps all of a simulation. It enters a process before it runs any code of it, and lets the tasks of the process go
 /// on one piece after the other.
@@ -15,7 +15,7 @@ package final class SimulatedProcess: Sendable {
         var random: UpdateRandom
     }
 
-    /// A piece of a task, as the language's runtime has it.
+    /// A piece of a task, as the Swift runtime represents it.
     private struct Job: @unchecked Sendable {
         let pointer: UnsafeMutableRawPointer
     }

@@ -49,7 +49,7 @@ final class SimulatedThread: Sendable {
 
     var mayGoOn: Bool { state.withLock { $0.awaited.map { $0.word.pointer.pointee != $0.value } ?? true } }
 
-    /// Lets it go on until it waits, or ends.
+    /// Runs the thread until it waits or ends.
     func goOn() {
         state.withLock { ($0.awaited, $0.time) = (nil, now()) }
         turnBegins.signal()

@@ -7,17 +7,17 @@ struct SpinPolicy {
     /// The time between two samples of how undisturbed the core is. A sample costs half a microsecond, and a thread
     /// that shares the core gets it for milliseconds.
     static let sampleInterval: Int64 = 100_000
-    /// A core without work for so long is given back.
+    /// The time without work after which a core is given back.
     static let idleLimit: Int64 = 1_000_000_000
-    /// Others may have the core for one part in so many of the time: the kernel, and threads that run for microseconds,
-    /// such as the threads that send the heartbeats of the nodes of this host. (Ten nodes on one core take one in a
-    /// hundred.) A busy thread takes a half.
+    /// Other threads may have the core for 1/`lostShare` of the time: the kernel, and threads that run for
+    /// microseconds, such as the threads that send the heartbeats of the nodes of this host. (Ten nodes on one core
+    /// take one in a hundred.) A busy thread takes a half.
     static let lostShare: Int64 = 50
     /// The time that may be lost at once without giving up the core: a few time slices of another thread.
     static let lostForgiven: Int64 = 10_000_000
     static let backoffMin: Int64 = 10_000_000
     static let backoffMax: Int64 = 1_000_000_000
-    /// Owning a core for so long makes the next backoff a short one again.
+    /// The time of owning a core after which the backoff is reset.
     static let undisturbedMin: Int64 = 1_000_000_000
 
     enum Step: Equatable {
@@ -66,12 +66,12 @@ struct SpinPolicy {
         return .giveBack
     }
 
-    /// The thread owns a core, and has lost so much time to others in its life.
+    /// Records that the thread owns a core; `lost` is the time that it has lost to other threads since it started.
     mutating func own(lost: Int64, at now: Int64) {
         ownership = Ownership(start: now, sampledAt: now, lost: lost)
     }
 
-    /// False if others disturb the thread: then it no longer owns a core, and backs off.
+    /// Returns false if other threads disturb this one: then it no longer owns a core, and backs off.
     mutating func sample(lost: Int64, at now: Int64) -> Bool {
         guard var ownership else { return false }
         let earned = (now - ownership.sampledAt) / Self.lostShare
@@ -87,7 +87,7 @@ struct SpinPolicy {
         return true
     }
 
-    /// There is no core to own, or no longer.
+    /// Delays the next claim, because the thread found no core to own or has lost its core.
     mutating func backOff(at now: Int64) {
         end(at: now)
         hasWorkedSinceParked = false

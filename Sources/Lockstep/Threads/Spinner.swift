@@ -44,7 +44,7 @@ struct Spinner: ~Copyable {
     /// A function that returns the result of ``Fabric/coresWantedByPeers(beside:)``.
     typealias Peers = (_ core: Int) -> [Int]
 
-    /// After a turn that did nothing: true if it shall look again, after a pause of the core; false if it shall park.
+    /// After an idle turn, pauses or yields and returns true if the thread should poll again; false if it should park.
     mutating func mayTurnAgain(beside peers: Peers = { _ in [] }) -> Bool {
         guard isAllowed else { return false }
         if turnsToLook > 0 {

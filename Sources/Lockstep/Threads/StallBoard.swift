@@ -14,7 +14,7 @@ final class StallBoard: Sendable {
         UInt64(clamping: own.withLock { $0.until > 0 && now() <= $0.until ? $0.duration.nanoseconds : 0 } / 1_000_000)
     }
 
-    /// Notes that a poller of this node has been at one update for so long.
+    /// Notes that a poller of this node has spent `duration` on one update.
     func note(_ duration: Duration) {
         own.withLock { own in
             guard duration >= own.duration || now() > own.until else { return }
@@ -22,7 +22,7 @@ final class StallBoard: Sendable {
         }
     }
 
-    /// Notes the words of the other members, by incarnation.
+    /// Notes the ``word`` of each other member, by incarnation.
     func note(others words: [UInt64: UInt64]) { others.withLock { $0 = words } }
 
     /// Returns the duration of a member's longest recent update.
@@ -36,8 +36,8 @@ enum StallVerdict {
     /// The other replicas take as long, or have not reached the update.
     case stays
 
-    /// A canary runs an update before the others, so that they cannot show anything. It gives up after so many limits, and the
-    /// others go on without the update.
+    /// A canary runs an update before the others, so their times prove nothing. It gives up after this many stall
+    /// timeouts, and the others go on without the update.
     private static let canaryPatience = 6
     /// The factor by which a member may take longer than another replica.
     static let slowness = 3

@@ -5,12 +5,12 @@ import CLockstep
 /// The monotonic clock, in nanoseconds.
 func now() -> Int64 { lockstep_monotonic_ns() }
 
-/// Suspends the task for so long by the monotonic clock.
+/// Suspends the task for `duration`, by the monotonic clock.
 ///
 /// - Throws: `CancellationError` as soon as the task is cancelled.
 package func sleep(for duration: Duration) async throws {
     guard let process = SimulatedProcess.current else {
-        // The language's clock ends the process at a time that it cannot count.
+        // Swift's clock traps on a time that it cannot represent.
         return try await Task.sleep(for: min(duration, .seconds(1 << 32)))
     }
     try await process.sleep(for: duration)
@@ -20,7 +20,7 @@ package func sleep(for duration: Duration) async throws {
 package func randomNumber() -> UInt64 { SimulatedProcess.current?.nextRandom() ?? .random(in: .min ... .max) }
 
 extension Duration {
-    /// Whole nanoseconds, at most as many as fit.
+    /// The duration in whole nanoseconds; `Int64.max` if that overflows.
     var nanoseconds: Int64 {
         let (seconds, attoseconds) = components
         let (whole, isTooLong) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
@@ -33,16 +33,16 @@ extension Duration {
 }
 
 extension Int64 {
-    /// Returns this time plus `nanoseconds`, at most `Int64.max - 1`.
+    /// Returns this time plus `nanoseconds`; `Int64.max - 1` if that overflows.
     func deadline(after nanoseconds: Int64) -> Int64 {
         let (sum, overflow) = addingReportingOverflow(nanoseconds)
         return overflow ? .max - 1 : sum
     }
 }
 
-/// The time on the monotonic clock at which a wait of so many nanoseconds that begins now ends, or up to
-/// 10 milliseconds later: that is read from a clock which costs a few nanoseconds only.
+/// Returns the monotonic time `nanoseconds` from now, or up to 10 milliseconds later: it reads a coarse clock, which
+/// costs only a few nanoseconds.
 func coarseDeadline(after nanoseconds: Int64) -> Int64 {
-    // So far the clock may be behind: a tick of the slowest kernel.
+    // The coarse clock may lag by this much: one tick of the slowest kernel.
     (lockstep_monotonic_coarse_ns() + 10_000_000).deadline(after: nanoseconds)
 }

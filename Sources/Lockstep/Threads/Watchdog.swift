@@ -1,13 +1,14 @@
 import LockstepFabric
 import Synchronization
 
-/// Watches a poller from a thread of its own, and notices when it does not get on with one step: one update, or one piece of a task.
+/// Watches a poller from a thread of its own, and notices when it stalls in one step: one update, or one piece of a
+/// task.
 final class Watchdog: Sendable {
     private let sleeper = Sleeper()
     private let isStopped = Atomic<Bool>(false)
 
     /// - Parameters:
-    ///   - limit: The poller is looked at eight times in so long.
+    ///   - limit: The time in which the poller is checked eight times.
     ///   - judge: Told at each look that finds the poller at the same step as the last one, and for how long. The watch ends when it
     ///     returns false.
     init(
@@ -42,8 +43,8 @@ final class Watchdog: Sendable {
 
 /// The number of consecutive looks that found a poller at the same step.
 ///
-/// Looks are counted, and no time: when the whole process was stopped, or the watching thread came late, that is one
-/// look more, and no proof against the poller.
+/// Looks are counted, not time: if the whole process was stopped, or the watching thread ran late, that adds only one
+/// look, and is not blamed on the poller.
 struct StallCount {
     static let looks = 8
 

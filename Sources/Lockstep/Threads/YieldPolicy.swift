@@ -10,7 +10,7 @@ struct YieldPolicy {
     /// A longer wait means that unrelated work has the core. The other members of a group keep it for less time: they
     /// fill or read a ring.
     static let waitLimit: Int64 = 1_000_000
-    /// Long waits in a row after which it parks at once for a while; after that while, the first is enough.
+    /// The long waits in a row after which the thread parks without yielding for a while; afterwards, one is enough.
     static let longWaitsMax = 2
     /// The time without long waits after which the backoff is reset, in nanoseconds.
     static let undisturbedMin: Int64 = 20_000_000
@@ -23,7 +23,7 @@ struct YieldPolicy {
     private var undisturbedSince: Int64 = 0
     private var backoff = YieldPolicy.backoffMin
 
-    /// There was work: it may give way again before it parks.
+    /// Records that there was work, so the thread may yield again before it parks.
     mutating func noteWork() { yieldsLeft = Self.yieldsMax }
 
     /// Returns true if the thread should yield now and then report the duration; false if it should park.

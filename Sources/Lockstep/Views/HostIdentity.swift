@@ -4,7 +4,7 @@ import Glibc
 /// namespace, where they reach each other's local addresses.
 @Wire
 struct HostIdentity: Sendable, Hashable, Codable {
-    /// 0 if it is not known, or does not matter.
+    /// The hash that identifies the host; 0 if the host is not known, or does not matter.
     let value: UInt64
 
     /// The identity of a node that shares its memory with no other.
@@ -13,7 +13,7 @@ struct HostIdentity: Sendable, Hashable, Codable {
     /// The host on which this process runs.
     static let own = HostIdentity(value: digest() ?? 0)
 
-    /// True if it is known and the same.
+    /// True if both identities are known and equal.
     func isShared(with other: HostIdentity) -> Bool { value != 0 && value == other.value }
 
     private static func digest() -> UInt64? {

@@ -12,15 +12,15 @@ import Glibc
 public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLiteral, CustomStringConvertible {
     private var values: [String: String]
 
-    /// The longest that all labels of a node may be together, in bytes.
+    /// The maximum total size of a node's labels, in bytes.
     public static let bytesMax = 256
     /// The largest number of labels that a node may have.
     public static let countMax = 16
 
-    /// Labels by their names.
+    /// Creates labels from values by name.
     public init(_ values: [String: String] = [:]) { self.values = values }
 
-    /// Labels by their names; of two with one name the last counts.
+    /// Creates labels from a literal; if a name repeats, its last value counts.
     public init(dictionaryLiteral elements: (String, String)...) {
         values = Dictionary(elements) { _, last in last }
     }
@@ -50,7 +50,7 @@ public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLi
 
     var byteCount: Int { values.reduce(0) { $0 + $1.key.utf8.count + $1.value.utf8.count } }
 
-    /// With the machine's name, if none was given.
+    /// These labels, with the machine's name as `host` if none was given.
     package var located: NodeLabels {
         var labels = self
         if labels.host == nil { labels["host"] = Self.machineName }

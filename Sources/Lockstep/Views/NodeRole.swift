@@ -10,7 +10,7 @@ public enum NodeRole: String, Sendable, Hashable, Codable, CaseIterable {
     /// without changing the quorum.
     case reader
 
-    /// True if majorities are made with such nodes.
+    /// True if such a node counts toward a majority.
     var votes: Bool { self != .reader }
     /// True if groups may have replicas on such a node.
     var hosts: Bool { self != .witness }

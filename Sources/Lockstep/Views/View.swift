@@ -76,8 +76,8 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         (self.number, self.members, self.rank, self.change) = (number, members, rank, change)
     }
 
-    /// True if a view may begin that has none of these, though this node is one of them: the others may be dead, and then they do
-    /// not count.
+    /// True if a view may begin without any of `members`, which include this node. The rest of `members` may be dead,
+    /// and then do not count toward a majority.
     func canGoOn(without members: [Member]) -> Bool {
         let gone = Set(members.map(\.incarnation))
         return self.members.count { $0.role.votes && !gone.contains($0.incarnation) } > (me.role.votes ? 1 : 0)

@@ -23,16 +23,17 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
     public let silent: [String]
     /// The name of the member that led the change, as far as this node knows.
     public let leader: String?
-    /// The ballot in which that was, as far as this node knows. A high one means that several tried to lead.
+    /// The ballot in which the change was led, as far as this node knows. A high one means that several members tried
+    /// to lead.
     public let ballot: UInt64
     /// The steps that this node saw, in order. A phase that another member went through alone may be missing.
     public let steps: [Step]
 
     /// One member did not hear another.
     public struct Accusation: Sendable, Hashable, Codable {
-        /// The name of the member that says so.
+        /// The name of the member that reports the silence.
         public let accuser: String
-        /// The name of the member that it did not hear.
+        /// The name of the member that the accuser did not hear.
         public let accused: String
         /// The accuser's evidence.
         public let reason: Reason
@@ -40,7 +41,7 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
 
     /// The reason why a member counts as gone.
     public enum Reason: String, Sendable, Hashable, Codable {
-        /// The kernel told that its process has ended.
+        /// The kernel reported that the member's process has ended.
         case died
         /// The member was not heard for ``NodeConfiguration/failureTimeout``.
         case silent
@@ -56,7 +57,7 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
 
     /// A phase of a view change.
     public enum Phase: String, Sendable, Hashable, Codable, CaseIterable {
-        /// This node has stopped its groups, and told how far they got.
+        /// This node has stopped its groups, and reported how far they got.
         case wedged
         /// All members that this node hears have wedged and promised the same ballot.
         case promised
@@ -66,7 +67,7 @@ public struct ViewChangeReport: Sendable, Hashable, Codable {
         case decided
         /// This node has begun the next view.
         case installed
-        /// All members have, and updates go on.
+        /// All members have begun the next view, and updates go on.
         case resumed
     }
 }
@@ -117,7 +118,7 @@ extension ViewChangeReport {
 }
 
 extension ViewChangeReport.Phase {
-    /// The beginning is none: times count from there.
+    /// Returns nil for the beginning, from which the times count.
     fileprivate init?(_ phase: ViewChangeTrace.Phase) {
         switch phase {
         case .began: return nil

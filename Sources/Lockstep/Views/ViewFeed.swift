@@ -2,7 +2,7 @@ import Synchronization
 
 /// Hands the views of a node to every watcher, from the current one on.
 final class ViewFeed: Sendable {
-    /// A watcher that is further behind misses the oldest views.
+    /// The limit of unread views; a watcher that is further behind misses the oldest.
     private static let unreadMax = 1024
 
     private let state: Mutex<State>
@@ -39,7 +39,7 @@ final class ViewFeed: Sendable {
         return stream
     }
 
-    /// The next view has begun.
+    /// Sends a new view to every watcher.
     func publish(_ view: View) {
         let watchers = state.withLock { state in
             state.current = view

@@ -10,7 +10,7 @@ package struct Decision: Hashable, Sendable {
     package var holders: PeerSet
     /// The members whose death the kernel reported to a participant. Any other missing member was silent.
     package var dead: PeerSet
-    /// The time, by the clock of the host that proposed it: ``MembershipMachine/hostTime``.
+    /// The time of the proposal, by the clock of the proposer's host: ``MembershipMachine/hostTime``.
     package var time: UInt64
     package var newcomers: [MemberRecord]
     /// For each shard, the position up to which every survivor delivers.
@@ -83,7 +83,7 @@ struct ShardWord {
     let position: UInt64
     let mark: UInt64
 
-    /// Shards have lower numbers.
+    /// The exclusive upper bound of shard numbers.
     private static let shardMax = 1 << 14
 
     init(shard: Int, position: UInt64, mark: UInt64) {
@@ -102,7 +102,7 @@ struct ShardWord {
 }
 
 extension MemberRecord {
-    /// Beside the place of a member that does not vote.
+    /// The bit set beside the peer index of a member that does not vote.
     private static let voteless: UInt64 = 1 << 32
 
     var words: [UInt64] {

@@ -10,7 +10,7 @@ struct FailureDetector {
     private let settings: MembershipSettings
     private let rules: Rules
     private let me: Peer
-    /// Awake since the start, as a time that begins with the start.
+    /// The clock of time awake: it begins at the start time, and advances only while this node is awake.
     private(set) var awake: Int64
     /// The latest step, by the clock that ``advance(to:)`` gets.
     private(set) var lastStep: Int64
@@ -18,7 +18,7 @@ struct FailureDetector {
     /// The state of each peer, by index. Few indices are in use, and a step visits only these.
     private var peers: [PeerState?] = Array(repeating: nil, count: Peer.countMax)
     private var known = PeerSet()
-    /// The dead whose places others have taken: their rows still count.
+    /// The dead peers whose indices other peers have taken: their rows still count.
     private var replaced: [PeerState] = []
     /// The peers to which there is a channel.
     private(set) var connected = PeerSet()
@@ -26,9 +26,9 @@ struct FailureDetector {
     private struct PeerState {
         let incarnation: UInt64
         var row: MembershipRow
-        /// I sent the latest heartbeat that it has echoed at this time, or connected then.
+        /// The time at which this node sent the latest heartbeat that the peer has echoed, or connected to the peer.
         var heardAt: Int64
-        /// True until it has echoed anything: it may not have begun yet.
+        /// True until the peer has echoed anything: it may not have begun yet.
         var isNew = true
         var lastHeartbeat: UInt64 = 0
         var isDead = false
@@ -166,7 +166,7 @@ struct FailureDetector {
         return overdue
     }
 
-    /// True if the kernel says so.
+    /// True if the kernel has reported the member's death.
     func isDead(_ member: MemberRecord) -> Bool { state(of: member)?.isDead == true }
 
     /// Returns a member's row, which is valid even if the member is not heard; nil if there is no mirror of it.
@@ -191,7 +191,7 @@ struct FailureDetector {
     }
 }
 
-/// The times by which a membership goes, in nanoseconds.
+/// The timing of the membership protocol, in nanoseconds.
 package struct MembershipSettings: Hashable, Sendable {
     /// The length of silence after which a peer is suspected.
     package var timeout: Int64

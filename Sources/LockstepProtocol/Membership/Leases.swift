@@ -3,9 +3,10 @@ import LockstepFabric
 /// The leases that let a member answer queries locally: the other members have promised not to go on without it for a
 /// while. A member gives that promise, a **grant**, with the echo of a heartbeat.
 ///
-/// A lease counts from when the heartbeat was sent that every other member has granted, by the holder's clock; a grant
-/// from when it was given at the latest, by the grantor's, and it lasts longer by as much as clocks may differ
-/// (Gray and Cheriton, *Leases*, 1989). No member needs to know the leader: a lease needs the grants of all.
+/// A lease counts, by the holder's clock, from the sending of the heartbeat that every other member has granted. A
+/// grant counts, by the grantor's clock, from the latest time at which it can have been given, and lasts longer by as
+/// much as clocks may differ (Gray and Cheriton, *Leases*, 1989). No member needs to know the leader: a lease needs the
+/// grants of all.
 struct Leases {
     private let settings: MembershipSettings
     private var now: Int64
@@ -44,7 +45,7 @@ struct Leases {
         beats.removeAll { $0.at < now - settings.leaseTerm }
     }
 
-    /// A peer's row echoes a heartbeat, and grants it.
+    /// Records that a peer's row echoes a heartbeat and grants it.
     mutating func noteTaken(_ beat: UInt64, from member: MemberRecord) {
         guard let sent = beats.last(where: { $0.beat == beat }) else { return }
         change(member) { $0.taken = sent.at }

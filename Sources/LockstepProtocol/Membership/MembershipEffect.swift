@@ -19,7 +19,8 @@ package enum MembershipEffect: Hashable, Sendable {
     case majority(Bool)
     /// The members of the view that are not heard, reported when the set changes.
     case suspects(PeerSet)
-    /// The silent members that the next view waits for, because the state of some group is with them alone, when that changes.
+    /// The silent members that the next view waits for, because only they have the state of some group. Reported when
+    /// the set changes.
     case awaits(PeerSet)
 }
 

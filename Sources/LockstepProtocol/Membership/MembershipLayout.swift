@@ -6,7 +6,7 @@ package struct MembershipLayout: Hashable, Sendable {
     package let start: Int
     /// The limit of words in each of a wedge report, a proposal and a decision.
     package let capacity: Int
-    /// Every other view uses the same slot; 1 only to see that a simulation notices.
+    /// The number of slots, which views use in turn; 1 only to test that a simulation notices.
     var slotCount: UInt64 = 2
 
     /// For each shard a word and a quarter must fit into `capacity`, and for each newcomer four or more.
@@ -59,7 +59,7 @@ struct MembershipSlotLayout {
     let start: Int
     let capacity: Int
 
-    /// The number of the view, whole; all the words behind it are counters with its tag.
+    /// The full number of the view; all the words after it are counters with its tag.
     var view: Int { start }
     /// 1 when the host has installed the view.
     var installed: Int { start + 8 }

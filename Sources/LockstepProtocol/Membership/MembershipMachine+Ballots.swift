@@ -19,7 +19,7 @@ extension MembershipMachine {
 
     mutating func promise(_ ballot: UInt64) { own.write(ballot, at: \.promised, of: view.number) }
 
-    /// A higher promise in any row counts here too.
+    /// Raises this member's promise to the highest in any row; false if there is none higher.
     mutating func raisePromise() -> Bool {
         guard highestPromise > ownSlot.promised else { return false }
         promise(highestPromise)
@@ -59,7 +59,8 @@ extension MembershipMachine {
         return areReady && isMajority(besides: dead) { heard.contains($0) } ? heard : nil
     }
 
-    /// The decision that was accepted in the highest ballot, by the dead too: `.some(nil)` if it cannot be read yet.
+    /// Returns the decision accepted in the highest ballot, counting dead members too: `.some(nil)` if it cannot be
+    /// read yet.
     private func adoptable(from followers: [MemberRecord]) -> Decision?? {
         guard rules.contains(.adopt) else { return nil }
         let buried = rules.contains(.deadValue) ? view.members.filter { dead.contains($0.peer) } : []

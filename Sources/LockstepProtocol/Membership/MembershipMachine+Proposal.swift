@@ -112,7 +112,7 @@ extension MembershipMachine {
     /// the voting survivors with the state: any majority of the next view includes one of those survivors.
     private func newcomers(besides survivors: [MemberRecord]) -> [MemberRecord] {
         let others = detector.connected.subtracting(PeerSet(survivors.lazy.map(\.peer)))
-        // In every step of a leader at rest.
+        // The fast path: an idle leader runs this in every step.
         guard !others.isEmpty else { return [] }
         var room = surplus(of: survivors)
         var all = survivors

@@ -23,7 +23,7 @@ extension MembershipMachine {
     }
 
     private mutating func observeAccusations(of accuser: MemberRecord) {
-        // A row that has not come to this view yet speaks of the one before.
+        // A row that has not reached this view yet describes the previous one.
         guard let row = row(of: accuser), row.slot(view.number).tagged == view.number else { return }
         let (suspects, dead) = (row.suspects, row.dead)
         for accused in view.members where suspects.contains(accused.peer) {
@@ -34,7 +34,7 @@ extension MembershipMachine {
 
     private mutating func mark(_ phase: ViewChangeTrace.Phase) { change.mark(phase, at: detector.lastStep) }
 
-    /// The next view is decided.
+    /// Records that the next view is decided.
     mutating func noteDecided(_ installation: Installation) {
         finishLastChange()
         mark(.decided)

@@ -2,7 +2,7 @@ import LockstepFabric
 
 // Rule 7: from a decision to the next view, and reading both from the rows.
 extension MembershipMachine {
-    /// Publishes a decision, and goes with it.
+    /// Publishes a decision, and follows it.
     mutating func settle(_ decision: Decision) -> Bool {
         own.write(decision.words, to: \.decision, number: 0, of: view.number)
         own.write(1, at: \.decided, of: view.number)
@@ -69,7 +69,7 @@ extension MembershipMachine {
 
     private func isMajority(_ isLikeThis: (MemberRecord) -> Bool) -> Bool {
         guard rules.contains(.votes) else { return 2 * view.members.count(where: isLikeThis) > view.members.count }
-        // Half of them is as good as more if the others are not a majority: two halves must not be one.
+        // With the majority rule off, half of the voters suffice, so two halves can both decide.
         return view.isMajority(isLikeThis) || !rules.contains(.majority) && !view.isMajority { !isLikeThis($0) }
     }
 

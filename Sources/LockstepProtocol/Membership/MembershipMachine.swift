@@ -23,7 +23,7 @@ package struct MembershipMachine: ~Copyable {
     }
 
     package enum Role: Hashable, Sendable {
-        /// Outside the views, follows them, and is proposed when it is ready.
+        /// A node outside the views, which follows them and is proposed as a member when it is ready.
         case learner
         case member
         case out(Exclusion)
@@ -45,7 +45,7 @@ package struct MembershipMachine: ~Copyable {
     var leases: Leases
     /// The time, by the clock of ``step(now:)``, until which a leader awaits the leases of members it will leave out.
     var grantsEnd: Int64?
-    /// Silent members that this leader waits for, because the state of some group is with them alone.
+    /// Silent members that this leader waits for, because only they have the state of some group.
     var awaitedHolders = PeerSet()
     var own: OwnMembershipRow
     /// The duration of this node's longest recent update, in milliseconds. The other members read it with ``stall(of:)``.
@@ -62,9 +62,9 @@ package struct MembershipMachine: ~Copyable {
     var isChangeWanted = false
     /// The host's time, which this node copies into its proposals without interpreting it.
     package var hostTime: UInt64 = 0
-    /// A channel was not there, or broke, since the view began: some of its data may be lost.
+    /// True if a channel was missing, or broke, since the view began: some of its data may be lost.
     var hasLostData = false
-    /// The change that ends this view, as far as it is.
+    /// The trace so far of the change that ends this view.
     var change = ViewChangeTrace()
     /// The change that led to this view, until every member has installed it.
     var lastChange: ViewChangeTrace?
@@ -78,7 +78,7 @@ package struct MembershipMachine: ~Copyable {
         var accusedSince: Int64?
     }
 
-    /// A node in the first view, or one outside that follows from a view it was told of.
+    /// Creates the machine of a member of the first view, or of a learner that follows from `view` on.
     package init(
         me: MemberRecord, view: MembershipView, region: Region, layout: MembershipLayout,
         settings: MembershipSettings = MembershipSettings(), rules: Rules = .all, now: Int64
@@ -103,7 +103,7 @@ package struct MembershipMachine: ~Copyable {
 
     // MARK: - Events
 
-    /// There is a channel to a peer, for the first time or again, and its region can be read.
+    /// Notes that there is a channel to a peer, for the first time or again, and that its region can be read.
     package mutating func noteConnected(_ peer: Peer, incarnation: UInt64, _ mirror: Mirror) {
         detector.connect(peer, incarnation: incarnation, MembershipRow(layout: layout, mirror: mirror))
         own.write(0, at: layout.echo(of: peer))
@@ -117,7 +117,7 @@ package struct MembershipMachine: ~Copyable {
         if isMember && rules.contains(.channel) { hasLostData = true }
     }
 
-    /// The kernel says that a peer's process has ended. Its row can be read from now on as it has left it.
+    /// Notes the kernel's report that a peer's process has ended. Its row stays readable, as the peer left it.
     package mutating func noteDead(_ peer: Peer, incarnation: UInt64) {
         detector.bury(peer, incarnation: incarnation)
     }
@@ -127,19 +127,19 @@ package struct MembershipMachine: ~Copyable {
         detector.endGrace(peer, incarnation: incarnation)
     }
 
-    /// The kernel says that a peer lacks nothing but a processor. It is excused in the next step, and as long as it is in
-    /// ``overdue(at:)`` this must be said before each.
+    /// Notes the kernel's report that a peer only waits for a processor, which excuses the peer in the next step. Call
+    /// it before each step while the peer is in ``overdue(at:)``.
     package mutating func noteStarved(_ peer: Peer, incarnation: UInt64) {
         detector.excuse(peer, incarnation: incarnation)
     }
 
-    /// This learner is up to date and wants to be a member.
+    /// Notes that this learner is up to date and wants to be a member.
     package mutating func noteReady() {
         precondition(role == .learner, "only a learner becomes a member")
         own.write(me)
     }
 
-    /// The memory of a node that is in no view any more goes away.
+    /// Stops reading the memory of a node that is no longer in any view.
     package mutating func noteForgotten(_ peer: Peer, incarnation: UInt64) {
         detector.forget(peer, incarnation: incarnation)
     }
@@ -149,10 +149,10 @@ package struct MembershipMachine: ~Copyable {
         if number == view.number { isChangeWanted = true }
     }
 
-    /// This member wants to leave, or to stay after all.
+    /// Notes that this member wants to leave, or to stay after all.
     package mutating func noteLeaving(_ isLeaving: Bool) { own.write(isLeaving ? 1 : 0, at: layout.leaving) }
 
-    /// All shards of the view are frozen.
+    /// Notes that all shards of the view are frozen, and publishes the report.
     package mutating func noteWedged(_ report: WedgeReport) {
         guard role == .member, phase == .wedging else { return }
         publish(report)
@@ -267,7 +267,8 @@ package struct MembershipMachine: ~Copyable {
         guard role == .member else { return }
         dead = view.members.reduce(into: PeerSet()) { if detector.isDead($1) { $0.insert($1.peer) } }
         if dead != own.reader.dead { own.write(dead.bits, at: layout.dead) }
-        // Members that were out of reach together come back one after the other: the last of them shall not be left out for that.
+        // Members that were out of reach together come back one after the other: the last of them must not be left out
+        // for that.
         if !reportedMajority, isMajority(besides: dead, { hears($0) }) { detector.renewPatience() }
         let silent = PeerSet(bits: view.members.reduce(0) { $0 | (hears($1) ? 0 : 1 << $1.peer.index) })
         if silent != suspects {
@@ -281,7 +282,7 @@ package struct MembershipMachine: ~Copyable {
         }
     }
 
-    /// Rule 3: on any suspicion, with any member that has wedged, or to lead a change.
+    /// Rule 3: wedges on any suspicion or lost data, when any member has wedged, or to lead a change.
     private mutating func wedgeIfNeeded() -> Bool {
         let isWedgedElsewhere = view.members.contains { slot(of: $0)?.isWedged == true }
         let wantsChange = hasFormed && leader == rank && wantsChange

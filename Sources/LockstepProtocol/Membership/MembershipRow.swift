@@ -33,7 +33,7 @@ struct MembershipSlot {
     let tag: ViewTag
     let mirror: Mirror
 
-    /// The view whose slot it really is.
+    /// The number of the view that currently owns the slot.
     var tagged: UInt64 { mirror.loadAcquiring(layout.view) }
     var isInstalled: Bool { count(layout.installed) == 1 }
     var isHolding: Bool { count(layout.holding) == 1 }
@@ -138,7 +138,7 @@ struct OwnMembershipRow {
     /// promise.
     mutating func takePublications() -> [Range<Int>] {
         defer { heads = [] }
-        // A heartbeat alone, nearly always.
+        // Nearly always, only a heartbeat has changed.
         if blocks.isEmpty, acceptances.isEmpty, vouched.isEmpty { return heads }
         defer { (blocks, acceptances, vouched) = ([], [], []) }
         return blocks + (publishesAhead ? vouched : []) + heads

@@ -4,9 +4,9 @@ import LockstepFabric
 package struct MemberRecord: Hashable, Sendable {
     /// The member's index in the fabric's tables; no two members of a view have the same.
     package let peer: Peer
-    /// Never 0, and another each time the node starts.
+    /// A number that is new each time the node starts; never 0.
     package let incarnation: UInt64
-    /// False for a member that has the state and no vote: majorities are made without it.
+    /// False for a member that has the state and no vote: it does not count toward a majority.
     package let votes: Bool
     /// The host's data about the member, shared with all members: a name, an address, labels.
     package let info: [UInt8]

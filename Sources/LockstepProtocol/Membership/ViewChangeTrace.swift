@@ -4,7 +4,7 @@ import LockstepFabric
 package struct ViewChangeTrace: Hashable, Sendable {
     /// A phase of a view change. Its time is that of the step in which this node first saw it.
     package enum Phase: String, CaseIterable, Sendable {
-        /// There is a reason for it.
+        /// This node has seen a reason for the change.
         case began
         /// This node has frozen its shards and published how far they got.
         case wedged
@@ -15,7 +15,7 @@ package struct ViewChangeTrace: Hashable, Sendable {
         case decided
         /// This node has installed the next view.
         case installed
-        /// Every member has, so that updates go on.
+        /// Every member has installed the next view, so updates go on.
         case formed
     }
 

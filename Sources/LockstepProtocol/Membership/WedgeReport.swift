@@ -11,7 +11,7 @@ package struct ReceivedAtWedge: Hashable, Sendable {
 
     /// The state in which the member found the canary of the shard.
     package enum Canary: UInt64, Sendable {
-        /// The shard has none.
+        /// The shard has no canary.
         case none
         case well
         /// The canary was running the next message.
@@ -54,8 +54,8 @@ package struct WedgeReport: Hashable, Sendable {
     /// The number of group numbers in a word.
     private static let groupsPerWord = 4
 
-    /// The shards of the same members stand together, and so do the groups of the same holders: a word for each shard, and one for four
-    /// groups.
+    /// The encoded report: a word for each shard, and one for four groups. Shards with the same members are stored
+    /// together, and so are groups with the same holders.
     var words: [UInt64] {
         let shards = Dictionary(grouping: receivedAtWedge, by: \.members).sorted { $0.key.bits < $1.key.bits }
         var words = [UInt64(shards.count)]
