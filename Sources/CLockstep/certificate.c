@@ -129,7 +129,7 @@ int lockstep_key_make(char *key, size_t capacity) {
     return length;
 }
 
-// An encrypted key is refused, instead of a question on the terminal.
+// Refuses an encrypted key instead of prompting on the terminal.
 static int no_passphrase(char *text, int capacity, int is_writing, void *context) {
     (void)text, (void)capacity, (void)is_writing, (void)context;
     return -1;
@@ -147,7 +147,7 @@ static int add_name(X509 *certificate, const char *field, const char *value) {
     return crypto.add_name(crypto.subject(certificate), field, utf8, (const unsigned char *)value, -1, -1, 0);
 }
 
-// X509V3_CTX, of some ten words.
+// Room for an X509V3_CTX, which has about ten words.
 struct extension_context {
     void *words[32];
 };
@@ -165,10 +165,10 @@ static int add_extensions(X509 *certificate, X509 *issuer, const struct lockstep
     return 1;
 }
 
-// Everything but the signature.
+// Fills in everything but the signature.
 static int fill(X509 *made, const struct lockstep_certificate *wanted, EVP_PKEY *key, X509 *issuer) {
     uint64_t serial = 0;
-    // Positive, and not 0.
+    // The serial number must be positive, and not 0.
     if (crypto.random((unsigned char *)&serial, sizeof serial) <= 0) return 0;
     serial = serial >> 1 | 1;
     return crypto.set_version(made, 2) > 0 && crypto.set_serial(crypto.serial(made), serial) > 0 &&

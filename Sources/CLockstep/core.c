@@ -80,13 +80,13 @@ int64_t lockstep_core_lost_ns(void) {
     char text[64];
     const int count = lockstep_read_text("/proc/thread-self/schedstat", text, sizeof text);
     if (count < 0) return count;
-    // The time that it ran, that it waited for a core, and how often it ran.
+    // The fields are the thread's time on a core, its time waiting for one, and how often it ran.
     int64_t lost;
     return sscanf(text, "%*u %" SCNd64, &lost) == 1 ? lost : -EIO;
 }
 
 int lockstep_slice(int64_t nanoseconds) {
-    // As in linux/sched/types.h, which does not go together with sched.h. Newer kernels know of more fields.
+    // As in linux/sched/types.h, which conflicts with sched.h. Newer kernels have more fields.
     struct {
         uint32_t size, policy;
         uint64_t flags;

@@ -10,7 +10,7 @@
 
 enum { STACK_BYTES = 256 << 10 };
 
-// With another model, the first access of a thread may allocate, which a handler must not.
+// With another TLS model, a thread's first access may allocate, which a signal handler must not.
 static _Thread_local volatile struct {
     const char *path;
     lockstep_crash_note note;
@@ -24,7 +24,7 @@ static bool has_stack_key;
 static void write_note(void) {
     int saved = errno;
     lockstep_crash_note note = running.note;
-    // There is no flush: a note that a loss of power takes is written again by the next crash.
+    // There is no flush: a note lost in a power failure is written again by the next crash.
     int file = open(running.path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (file >= 0) {
         running.has_written = write(file, &note, sizeof note) > 0;
@@ -88,7 +88,7 @@ void lockstep_crash_mark(uint64_t index) { running.note.index = index; }
 
 void lockstep_crash_end(void) {
     running.note.index = 0;
-    // The former handler has mended the fault.
+    // The former handler has recovered from the fault.
     if (running.has_written) unlink(running.path);
     running.has_written = false;
 }

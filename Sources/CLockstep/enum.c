@@ -3,7 +3,7 @@
 #include <stdint.h>
 
 // The beginning of the metadata of an enum and of its descriptor, as the compiler writes them: see "Nominal Type Descriptor" in
-// docs/ABI/TypeMetadata.rst of the language.
+// docs/ABI/TypeMetadata.rst of Swift.
 enum { KIND_ENUM = 0x201 };
 
 struct descriptor {

@@ -27,7 +27,7 @@ static void set_words(struct lockstep_life *life, uint32_t value) {
     }
 }
 
-// With the bit that makes the kernel wake a waiter.
+// Returns the thread's ID, with the bit that makes the kernel wake a waiter.
 static uint32_t own_word(void) { return (uint32_t)syscall(SYS_gettid) | FUTEX_WAITERS; }
 
 int lockstep_life_begin(struct lockstep_life *life) {

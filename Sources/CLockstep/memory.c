@@ -68,7 +68,7 @@ int lockstep_memory_map(size_t size, void **base) {
     return 0;
 }
 
-// A word at any address.
+// Loads a word from an address that may be unaligned.
 static uint64_t load_word(const char *from) {
     uint64_t word;
     memcpy(&word, from, sizeof word);
@@ -76,7 +76,7 @@ static uint64_t load_word(const char *from) {
 }
 
 void lockstep_store_words(void *to, const void *from, size_t words) {
-    // Volatile, so that the compiler makes no memcpy of it, which may copy byte by byte.
+    // Volatile, so that the compiler does not turn the stores into a memcpy, which may copy byte by byte.
     volatile uint64_t *word = to;
     const char *next = from;
 #if defined(__x86_64__)

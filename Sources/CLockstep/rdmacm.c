@@ -40,7 +40,7 @@ int lockstep_rdmacm_load(void) {
     return result;
 }
 
-// The address of a port as librdmacm wants it: of RoCE the IP address that the GID is made of.
+// Fills in a port's address for librdmacm: for RoCE, the IP address that the GID is made of.
 static void fill(struct sockaddr_storage *address, const uint8_t gid[16], int is_ethernet) {
     static const uint8_t mapped[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF};
     memset(address, 0, sizeof *address);
@@ -66,7 +66,7 @@ int lockstep_rdmacm_find(struct lockstep_rdmacm_route *route, int timeout) {
     fill(&source, route->source, route->is_ethernet);
     fill(&target, route->target, route->is_ethernet);
     struct rdma_cm_id *id;
-    // Without a channel for events its calls wait.
+    // Without an event channel, the calls on this ID block.
     if (rdmacm.create_id(NULL, &id, NULL, route->is_ethernet ? RDMA_PS_TCP : RDMA_PS_IB) != 0) return -errno;
     if (rdmacm.resolve_addr(id, (struct sockaddr *)&source, (struct sockaddr *)&target, timeout) != 0 ||
         rdmacm.resolve_route(id, timeout) != 0) {

@@ -27,7 +27,7 @@ static __attribute__((swiftcall)) void run(void *object) {
 
 void lockstep_without_task_locals(void (*body)(void *context), void *context) {
     if (swift_task_deinitOnExecutor && swift_task_getCurrent()) {
-        // A task that runs has an executor, and on that one the work is done at once. On any other it would be left for later.
+        // On the running task's executor the work runs at once; on any other it would be enqueued.
         struct work work = {body, context};
         swift_task_deinitOnExecutor(&work, run, swift_task_getCurrentExecutor(), 0);
         return;

@@ -3,7 +3,7 @@
 
 #include <stddef.h>
 
-/// The beginning of a file of the kernel's, with a zero behind it. Returns how many bytes there are, or a negated errno.
+/// Reads the beginning of a kernel file, and appends a zero. Returns the number of bytes, or a negated errno.
 int lockstep_read_text(const char *path, char *text, size_t capacity);
 
 #endif

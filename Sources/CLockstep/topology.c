@@ -79,11 +79,11 @@ int lockstep_numa_prefer(void *base, size_t size, int node) {
     const size_t bits = 8 * sizeof *nodes;
     if (!is_available() || node < 0 || (size_t)node >= sizeof nodes * 8) return -EINVAL;
     nodes[(size_t)node / bits] |= 1UL << (size_t)node % bits;
-    // The kernel takes one bit less than it is told.
+    // The kernel reads one bit fewer than the count that it is given.
     return numa.mbind(base, size, MPOL_PREFERRED, nodes, sizeof nodes * 8, 0) == 0 ? 0 : -errno;
 }
 
-// A container may be forbidden to say where memory shall lie.
+// A container may be forbidden to choose the NUMA node of its memory.
 static int may_prefer(int node) {
     const size_t size = (size_t)sysconf(_SC_PAGESIZE);
     void *page = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -109,7 +109,7 @@ int lockstep_numa_node_of(const void *address) {
     const uintptr_t page = (uintptr_t)address & ~((uintptr_t)sysconf(_SC_PAGESIZE) - 1);
     void *pages[1] = {(void *)page};
     int status = -EIO;
-    // Without nodes to move to, it only tells where they are.
+    // Without target nodes, move_pages only reports where the pages are.
     if (numa.move_pages(0, 1, pages, NULL, &status, 0) != 0) return -errno;
     return status;
 }

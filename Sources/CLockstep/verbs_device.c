@@ -29,7 +29,7 @@ int lockstep_verbs_query(struct ibv_context *context, uint8_t port, struct locks
     int error = verbs_library.query_device(context, &device);
     if (error) return verbs_error(error);
     if (port < 1 || port > device.phys_port_cnt) return -ENODEV;
-    // Through the symbol of old, which fills less than the structure of today.
+    // This calls the legacy symbol, which fills only a part of the current structure.
     struct ibv_port_attr attributes;
     memset(&attributes, 0, sizeof attributes);
     error = verbs_library.query_port(context, port, &attributes);

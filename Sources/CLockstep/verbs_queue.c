@@ -7,7 +7,7 @@
 #ifdef HAS_VERBS
 #include <string.h>
 
-// Halves the bytes of a request's own copy until the device takes them: no call tells how many it would.
+// Halves the inline size until the device accepts it: no call reports the device's limit.
 int lockstep_verbs_queue_pair(struct ibv_pd *domain, struct ibv_cq *completions, struct lockstep_verbs_queue_pair *result) {
     uint32_t bytes = result->inline_bytes;
     for (;;) {
@@ -23,7 +23,7 @@ int lockstep_verbs_queue_pair(struct ibv_pd *domain, struct ibv_cq *completions,
         };
         result->queue_pair = verbs_library.create_qp(domain, &attributes);
         if (result->queue_pair) {
-            // Some devices say that they give more.
+            // Some devices report more than was requested.
             result->inline_bytes = bytes;
             result->number = result->queue_pair->qp_num;
             return 0;
@@ -77,7 +77,7 @@ int lockstep_verbs_connect(struct ibv_qp *queue_pair, const struct lockstep_verb
         .sq_psn = path->first_packet,
         .timeout = path->timeout,
         .retry_cnt = path->retries,
-        // 7 would be for ever, and a receiver that has no request left for that long does not live.
+        // 7 would be for ever, and a receiver that has no request left for that long is dead.
         .rnr_retry = 6,
     };
     mask = IBV_QP_STATE | IBV_QP_SQ_PSN | IBV_QP_TIMEOUT | IBV_QP_RETRY_CNT | IBV_QP_RNR_RETRY | IBV_QP_MAX_QP_RD_ATOMIC;

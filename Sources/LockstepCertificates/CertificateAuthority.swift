@@ -6,10 +6,10 @@ import Lockstep
 package struct CertificateAuthority: Sendable {
     static let name = "Lockstep authority"
 
-    /// Both in PEM.
+    /// The authority's certificate and key, in PEM.
     private let certificate, key: String
 
-    /// Makes a new one.
+    /// Creates an authority with a new key.
     package init(of cluster: String, valid: Range<Int>) throws(CertificateProblem) {
         key = try Self.makeKey()
         certificate = try Self.makeCertificate(
@@ -29,7 +29,7 @@ package struct CertificateAuthority: Sendable {
 
     package static func keyFile(in folder: String) -> CredentialFile { CredentialFile("\(folder)/authority.key") }
 
-    /// Reads one that ``write(to:)`` has written.
+    /// Reads an authority that ``write(to:)`` has written.
     package init(in folder: String) throws(CertificateProblem) {
         let (certificateFile, keyFile) = (Self.certificateFile(in: folder), Self.keyFile(in: folder))
         guard certificateFile.exists, keyFile.exists else {
@@ -45,7 +45,7 @@ package struct CertificateAuthority: Sendable {
         }
         try Self.checkLibrary()
         do throws(Refusal) {
-            // Whether they fit shows when they sign something.
+            // A test signature shows whether the key matches the certificate.
             _ = try Self.sign(for: key, organization: "shop", name: "a", valid: 0..<1, [], by: (certificate, key))
         } catch {
             throw error == .otherKey
@@ -63,7 +63,7 @@ package struct CertificateAuthority: Sendable {
 
     private var report: CertificateReport? { CertificateReport(pem: certificate) }
 
-    /// The cluster that it was made for; nil if something else has made it.
+    /// The cluster that the authority was made for; nil if another tool has made it.
     package var cluster: String? { report?.cluster }
 
     package var validUntil: Int { report?.validUntil ?? 0 }
@@ -88,7 +88,7 @@ package struct CertificateAuthority: Sendable {
         try CredentialFile(files.authority).write(self.certificate)
     }
 
-    /// Makes the key in a node's folder another certificate.
+    /// Issues a new certificate for the key in a node's folder.
     package func renewNode(_ node: NodeIdentity, in folder: String, valid: Range<Int>) throws(CertificateProblem) {
         let files = NodeCertificate.Files(in: folder)
         let key = try CredentialFile(files.key).read()
@@ -120,7 +120,7 @@ package struct CertificateAuthority: Sendable {
 extension CertificateAuthority {
     private typealias Extensions = [(number: Int, value: String)]
 
-    /// The reason why the library has made nothing.
+    /// The reason why libcrypto has made no certificate.
     private enum Refusal: Error {
         case notPEM
         case otherKey
@@ -159,7 +159,7 @@ extension CertificateAuthority {
         for key: String, organization: String, name: String, valid: Range<Int>, _ extensions: Extensions,
         by issuer: (certificate: String, key: String)?
     ) throws(Refusal) -> String {
-        // The library reads them before this returns.
+        // libcrypto reads these copies before this returns.
         let values = extensions.map { strdup($0.value) }
         defer { values.forEach { free($0) } }
         var list = zip(extensions, values).map {

@@ -19,12 +19,12 @@ package struct CertificateFields: Sendable {
 
     /// Reads a certificate in DER.
     ///
-    /// - Throws: If it is none.
+    /// - Throws: If the bytes are not a certificate.
     package init(_ bytes: [UInt8]) throws {
         guard let body = try Self.children(of: DER.parse(bytes)).first else { throw Self.flaw("it is empty") }
         var fields = try Self.children(of: body)[...]
         if fields.first?.identifier == .init(tagWithNumber: 0, tagClass: .contextSpecific) { fields.removeFirst() }
-        // The serial number, the algorithm and the issuer come before.
+        // The serial number, the algorithm and the issuer come before the validity.
         fields = fields.dropFirst(3)
         guard let validity = fields.popFirst(), let subject = fields.popFirst() else { throw Self.flaw("it is short") }
         let times = try Self.children(of: validity).map(Self.seconds)

@@ -3,9 +3,9 @@ import SwiftASN1
 
 /// The names and the validity of a certificate.
 package struct CertificateReport: Sendable {
-    /// The nodes that it is for.
+    /// The nodes that the certificate is for.
     package let nodes: [NodeIdentity]
-    /// The cluster whose authority it is, if it is one that ``CertificateAuthority`` has made.
+    /// The cluster of an authority that ``CertificateAuthority`` has made; nil for any other certificate.
     package let cluster: String?
     package let isAuthority: Bool
     /// The validity period, in seconds since 1970.

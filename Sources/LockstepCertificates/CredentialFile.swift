@@ -1,6 +1,6 @@
 import Glibc
 
-/// A file with a certificate or a key. It gets its name when it is whole.
+/// A file with a certificate or a key. It is written under a temporary name, and gets its own when it is complete.
 package struct CredentialFile {
     package let path: String
 
@@ -22,7 +22,7 @@ package struct CredentialFile {
 
     /// - Parameters:
     ///   - isSecret: True if only the file's owner may read it.
-    ///   - isReplacing: False if there may be none yet.
+    ///   - isReplacing: False if the file must not exist yet.
     package func write(
         _ text: String, isSecret: Bool = false, isReplacing: Bool = false
     ) throws(CertificateProblem) {
@@ -42,7 +42,7 @@ package struct CredentialFile {
         }
     }
 
-    /// Makes a folder, with all above it, for its owner alone.
+    /// Creates a folder and its missing parents, accessible to their owner only.
     package static func makeFolder(_ path: String) throws(CertificateProblem) {
         if mkdir(path, 0o700) == 0 || errno == EEXIST { return }
         guard errno == ENOENT, let slash = path.lastIndex(of: "/"), slash > path.startIndex else {

@@ -33,12 +33,13 @@ public struct Barrier: Sendable {
         (self.coordination, self.parties, self.departure) = (coordination, parties, departure)
     }
 
-    /// Waits until all have come, and returns the generation, which is the same for all of them and only grows.
+    /// Waits until all parties have arrived, and returns the generation, which is the same for all of them and only
+    /// grows.
     ///
-    /// - Parameter timeout: For how long; nil for ever.
+    /// - Parameter timeout: How long to wait; nil for ever.
     /// - Throws: ``CoordinationError/Code/timedOut``, ``CoordinationError/Code/broken``,
-    ///   ``CoordinationError/Code/differs`` if it is in use with another number; a `LockstepError`; or
-    ///   `CancellationError`.
+    ///   ``CoordinationError/Code/differs`` if the barrier is in use with another number of parties; a `LockstepError`;
+    ///   or `CancellationError`.
     @discardableResult
     public func wait(timeout: Duration? = nil) async throws -> UInt64 {
         let (coordinator, key) = (coordination.coordinator, key)

@@ -8,8 +8,8 @@ import Lockstep
 /// try await coordination.lock("runway-3").withLock { token in try await land(token) }
 /// ```
 ///
-/// Every member asks its node for it once, when it starts; calls wait until all of them have. A client asks for it
-/// too, and has the same then: see ``Lockstep/Client/coordination(through:)``.
+/// Every member calls ``Lockstep/Node/coordination(_:)`` once, when it starts; calls wait until all of them have. A
+/// client can use the same primitives: see ``Lockstep/Client/coordination(through:)``.
 public final class Coordination: Sendable {
     /// The options of coordination, which should be the same on all members.
     public struct Options: Sendable, Hashable {
@@ -20,10 +20,10 @@ public final class Coordination: Sendable {
         /// locks, and waits for their end for at most four fifths of this time.
         ///
         /// Nil stands for five times `NodeConfiguration.failureTimeout`. It should not be less than twice that, since a
-        /// member cannot tell a change of views from being cut off before it is over.
+        /// member cannot tell a view change from being cut off until the change is over.
         public var grace: Duration?
         /// The options of this node for the two groups behind all that is shared: a value, an item or a message takes
-        /// up to a quarter of `ringBytes`, and with `.dedicatedThread` much of it does not hold up the node's other
+        /// up to a quarter of `ringBytes`, and with `.dedicatedThread` heavy use does not hold up the node's other
         /// groups. `usesCanary` has no effect: these groups run no code of yours, and must not lose an update with a
         /// canary.
         ///
@@ -132,8 +132,8 @@ public final class Coordination: Sendable {
     /// Sends a request, and waits for its turn if that has not come.
     ///
     /// - Parameters:
-    ///   - request: Sends it; returns a token if it is this one's turn already.
-    ///   - withdraw: Takes it back, whatever has become of it.
+    ///   - request: Sends the request; returns a token if it is granted at once.
+    ///   - withdraw: Takes the request back, whatever has become of it.
     func turn(
         at key: String, within timeout: Duration?, _ request: @escaping @Sendable (Ticket) async throws -> UInt64?,
         withdraw: @escaping @Sendable (Ticket) async throws -> Void
@@ -204,7 +204,7 @@ public final class Coordination: Sendable {
     /// is out of the cluster or was cut off for too long. The request then continues in the background.
     @discardableResult
     func giveBack(_ body: @escaping @Sendable () async throws -> Void) async -> Bool {
-        // As a rule once is enough, and needs no task of its own.
+        // One attempt is usually enough, and needs no task of its own.
         if scopes.isInTouch, (try? await body()) != nil { return true }
         return await Task.immediate { [self] in
             let (outcomes, outcome) = AsyncStream.makeStream(of: Bool.self)
@@ -226,7 +226,7 @@ extension Coordination: LeaveAware {
 extension Node {
     /// Returns the coordination primitives that members share by name. Every member calls this once, when it starts.
     ///
-    /// - Parameter options: They count when it is asked for the first time on this node.
+    /// - Parameter options: The options, which apply only at the first call on this node.
     public func coordination(
         _ options: Coordination.Options = Coordination.Options()
     ) async throws -> Coordination {

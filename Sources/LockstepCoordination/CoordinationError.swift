@@ -4,7 +4,7 @@
 public struct CoordinationError: Error, Codable, Sendable, Hashable, CustomStringConvertible {
     /// The kind of error. Later releases may add kinds.
     public let code: Code
-    /// Sentences that name the cause and the mend.
+    /// Sentences that name the cause and the remedy.
     public let message: String
 
     init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
@@ -29,7 +29,7 @@ public struct CoordinationError: Error, Codable, Sendable, Hashable, CustomStrin
         public static let broken = Code("broken")
         /// Members use one name with different numbers.
         public static let differs = Code("differs")
-        /// More want to take part than there is room for.
+        /// More parties want to take part than there is room for.
         public static let full = Code("full")
         /// An item was tried as often as it may be, and is not done.
         public static let failed = Code("failed")

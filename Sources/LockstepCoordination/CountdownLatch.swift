@@ -19,7 +19,7 @@ public struct CountdownLatch: Sendable {
         (self.coordination, key, self.count) = (coordination, name, count)
     }
 
-    /// Counts, and returns how often it has to be counted yet.
+    /// Counts down, and returns the remaining count.
     ///
     /// - Throws: `LockstepError`. If the outcome is unknown, counting again may count twice.
     @discardableResult
@@ -30,9 +30,9 @@ public struct CountdownLatch: Sendable {
         return max(0, count - (try await coordination.coordinator.count(key, by: steps)))
     }
 
-    /// Waits until it is open.
+    /// Waits until the latch is open.
     ///
-    /// - Parameter timeout: For how long; nil for ever.
+    /// - Parameter timeout: How long to wait; nil for ever.
     /// - Throws: ``CoordinationError/Code/timedOut``; a `LockstepError`; or `CancellationError`.
     public func wait(timeout: Duration? = nil) async throws {
         let (coordinator, key) = (coordination.coordinator, key)

@@ -1,6 +1,6 @@
 import Lockstep
 
-/// An office that one candidate of the cluster has at a time: its leader.
+/// An election for an office that one candidate of the cluster, the leader, holds at a time.
 ///
 /// ```swift
 /// let election = coordination.election("scheduler")
@@ -18,13 +18,13 @@ public struct Election: Sendable {
 
     /// Waits to be elected, in the order of the candidates, and runs a closure as leader.
     ///
-    /// The closure is cancelled when the office is lost, no later than another may have it; when it ends, it is free. See
-    /// ``Lock/withLock(timeout:_:)``.
+    /// The closure is cancelled when the office is lost, no later than another candidate may hold it. When the closure
+    /// ends, the office is free. See ``Lock/withLock(timeout:_:)``.
     ///
     /// - Parameters:
     ///   - candidate: The name under which other processes see this leader.
     ///   - timeout: How long to wait; nil for ever.
-    ///   - body: Is given the term, which fences off former leaders.
+    ///   - body: Receives the term, which fences off former leaders.
     public func whileLeader<Value: Sendable>(
         as candidate: String, timeout: Duration? = nil,
         _ body: @escaping @Sendable (FencingToken) async throws -> Value
@@ -32,7 +32,7 @@ public struct Election: Sendable {
         try await gate.during(weight: 1, label: candidate, isExclusive: true, within: timeout, body)
     }
 
-    /// Waits to be elected, and stays leader until it resigns: with ``Hold/release()``.
+    /// Waits to be elected, and stays leader until the caller resigns with ``Hold/release()``.
     public func campaign(as candidate: String, timeout: Duration? = nil) async throws -> Hold {
         try await gate.enter(weight: 1, label: candidate, within: timeout)
     }
@@ -44,8 +44,8 @@ public struct Election: Sendable {
 
     /// The leaders from now on, beginning with the present one; nil while there is none.
     ///
-    /// Every leader is in it whose turn has begun after it was asked for, unless the reader is very slow: then it goes on
-    /// with the present one.
+    /// The sequence has every leader whose term began after it was requested, unless the reader is very slow: then it
+    /// skips to the present leader.
     public var leaders: Leaders { Leaders(office: gate.key, coordinator: coordinator) }
 
     /// The leaders of an office, one after the other.
@@ -53,7 +53,7 @@ public struct Election: Sendable {
         let office: String
         let coordinator: Coordinator.Handle
 
-        /// Begins with the leader of that moment.
+        /// Returns an iterator that begins with the present leader.
         public func makeAsyncIterator() -> Iterator {
             Iterator(office: office, coordinator: coordinator, changes: coordinator.group.changes.makeAsyncIterator())
         }
@@ -84,7 +84,7 @@ public struct Election: Sendable {
                 }
             }
 
-            /// The present leader, also if that was returned before.
+            /// Returns the present leader, even if it was returned before.
             private mutating func look() async throws -> Leader?? {
                 let present = try await coordinator.office(office)
                 known = present.version

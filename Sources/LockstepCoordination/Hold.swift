@@ -1,6 +1,6 @@
 /// A hold on a shared resource, which lasts until it is released.
 ///
-/// The scoped forms, such as ``Lock/withLock(timeout:_:)``, give back by themselves, and are cancelled when the turn is
+/// The scoped forms, such as ``Lock/withLock(timeout:_:)``, release by themselves, and are cancelled when the turn is
 /// lost. With a `Hold`, only the ``token`` reveals the loss, and dropping the value does not release the turn.
 public struct Hold: Sendable {
     /// The token that fences the holder's changes outside the cluster.
@@ -12,7 +12,7 @@ public struct Hold: Sendable {
         (self.gate, self.ticket, self.token) = (gate, ticket, FencingToken(value: token))
     }
 
-    /// Gives it back, and returns when the next in turn may have it. The second time it does nothing.
+    /// Releases the hold, and returns when the next waiter may have it. A second call does nothing.
     ///
     /// The hold is released even if the task is cancelled. If the cluster does not answer, this returns when the others
     /// may have taken it back by themselves (``Coordination/Options/grace``).

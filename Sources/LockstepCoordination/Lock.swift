@@ -6,9 +6,9 @@
 /// }
 /// ```
 ///
-/// Tasks get it in the order in which they asked, whatever their members. It is free again when the closure ends, when its
-/// member leaves or dies, and when that has been cut off for a while (``Coordination/Options/grace``); that of a client when
-/// the client closes, or its session ends.
+/// Tasks get it in the order in which they asked, whatever their members. It is free again when the closure ends, or
+/// when the holder's member leaves, dies or has been cut off for a while (``Coordination/Options/grace``). A client's
+/// lock is free when the client closes or its session ends.
 public struct Lock: Sendable {
     private let gate: SharedGate
 
@@ -23,7 +23,7 @@ public struct Lock: Sendable {
     ///
     /// - Parameters:
     ///   - timeout: How long to wait for the turn; nil for ever, but the update that asks ends after the node's `callTimeout`.
-    ///   - body: Is given the token of this turn.
+    ///   - body: Receives the token of this turn.
     /// - Throws: ``CoordinationError``: ``CoordinationError/Code/timedOut``, ``CoordinationError/Code/reentrant``, or
     ///   ``CoordinationError/Code/lost`` if the closure was cancelled because the lock was lost; a `LockstepError`;
     ///   `CancellationError`; or the closure's error.

@@ -21,7 +21,7 @@ public struct ReadWriteLock: Sendable {
 
     /// Waits until the lock is free, and runs `body` as its writer. See ``Lock/withLock(timeout:_:)``.
     ///
-    /// A task that reads cannot come to write: it ends reading first.
+    /// A task cannot upgrade a read lock to a write lock: it must release the read lock first.
     public func withWriteLock<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value
     ) async throws -> Value {

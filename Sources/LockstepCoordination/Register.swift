@@ -2,7 +2,7 @@
 public struct Versioned<Value: Sendable>: Sendable {
     /// The stored value.
     public let value: Value
-    /// Greater than that of every value before.
+    /// The value's version, greater than that of every earlier value.
     public let version: UInt64
 }
 
@@ -28,7 +28,7 @@ public struct Register<Value: Codable & Sendable>: Sendable {
     @discardableResult
     public func set(_ value: Value?) async throws -> UInt64 { try await map.set(value, for: name) }
 
-    /// Does the same if the present value still has a version, 0 for no value; nil if not.
+    /// Replaces a value that still has `version`, 0 for no value, and returns its new version; nil if it has another.
     public func set(_ value: Value?, replacing version: UInt64) async throws -> UInt64? {
         try await map.set(value, for: name, replacing: version)
     }

@@ -1,4 +1,4 @@
-/// Room for so much at a time, all members together.
+/// A counting semaphore whose permits all members share.
 ///
 /// ```swift
 /// try await coordination.semaphore("uploads", permits: 8).withPermits(2) { try await upload(large) }

@@ -1,6 +1,6 @@
 import Lockstep
 
-/// Values by keys, which all members share, and which can be watched.
+/// A map from keys to values that all members share and can watch.
 ///
 /// ```swift
 /// let settings = coordination.map("settings", of: String.self)

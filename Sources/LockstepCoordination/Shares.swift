@@ -1,16 +1,15 @@
 import Lockstep
 
 extension Node {
-    /// This node's share of some work, and again at each view: every item is with one of the members, of which witnesses
-    /// have none.
+    /// Returns this node's share of some work, anew for each view. Each item belongs to one member; witnesses get none.
     ///
     /// ```swift
     /// for await parts in node.shares(of: Array(0..<64)) { await work.restart(with: parts) }
     /// ```
     ///
-    /// Shares are stable: when a member goes, only its items move, and one that comes takes some from each. All members
-    /// compute the same for one view; but they begin a view at different moments, so that for a moment an item may be with
-    /// two of them. Where that matters, take a lock.
+    /// Shares are stable: when a member goes, only its items move, and one that joins takes some from each. All members
+    /// compute the same shares for one view; but they begin a view at different moments, so that for a moment an item
+    /// may be with two of them. Where that matters, take a lock.
     ///
     /// - Parameter items: The items to divide, equal on all members. Their descriptions identify them.
     public func shares<Item: Sendable & CustomStringConvertible>(of items: [Item]) -> AsyncStream<[Item]> {
@@ -37,7 +36,7 @@ extension Node {
 /// Each member draws a number for each item, and the highest has it: Thaler and Ravishankar, *A Name-Based Mapping Scheme
 /// for Rendezvous*, 1996.
 enum Shares {
-    /// The place of the member that an item is with.
+    /// Returns the index of the member that an item belongs to.
     static func owner(of item: String, among members: [String]) -> Int? {
         members.indices.max { draw(item, members[$0]) < draw(item, members[$1]) }
     }

@@ -16,7 +16,7 @@ public struct Topic<Message: Codable & Sendable>: Sendable {
     /// Sends a message to all current subscribers. When this returns, all members have it.
     public func publish(_ message: Message) async throws { try await store.say(try encoded(message), on: name) }
 
-    /// The messages from now on: from when this is asked, not from when it is read.
+    /// The messages from now on: from when this property is read, not from when iteration begins.
     public var messages: Messages { Messages(name: name, changes: store.group.changes) }
 
     /// The messages of a topic, one after the other.

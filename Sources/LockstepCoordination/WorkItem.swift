@@ -16,7 +16,7 @@ public enum WorkState: String, Codable, Sendable, Hashable, CaseIterable {
     case waiting
     /// The item is not due yet: it was added for later, or its consumer has failed.
     case paused
-    /// A consumer has it.
+    /// A consumer has the item.
     case handedOut
     /// The item has failed too often: see ``RetryPolicy/attemptsMax``.
     case dead

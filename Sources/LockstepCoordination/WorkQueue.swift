@@ -1,7 +1,7 @@
 import Lockstep
 import Synchronization
 
-/// Items of which each is for one consumer, on any member.
+/// A queue that hands each item to one consumer, on any member.
 ///
 /// ```swift
 /// let jobs = coordination.queue("jobs", of: Job.self)
@@ -91,7 +91,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
 
     // MARK: - Consuming
 
-    /// Waits for the next item and does it. It is gone when this returns.
+    /// Waits for the next item and processes it. The item has left the queue when this returns.
     ///
     /// The closure is cancelled as that of ``Lock/withLock(timeout:_:)``.
     ///
@@ -174,7 +174,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     /// The items in a state, in the order in which they were added.
     ///
     /// - Parameters:
-    ///   - id: Only items with greater numbers: the last one's, to read on.
+    ///   - id: Only items with greater numbers are returned. Pass the last item's number to read on.
     ///   - max: How many to return at most.
     public func items(
         _ state: WorkState = .waiting, after id: UInt64 = 0, max: Int = 100
@@ -188,7 +188,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     /// Lets a dead item be tried again, as if it was new.
     public func retry(_ id: UInt64) async throws { try await coordinator.revive(id, of: key) }
 
-    /// Takes an item away that no consumer has; false if there is none of this number.
+    /// Removes an item that no consumer has. Returns false if there is no such item.
     @discardableResult
     public func remove(_ id: UInt64) async throws -> Bool { try await coordinator.discard(id, of: key) }
 }

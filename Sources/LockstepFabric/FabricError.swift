@@ -3,7 +3,7 @@ import Glibc
 /// An error in setting up a fabric, with its remedy.
 package struct FabricError: Error, CustomStringConvertible {
     package let description: String
-    /// True if a setting of the node is the mend.
+    /// True if the remedy is to change a setting of the node.
     package let isConfiguration: Bool
 
     package init(_ description: String, isConfiguration: Bool = false) {

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Keeps the value that it is a part of where that lies.
+/// A field that keeps Swift from copying the value that contains it.
 ///
 /// Swift passes a large value to its own methods as a copy, even a noncopyable one, and copying takes as long as many
 /// of the methods. Swift passes the address instead if the value contains an atomic.

@@ -14,7 +14,7 @@ package struct Mirror: @unchecked Sendable {
         self.size = size
     }
 
-    /// A word, with everything that it vouches for.
+    /// Loads a word, and makes visible everything that it vouches for.
     @inlinable @inline(__always)
     package func loadAcquiring(_ offset: Int) -> UInt64 {
         check(offset, 8)
@@ -22,7 +22,7 @@ package struct Mirror: @unchecked Sendable {
         return (base + offset).assumingMemoryBound(to: Atomic<UInt64>.self).pointee.load(ordering: .acquiring)
     }
 
-    /// Bytes that a counter read before has vouched for.
+    /// Returns bytes that a previously loaded counter vouches for.
     @inlinable @inline(__always)
     package func bytes(_ range: Range<Int>) -> UnsafeRawBufferPointer {
         check(range.lowerBound, range.count)
@@ -32,8 +32,8 @@ package struct Mirror: @unchecked Sendable {
 
     /// Hands over `count` pieces of `length` bytes that lie `stride` apart, as ``bytes(_:)`` would give them.
     ///
-    /// A simulation may pause the thread before each piece. The loop of other programs has no call for that, which would cost it
-    /// its registers.
+    /// A simulation may pause the thread before each piece. Outside simulations the loop omits that call, which would
+    /// cost it its registers.
     @inlinable @inline(__always)
     package func forEachPiece(
         from start: Int, count: Int, length: Int, stride: Int, _ body: (UnsafeRawBufferPointer) -> Void

@@ -16,7 +16,7 @@ package final class NodeFabric: Fabric {
     private let me: Peer
     private let channel: FabricChannel
     private let parked: FutexWord
-    // One thread looks at these, in every turn: the language need not check at run time that accesses do not overlap.
+    // One thread uses these, in every turn: Swift need not check at run time that accesses do not overlap.
     @exclusivity(unchecked) private var waitSet = WaitSet([] as [WatchedWord])
     @exclusivity(unchecked) private var rings: [DoorbellRing] = []
     @exclusivity(unchecked) package private(set) var watchedDoorbells: [Int] = []
@@ -99,7 +99,7 @@ package final class NodeFabric: Fabric {
         memory.channels(from: own).filter { $0.thread(pollers: own.pollers) == channel }
     }
 
-    /// Finds the words to sleep on and the doorbells to ring again, after the links have changed.
+    /// Recomputes the words to sleep on and the doorbells to ring, after the links have changed.
     private func follow() {
         let words = memories.compactMap { ($0 as? SharedMemoryMirror)?.mirror }
             .flatMap { SharedMemoryLink.wordsToWatch(in: $0, for: me, on: channel) }
@@ -136,7 +136,7 @@ package final class NodeFabric: Fabric {
     /// Returns whether a connected peer's process lives.
     package func life(of peer: Peer) -> Life { memory(of: peer).life(seenBy: me) }
 
-    /// True if a connected peer on this host lives and wants to go on, and its host has no processor for it.
+    /// True if a connected peer on this host is alive and runnable, but its host has no processor for it.
     ///
     /// The peer is woken first, because the timer that should have ended its sleep may be late too.
     package func isStarved(_ peer: Peer) -> Bool {
@@ -189,7 +189,8 @@ package final class NodeFabric: Fabric {
             var watched = former
             while let doorbell = remotes.value[place].takeDoorbell() {
                 if let last = watched, remotes.value[place].watchedDoorbell != last {
-                    // The peer may have pushed for it without a doorbell until just before it rang another.
+                    // The peer may have pushed for the watched doorbell without ringing, until just before it rang
+                    // another.
                     body(last)
                     watched = nil
                 }

@@ -1,7 +1,7 @@
 /// The partition that carries a shard's messages: a number below ``PollerPartition/count``, equal on all members. Each
 /// poller of a node has its share of the partitions, and pushes on one partition stay in order.
 package enum PollerPartition {
-    /// A node has no more pollers, and as many as a power of two.
+    /// The number of partitions. A node's number of pollers is a power of two up to this.
     package static let count = 8
 }
 

@@ -46,7 +46,7 @@ package struct Region: @unchecked Sendable {
         (base + offset).copyMemory(from: source, byteCount: bytes.count)
     }
 
-    /// Writes words of 8 bytes, each whole, which others see behind everything that was written before.
+    /// Writes words of 8 bytes, each whole, which readers see after everything that was written before.
     package func storeWords(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
         check(offset, bytes.count)
         precondition((offset | bytes.count) & 7 == 0, "words lie at multiples of 8 bytes")

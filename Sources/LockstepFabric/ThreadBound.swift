@@ -1,10 +1,10 @@
 /// A value that belongs to one thread.
 ///
-/// The language checks at run time that accesses to a property of a class do not overlap. In a turn of the poller, which
+/// Swift checks at run time that accesses to a property of a class do not overlap. In a turn of the poller, which
 /// is a few hundred nanoseconds of such accesses, that was a sixth of the time; so here it is checked in debug builds
 /// only.
 ///
-/// `@unchecked Sendable` is not said on purpose: it never leaves its thread.
+/// `@unchecked Sendable` is omitted on purpose: the value never leaves its thread.
 @usableFromInline
 package final class ThreadBound<Value: ~Copyable> {
     /// The memory that holds the value.

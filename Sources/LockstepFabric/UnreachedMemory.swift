@@ -1,11 +1,11 @@
 import Glibc
 
-/// The memory of a peer that could not be reached before its view ended. Nothing stands in it.
+/// The memory of a peer that could not be reached before its view ended. It holds only zeros.
 package final class UnreachedMemory: PeerMemory {
     package let mirror: Mirror
     package let pollers = 0
 
-    /// - Parameter size: That of the peer's region. It takes address space alone.
+    /// - Parameter size: The size of the peer's region. It takes only address space.
     package init(size: Int) throws(FabricError) {
         let base = mmap(nil, size, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0)
         guard let base, base != MAP_FAILED else {

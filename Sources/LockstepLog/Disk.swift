@@ -18,7 +18,7 @@ package protocol Disk: Sendable {
 
     /// Opens a file. A missing one is created for writing, and is ``LogError/damaged(_:_:)`` for reading.
     ///
-    /// - Parameter isDirect: True if all accesses are whole blocks of a ``BlockBuffer``, and so may pass by the cache.
+    /// - Parameter isDirect: True if all accesses are whole blocks of a ``BlockBuffer``, and so may bypass the cache.
     func open(_ name: String, forWriting: Bool, isDirect: Bool) throws(LogError) -> any DiskFile
 
     func remove(_ name: String) throws(LogError)

@@ -51,7 +51,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         snapshots = snapshots.filter { $0.position.index < snapshot.position.index } + [snapshot]
     }
 
-    /// Keeps signed notes. The signed head never moves back by this.
+    /// Keeps signed notes. This never moves the signed head back.
     package mutating func add(_ notes: HistorySigner.Notes?) {
         guard let head = notes?.head else { return }
         if head.position.index >= signedHead?.position.index ?? 0 { signedHead = head }
@@ -63,13 +63,13 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     /// Forgets a snapshot that cannot be read.
     mutating func removeLastSnapshot() { snapshots.removeLast() }
 
-    /// Forgets all before a snapshot.
+    /// Forgets everything before a snapshot.
     package mutating func removeAll(before snapshot: Snapshot) {
         snapshots.removeAll { $0.position.index < snapshot.position.index }
         extents.removeAll { $0.end <= snapshot.position.index }
     }
 
-    /// Makes all behind a position void.
+    /// Voids everything after a position.
     package mutating func truncate(to position: LogPosition) {
         snapshots.removeAll { $0.position.index > position.index }
         outline.truncate(to: position)

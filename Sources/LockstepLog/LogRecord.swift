@@ -77,7 +77,7 @@ package struct LogRecord: Sendable {
     /// True if the record is large enough: it is run and sent in one piece.
     package var isFull: Bool { bytes.count >= 1 << 17 }
 
-    /// Appends the record that follows; false if this one is full, or that one begins a term.
+    /// Appends the record that follows; false if this record is full, or `next` begins a term.
     mutating func join(_ next: LogRecord) -> Bool {
         guard !isFull, next.end.term == end.term else { return false }
         bytes += next.bytes

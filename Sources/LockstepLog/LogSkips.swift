@@ -1,4 +1,4 @@
-/// The identity of an entry. An index alone is none: a later term uses that of a void entry again.
+/// The identity of an entry. An index alone is not unique: a later term reuses the index of a void entry.
 package struct LogEntryID: Sendable, Hashable, Codable {
     package let term: UInt64
     package let index: UInt64

@@ -100,7 +100,7 @@ package final class LogStore: Sendable {
         }
     }
 
-    /// Begins the file of a snapshot. The manifest must have been written before.
+    /// Begins the file of a snapshot. The manifest must have been written first.
     package func makeSnapshot(at position: LogPosition) throws(LogError) -> SnapshotWriter {
         try SnapshotWriter(pinNewFile(Self.snapshotPrefix), at: position, on: disk)
     }

@@ -54,7 +54,8 @@ package struct Segment: Sendable, Hashable, Codable {
         /// The offset of the next batch in the file.
         var offset: Int { base + cursor }
 
-        /// True if a later batch was begun. One batch is written at a time, so the next one was durable then.
+        /// True if a later batch was begun. One batch is written at a time, so the batch at ``offset`` was durable by
+        /// then.
         var isVouchedFor: Bool {
             stride(from: cursor + blockBytes, to: buffer.count, by: blockBytes).contains(where: hasHeader)
         }

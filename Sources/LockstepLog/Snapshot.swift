@@ -34,7 +34,7 @@ package final class SnapshotWriter: @unchecked Sendable {
         snapshot.checksum = buffer.checksum(of: 8..<buffer.count, after: snapshot.checksum)
         buffer[word: 0] = snapshot.checksum
         try file.write(buffer.bytes, at: snapshot.bytes)
-        // Each MiB by itself: commits would wait behind one long flush.
+        // Each MiB is flushed separately: commits would wait behind one long flush.
         if (snapshot.bytes + buffer.count) >> 20 > snapshot.bytes >> 20 { try file.sync() }
         snapshot.bytes += buffer.count
     }

@@ -18,7 +18,7 @@ struct ActorDescription {
     var namesItsContext = false
     /// The names of the macro's members that the user took.
     var takenNames: Set<Reserved> = []
-    /// True if the user chose a system that does not replicate: then nothing fits.
+    /// True if the user chose a system that does not replicate: then no members are generated.
     var hasOtherSystem = false
     /// True if an extension, which stands outside all types, cannot name the actor.
     var isOutOfReach = false

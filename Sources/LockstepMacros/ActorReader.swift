@@ -19,7 +19,7 @@ struct ActorReader {
     private var labels: [String: Bool] = [:]
     /// The methods so far that can exist together with the next one.
     private var named: [MethodNumber: NamedMethod] = [:]
-    /// The full names that several methods have, which take different types.
+    /// The full names shared by several methods that take different types.
     private var overloads: Set<String> = []
     /// The methods that differ from others in nothing but the result.
     private var ambiguous: Set<String> = []
@@ -50,7 +50,7 @@ struct ActorReader {
     /// Reads every member.
     mutating func read() {
         var known: [Set<String>]
-        // The first of two methods was read when the second was not known.
+        // Read again after finding an overload: the first of the two methods was read before the second was known.
         repeat {
             known = [overloads, ambiguous]
             restart()
@@ -92,7 +92,7 @@ struct ActorReader {
         var properties: [Conditional<PropertyDescription>.Branch] = []
         var migrations: [Conditional<MigrationDescription>.Branch] = []
         for clause in conditional.clauses {
-            // Two clauses never meet, so they may have the same methods.
+            // Two clauses are never compiled together, so they may have the same methods.
             let others = named
             named = before
             let content = clause.elements?.as(MemberBlockItemListSyntax.self).map { read($0) } ?? Members()

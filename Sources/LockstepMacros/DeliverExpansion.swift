@@ -3,7 +3,7 @@ extension ActorDescription {
     var deliverMember: String {
         let cases =
             methods.flatMap { $0.lines { [$0.deliverCase] } } + ["default:\n    call.rejectUnknownMethod()"]
-        // Inside a deprecated method the call of another is no news.
+        // Inside a deprecated method a call of another causes no warning.
         let isDeprecated = methods.contains { $0.elements.contains(where: \.isDeprecated) }
         let attribute = isDeprecated ? "@available(*, deprecated)\n" : ""
         let heading = "\(attribute)\(access)func deliver(_ call: inout Lockstep.Delivery)"

@@ -80,10 +80,10 @@ struct ForeignName {
         call.map { $0.arguments.isEmpty && $0.trailingClosure == nil } ?? false
     }
 
-    /// A function of the user's that has the name of one in C is likely to have labels.
+    /// True if the call has no labels; a user's function with the name of a C function is likely to have some.
     private var isCalledLikeC: Bool { call?.arguments.allSatisfy { $0.label == nil } ?? false }
 
-    /// A type of the user's may have the name, too.
+    /// True if the name is used like Swift's `Task`; a user's type may have that name too.
     private var isTaskOfTheLanguage: Bool {
         if let member { return Self.taskMembers.contains(member) }
         guard let call else { return false }

@@ -31,7 +31,7 @@ extension MethodDescription {
             for: "await self.group.\(action)", effects: "async throws", returning: result, summary: summary)
     }
 
-    /// A method of the same parameters that encodes them for something.
+    /// A method of the same parameters that encodes them for `receiver`.
     ///
     /// - Parameters:
     ///   - summary: The doc comment for a method that has none.

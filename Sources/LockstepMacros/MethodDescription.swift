@@ -30,7 +30,7 @@ struct MethodDescription {
     let number: MethodNumber
     let kind: Kind
     let canThrow: Bool
-    /// The type of the errors as spelled, if it is.
+    /// The error type as spelled; nil without a typed `throws`.
     let failure: String?
     let parameters: [Parameter]
     /// The result type as spelled, or nil if there is none.
@@ -38,7 +38,7 @@ struct MethodDescription {
     /// The doc comment and attributes, a line each.
     let preamble: [String]
     let isDeprecated: Bool
-    /// The level of the group from which on it may be called, if not from the first.
+    /// The lowest level of the group at which the method may be called; nil for all levels.
     let since: Int?
     /// The method's source location, if known.
     let place: SourcePlace?

@@ -17,7 +17,7 @@ struct MigrationMacro: MarkerMacro {
     }
 }
 
-/// A function that is marked as a migration, and is one.
+/// A valid function that is marked as a migration.
 struct MigrationDescription {
     let attribute: AttributeSyntax
     let level: Int
@@ -40,7 +40,7 @@ struct MigrationDescription {
 }
 
 extension FunctionDeclSyntax {
-    /// True if the function takes saved properties to change, gives nothing back and does not wait.
+    /// True if the function takes saved properties to change, returns nothing and is not `async`.
     fileprivate var migratesState: Bool {
         let parameters = signature.parameterClause.parameters
         let type = parameters.first?.type.trimmedDescription ?? ""

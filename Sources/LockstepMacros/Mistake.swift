@@ -23,12 +23,12 @@ struct Mistake {
         self.message = Message(name: name, message: message)
     }
 
-    /// The mistake with an edit that mends it: a new text for each of some tokens.
+    /// Returns the mistake with a fix-it that replaces the text of some tokens.
     func mended(_ message: String, _ edits: [(token: TokenSyntax, text: String)]) -> Mistake {
         var mistake = self
         let changes = edits.map { token, text in
             let mended = token.with(\.tokenKind, .identifier(text))
-            // With the word goes the space after it.
+            // Removing a word also removes the space after it.
             let new = text.isEmpty ? mended.with(\.trailingTrivia, []) : mended
             return FixIt.Change.replace(oldNode: Syntax(token), newNode: Syntax(new))
         }
@@ -36,7 +36,7 @@ struct Mistake {
         return mistake
     }
 
-    /// The mistake with an edit that takes an attribute away, and the space after it.
+    /// Returns the mistake with a fix-it that removes an attribute, and the space after it.
     func removing(_ attribute: AttributeSyntax) -> Mistake {
         var mistake = self
         let nothing = TokenSyntax.identifier("", leadingTrivia: attribute.leadingTrivia)

@@ -12,7 +12,7 @@ struct NamesInScope {
 
     init(_ actor: ActorDeclSyntax) { addMembers(actor.memberBlock.members) }
 
-    /// True if the user declared the name, so that it is not that of a library.
+    /// True if the user declared the name, so that it does not refer to a library.
     func isTaken(_ name: String) -> Bool { members[name] != nil || variables[name] != nil }
 
     /// The property of the actor that an assignment changes, or a part of it, if replicas share it.
@@ -30,7 +30,7 @@ struct NamesInScope {
     }
 
     fileprivate mutating func addVariable(_ name: String, _ value: UnorderedValue?) {
-        // Where a name stands for two things, nothing is said of it.
+        // A name that is declared with two kinds of value does not count as unordered.
         let isKnown = variables[name].map { $0 != value } ?? false
         variables[name] = .some(isKnown ? nil : value)
     }
@@ -109,7 +109,8 @@ extension NamesInScope {
 }
 
 extension SequenceExprSyntax {
-    /// The name that the target of an assignment begins with, and whether `self.` stands before it; nil if it is none.
+    /// The name that the target of an assignment begins with, and whether `self.` stands before it; nil if the
+    /// expression is no assignment.
     var assignedName: (token: TokenSyntax, isOfSelf: Bool)? {
         guard let target = elements.first, let second = elements.dropFirst().first else { return nil }
         let operation = second.as(BinaryOperatorExprSyntax.self)?.operator.text

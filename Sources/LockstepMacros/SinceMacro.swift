@@ -1,7 +1,7 @@
 import SwiftSyntax
 import SwiftSyntaxMacros
 
-/// Marks a method that may be called from a level of the group on.
+/// Marks a method that may be called once the group has reached a level.
 struct SinceMacro: MarkerMacro {
     static func mistake(
         of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool
@@ -12,7 +12,7 @@ struct SinceMacro: MarkerMacro {
 }
 
 extension AttributeListSyntax {
-    /// The level from which on the method may be called, if it is marked.
+    /// The lowest level at which the method may be called, if it is marked.
     var since: Int? { first(named: "Since")?.level }
 }
 

@@ -10,7 +10,7 @@ extension AttributeListSyntax {
         lazy.compactMap { $0.as(AttributeSyntax.self) }.first { $0.isNamed(name) }
     }
 
-    /// True if an attribute makes callers warn.
+    /// True if an attribute marks the declaration as deprecated.
     var deprecate: Bool {
         compactMap { $0.as(AttributeSyntax.self) }
             .contains { $0.isNamed("available") && $0.arguments?.description.contains("deprecated") == true }

@@ -1,6 +1,6 @@
 import SwiftSyntax
 
-/// A value whose elements come in another order in every process.
+/// A value whose elements come in a different order in every process.
 enum UnorderedValue {
     case set, dictionary, keys, values
 
@@ -50,7 +50,7 @@ enum UnorderedValue {
         "filter", "mapValues", "compactMapValues", "merging",
     ]
 
-    /// The members that tell one order from another.
+    /// The members whose results depend on the order of the elements.
     static let orderedMembers: Set = [
         "compactMap", "dropFirst", "dropLast", "elementsEqual", "enumerated", "first", "firstIndex", "flatMap",
         "forEach", "joined", "makeIterator", "map", "popFirst", "prefix", "randomElement", "reduce", "removeFirst",

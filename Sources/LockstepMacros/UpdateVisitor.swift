@@ -79,7 +79,7 @@ extension UpdateVisitor {
         return runsOnOne ? name.concurrencyMistake : name.mistake
     }
 
-    /// Checks that a query leaves nothing to be done: it would on one replica only.
+    /// Checks that a query leaves no effect, which only one replica would have.
     private func checkEffect(_ call: FunctionCallExprSyntax) {
         guard let token = call.nameOfOwnMethod, ["after", "call", "cancel", "perform", "publish"].contains(token.text),
             call.arguments.count == 1, call.arguments.first?.label == nil, !names.isTaken(token.text)
@@ -87,13 +87,13 @@ extension UpdateVisitor {
         mistakes.append(.effect(token, inMarked: mark ?? ""))
     }
 
-    /// Checks that random numbers come from a generator that is given.
+    /// Checks that random numbers come from an explicit generator.
     private func checkDraw(_ call: FunctionCallExprSyntax) {
         guard let access = call.calledExpression.as(MemberAccessExprSyntax.self), call.drawsNumbers else { return }
         mistakes.append(.draw(access.declName.baseName, in: call))
     }
 
-    /// Checks that no array is filled in any order.
+    /// Checks that no array is filled from an unordered value.
     private func checkCopy(_ call: FunctionCallExprSyntax) {
         guard call.makesArray || call.appendsElements || call.calledExpression.typeName == "zip",
             !call.isUsedInAnyOrder
@@ -114,7 +114,7 @@ extension UpdateVisitor {
         mistakes.append(.ties(access.declName.baseName))
     }
 
-    /// Checks a member that tells one order from another; true if it was a mistake.
+    /// Checks a member whose result depends on the order; true if it was a mistake.
     private func checkOrder(_ access: MemberAccessExprSyntax) -> Bool {
         let name = access.declName.baseName.text
         guard UnorderedValue.orderedMembers.contains(name), let base = access.base,
@@ -134,13 +134,13 @@ extension ExprSyntax {
     fileprivate var root: DeclReferenceExprSyntax? {
         if let generic = self.as(GenericSpecializationExprSyntax.self) { return generic.expression.root }
         guard let access = self.as(MemberAccessExprSyntax.self) else { return self.as(DeclReferenceExprSyntax.self) }
-        // After a module, its member is the beginning.
+        // After a module's name, the chain begins with the member.
         return ForeignName(access.declName) != nil ? access.declName : access.base?.root
     }
 }
 
 extension FunctionCallExprSyntax {
-    /// The name of the method if the call may be of one of the actor itself.
+    /// The name of the method if it may be one of the actor's own.
     fileprivate var nameOfOwnMethod: TokenSyntax? {
         guard let access = calledExpression.as(MemberAccessExprSyntax.self) else {
             return calledExpression.as(DeclReferenceExprSyntax.self)?.baseName
@@ -153,7 +153,7 @@ extension FunctionCallExprSyntax {
         guard let access = calledExpression.as(MemberAccessExprSyntax.self), trailingClosure == nil else {
             return false
         }
-        // A value's own method may be called so; the library's belongs to types.
+        // A value's own method may be named `random`; the library's is static.
         let isOfType = access.base.map { $0.typeName?.first?.isUppercase ?? false } ?? true
         return switch access.declName.baseName.text {
         case "randomElement", "shuffle", "shuffled": arguments.isEmpty
@@ -197,7 +197,7 @@ extension ClosureExprSyntax {
 }
 
 extension SequenceExprSyntax {
-    /// True if the statement assigns one of some properties, all of it.
+    /// True if the statement assigns one of `properties` as a whole.
     fileprivate func assignsOne(of properties: Set<String>) -> Bool {
         guard let (token, isOfSelf) = assignedName, let target = elements.first else { return false }
         let isWhole = isOfSelf ? target.as(MemberAccessExprSyntax.self)?.base?.isSelf == true : target.typeName != nil

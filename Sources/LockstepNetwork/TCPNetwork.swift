@@ -62,7 +62,7 @@ package final class TCPNetwork: StreamNetwork {
             .connect(host: address.host, port: address.port)
             .whenComplete { result in
                 switch result {
-                // With TLS it begins when the gate opens.
+                // With TLS the socket begins when the gate opens.
                 case .success(let channel): if security.isPlain { socket.begin(on: channel) }
                 case .failure: socket.end()
                 }
@@ -99,7 +99,7 @@ public func lockstepNetwork() -> UnsafeRawPointer {
 }
 
 extension StreamSecurity {
-    /// True if bytes leave as they are.
+    /// True if bytes are sent unencrypted.
     var isPlain: Bool { if case .plaintext = self { true } else { false } }
 
     #if TLS

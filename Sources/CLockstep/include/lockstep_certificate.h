@@ -33,7 +33,7 @@ enum {
 // Makes a P-256 key, in PEM (PKCS #8). Returns its length, without the 0 at its end.
 int lockstep_key_make(char *key, size_t capacity);
 
-// Makes a certificate for `key` in PEM, which `issuer`, with its key, signs; the key itself if there is none. Returns its
+// Makes a certificate for `key` in PEM, signed by `issuer` with its key; self-signed without an issuer. Returns its
 // length, without the 0 at its end. -EINVAL: a key or the issuer is not PEM; -EKEYREJECTED: the issuer has another key.
 int lockstep_certificate_make(const struct lockstep_certificate *certificate, const char *key, const char *issuer,
                               const char *issuer_key, char *result, size_t capacity);

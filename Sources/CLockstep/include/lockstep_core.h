@@ -11,7 +11,7 @@ struct lockstep_cores {
     uint64_t bits[LOCKSTEP_CORES_MAX / 64];
 };
 
-// The cores that the calling thread may run on: how many they are.
+// Stores the cores that the calling thread may run on, and returns their number.
 int lockstep_cores_allowed(struct lockstep_cores *cores);
 
 // The lowest core of the set that is not below `from`; -ENOENT: there is none.
@@ -39,12 +39,12 @@ int64_t lockstep_involuntary_switches(void);
 // Returns the total time that the calling thread was runnable but waited for its core; -errno if unknown.
 int64_t lockstep_core_lost_ns(void);
 
-// How long the calling thread may run before others have their turn, if it does not sleep first: the shorter that is, the
-// sooner it gets a busy core when it wakes. From 0.1 to 100 milliseconds. Kernels before 6.12 take it and do nothing;
-// -EINVAL: the thread has another policy than the usual one.
+// Sets how long the calling thread may run before others have their turn, if it does not sleep first: the shorter that
+// is, the sooner it gets a busy core when it wakes. From 0.1 to 100 milliseconds. Kernels before 6.12 accept the call
+// and do nothing; -EINVAL: the thread has a policy other than SCHED_OTHER.
 int lockstep_slice(int64_t nanoseconds);
 
-// Tells the core that this is a loop that waits: it saves power, and leaves more to its other hardware thread.
+// Tells the core that this is a spin loop, which saves power, and leaves more to its other hardware thread.
 static inline void lockstep_pause(void) {
 #if defined(__x86_64__) || defined(__i386__)
     __builtin_ia32_pause();

@@ -8,10 +8,10 @@
 /// Continues a CRC32C (RFC 3720), with the processor's instruction where it has one. The checksum of no bytes is 0.
 uint32_t lockstep_crc32c(uint32_t crc, const void *bytes, size_t count);
 
-/// Continues a CRC32C without that instruction.
+/// Continues a CRC32C without the processor's CRC instruction.
 uint32_t lockstep_crc32c_portable(uint32_t crc, const void *bytes, size_t count);
 
-/// Lets the reads and writes of a file pass by the page cache. Some file systems refuse that.
+/// Lets the reads and writes of a file bypass the page cache. Some file systems refuse that.
 int lockstep_bypass_cache(int descriptor);
 
 /// Returns the number of a path's file system, as in linux/magic.h, or a negated errno.

@@ -14,7 +14,7 @@
 // the kernel finds them lies beside them; peers cannot write either.
 struct lockstep_life {
     struct robust_list_head list;
-    // The C library's own list, which the thread has again when it lets go.
+    // The C library's own list, which is restored when the thread releases the words.
     struct robust_list_head *before;
     struct {
         struct robust_list link;
@@ -30,7 +30,7 @@ enum lockstep_life_state {
     LOCKSTEP_LIFE_LEFT = 3,
 };
 
-// Where the word for a peer lies.
+// Returns the offset of the word for a peer.
 static inline size_t lockstep_life_word_offset(size_t peer) {
     return offsetof(struct lockstep_life, entries[0].word) + peer * sizeof(((struct lockstep_life *)0)->entries[0]);
 }
@@ -41,8 +41,8 @@ enum lockstep_life_state lockstep_life_state(uint32_t word);
 // The thread that holds a word, by its number in the process namespace that it lives in. 0: none does.
 pid_t lockstep_life_holder(uint32_t word);
 
-// Marks the calling thread as alive in all the words. A thread holds the words of one node only, and until it lets
-// go the kernel does not know of other robust mutexes that it holds. -ENOSYS, -EPERM: the kernel does not offer it.
+// Marks the calling thread as alive in all the words. A thread holds the words of one node only, and until it releases
+// them the kernel does not know of other robust mutexes that it holds. -ENOSYS, -EPERM: the kernel does not offer it.
 int lockstep_life_begin(struct lockstep_life *life);
 
 // Marks the thread as having left, and wakes the waiters. -EPERM: another thread holds the words.

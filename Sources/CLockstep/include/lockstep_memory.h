@@ -41,10 +41,10 @@ void lockstep_unmap(const void *base, size_t size);
 // For simulations: a thread is interrupted before one of its accesses to the memory of peers.
 typedef void (*lockstep_interruption)(void *context);
 
-// Calls `then` before an access of the calling thread, behind so many others.
+// Calls `then` before an access of the calling thread, after `accesses` others have passed.
 void lockstep_interrupt_access(uint32_t accesses, lockstep_interruption then, void *context);
 
-// Interrupts the calling thread no more. Returns how many accesses were left until then.
+// Cancels the calling thread's interruption. Returns how many accesses were left before it.
 uint32_t lockstep_end_interruption(void);
 
 // The number of threads to interrupt; 0 outside simulations.

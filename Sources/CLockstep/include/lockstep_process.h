@@ -11,7 +11,7 @@ int64_t lockstep_monotonic_ns(void);
 // Nanoseconds of CLOCK_MONOTONIC at the kernel's last tick: a few milliseconds old at most, and cheaper to read.
 int64_t lockstep_monotonic_coarse_ns(void);
 
-// The clock that people set, in nanoseconds since the beginning of 1970.
+// The wall clock, in nanoseconds since the beginning of 1970.
 int64_t lockstep_realtime_ns(void);
 
 // Sets the time of all these clocks for the calling thread, in a simulation. 0 restores the real time.
@@ -22,8 +22,8 @@ bool lockstep_time_is_simulated(void);
 // Nanoseconds of processor time that this process has used.
 int64_t lockstep_processor_ns(void);
 
-// True if the calling thread has used more than a millisecond of processor time since it was last told so. It looks once in so
-// many calls, and not more often than the kernel ticks.
+// True if the calling thread has used more than a millisecond of processor time since this last returned true. It
+// checks once in `calls` calls, and at most once per kernel tick.
 bool lockstep_turn_is_over(uint32_t calls);
 
 // Makes the kernel end this process when the given parent is gone. -ESRCH: it is gone already.
@@ -35,7 +35,7 @@ void lockstep_trim_heap(void);
 // Identifies this process's PID namespace, the only one in which its process and thread IDs are valid. 0: not known.
 uint64_t lockstep_process_namespace(void);
 
-// The state of a thread, with the letter that /proc gives it: 'R' runs, or waits for a processor alone; 'D' waits
+// The state of a thread, with the letter that /proc gives it: 'R' runs, or waits only for a processor; 'D' waits
 // inside the kernel, where no signal reaches it.
 int lockstep_thread_state(pid_t thread);
 
@@ -45,7 +45,7 @@ uint64_t lockstep_build_id(void);
 // Gives the calling thread a name of up to 15 bytes, for debuggers and top.
 void lockstep_name_thread(const char *name);
 
-// Starts a program with its output, errors included, connected to the pipe end `output`; its input is closed.
+// Starts a program with its output, errors included, connected to the pipe end `output`; its input is /dev/null.
 int lockstep_spawn(const char *path, char *const arguments[], int output, pid_t *process);
 
 // Waits for a child: its exit code, or 128 + the signal that ended it. With `block` 0: -EAGAIN if it still runs.

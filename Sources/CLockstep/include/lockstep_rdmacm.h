@@ -3,7 +3,7 @@
 
 #include <stdint.h>
 
-// librdmacm, which is opened at run time: it asks the network which way leads to a port of another host.
+// librdmacm, which is opened at run time: it asks the network for the route to a port of another host.
 
 // 0: librdmacm can be used. -ENOTSUP: built without the header rdma/rdma_cma.h; -ENOENT: it is not installed; -ENOSYS:
 // it lacks a required function.
@@ -14,7 +14,7 @@ struct lockstep_rdmacm_route {
     uint8_t source[16], target[16];
     int is_ethernet;
 
-    // Found: this host's port that leads there.
+    // The result: this host's port that leads to the target.
     char device[64];
     uint8_t port;
     // The fields of the packets on that route.
@@ -24,7 +24,7 @@ struct lockstep_rdmacm_route {
     uint16_t lid;
 };
 
-// Waits up to so many milliseconds, twice. -ETIMEDOUT: no answer came.
+// Resolves the address, then the route, in up to `timeout` milliseconds each. -ETIMEDOUT: no answer came.
 int lockstep_rdmacm_find(struct lockstep_rdmacm_route *route, int timeout);
 
 #endif

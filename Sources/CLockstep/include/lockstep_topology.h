@@ -12,11 +12,11 @@ int lockstep_numa_load(void);
 // The number of NUMA nodes with memory; 1 where there is no NUMA.
 int lockstep_numa_nodes(void);
 
-// The NUMA nodes, at most `max`, whose memory this process may use and on whose cores the calling thread may run: how many
-// they are. 0 if it may not choose between them.
+// Stores the NUMA nodes, at most `max`, whose memory this process may use and on whose cores the calling thread may
+// run. Returns their number; 0 if the process may not choose between them.
 int lockstep_numa_usable(int *nodes, int max);
 
-// The cores of a NUMA node that the calling thread may run on: how many they are.
+// Stores the cores of a NUMA node that the calling thread may run on, and returns their number.
 int lockstep_numa_cores(int node, struct lockstep_cores *cores);
 
 // From now on memory for whole pages of this range is taken from the node, as long as it has some.

@@ -48,38 +48,37 @@ struct lockstep_verbs_keys {
     uint32_t local, remote;
 };
 
-// Registers memory, all of which becomes present and stays so. `is_writable`: by the other end of a queue pair.
+// Registers memory, which pins all of it in RAM. `is_writable` lets the other end of a queue pair write it.
 int lockstep_verbs_register(struct ibv_pd *domain, const void *base, size_t size, int is_writable, struct ibv_mr **memory,
                             struct lockstep_verbs_keys *keys);
 void lockstep_verbs_deregister(struct ibv_mr *memory);
 
-// Where completions are announced, if a queue of them asks for it. The descriptor never blocks and belongs to the channel.
+// Creates a channel on which armed queues announce completions. The descriptor never blocks and belongs to the channel.
 int lockstep_verbs_channel(struct ibv_context *context, struct ibv_comp_channel **channel, int *descriptor);
 void lockstep_verbs_free_channel(struct ibv_comp_channel *channel);
-// The tag of a queue that has announced something. -EAGAIN: none has.
+// Takes the tag of a queue that has announced a completion. -EAGAIN: none has.
 int lockstep_verbs_announced(struct ibv_comp_channel *channel, uint64_t *tag);
 
 // A queue of completions. The channel may be null.
 int lockstep_verbs_completions(struct ibv_context *context, uint32_t depth, struct ibv_comp_channel *channel, uint64_t tag,
                                struct ibv_cq **completions);
 void lockstep_verbs_free_completions(struct ibv_cq *completions);
-// The next completion is to be announced.
+// Makes the queue announce its next completion.
 int lockstep_verbs_arm(struct ibv_cq *completions);
 
 struct lockstep_verbs_completion {
     uint64_t request;
-    // 0: it went well; else a number that lockstep_verbs_status_text knows.
+    // 0 for success; otherwise a code for lockstep_verbs_status_text.
     int status;
 };
 
-// Takes up to `capacity` completions: how many there were.
+// Takes up to `capacity` completions, and returns their number.
 int lockstep_verbs_poll(struct ibv_cq *completions, struct lockstep_verbs_completion *results, int capacity);
 const char *lockstep_verbs_status_text(int status);
 
 // A queue pair of a reliable connection, of which one end sends and the other receives.
 struct lockstep_verbs_queue_pair {
-    // Asked for: how many requests it holds, and of how many bytes a request may hold a copy of its own. The device may
-    // give fewer bytes.
+    // The requested depths of both queues, and the inline bytes of a request. The device may grant fewer bytes.
     uint32_t sends, receives, inline_bytes;
     struct ibv_qp *queue_pair;
     uint32_t number;
@@ -88,10 +87,10 @@ struct lockstep_verbs_queue_pair {
 int lockstep_verbs_queue_pair(struct ibv_pd *domain, struct ibv_cq *completions, struct lockstep_verbs_queue_pair *result);
 void lockstep_verbs_free_queue_pair(struct ibv_qp *queue_pair);
 
-// How a queue pair finds another.
+// The path from a queue pair to its peer.
 struct lockstep_verbs_path {
     uint8_t port;
-    // The index in this port's table of addresses, and the other's address.
+    // The index in this port's table of addresses, and the other port's address.
     uint8_t gid_index;
     uint8_t gid[16];
     uint16_t lid;
@@ -115,7 +114,7 @@ int lockstep_verbs_fence(struct ibv_qp *queue_pair);
 enum lockstep_verbs_flags {
     // The request holds a copy of the bytes.
     LOCKSTEP_VERBS_INLINE = 1,
-    // A completion tells when it is done, and with it all before it.
+    // A completion reports that this write and all earlier ones are done.
     LOCKSTEP_VERBS_SIGNALLED = 2,
     // The write also uses up a receive request at the other end, which gives a completion there.
     LOCKSTEP_VERBS_WAKING = 4,

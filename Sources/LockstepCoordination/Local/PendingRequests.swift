@@ -65,7 +65,7 @@ final class PendingRequests: Sendable {
         }
     }
 
-    /// This incarnation of the node is out of the cluster, or the client has no session.
+    /// Fails all requests, because this incarnation is out of the cluster or the client has no session.
     private func endReading(because error: any Error) {
         state.withLock { $0.isReading = false }
         endAll(because: error)

@@ -1,4 +1,4 @@
-/// Something with room for few, as this node comes to it.
+/// This process's handle to a ``Gate``: a lock, a semaphore or an election.
 struct SharedGate: Sendable {
     /// The gates that the current task holds, which it and its children must not enter again.
     @TaskLocal private static var held: [Key] = []

@@ -14,7 +14,7 @@ final class Turn: Sendable {
 
     init(_ key: String) { self.key = key }
 
-    /// The first outcome counts.
+    /// Ends the turn. Only the first outcome counts.
     func end(_ outcome: Result<UInt64, any Error>) {
         let waiter = state.withLock { state -> CheckedContinuation<UInt64, any Error>? in
             switch state {
@@ -31,7 +31,7 @@ final class Turn: Sendable {
         waiter?.resume(with: outcome)
     }
 
-    /// Waits for the outcome, for one task; a cancelled one waits no longer.
+    /// Waits for the outcome. Only one task may call this; cancellation ends the wait.
     func token() async throws -> UInt64 {
         try await withTaskCancellationHandler {
             try await withCheckedThrowingContinuation { wait($0) }

@@ -1,7 +1,7 @@
 /// The parties of a double barrier, which begin together and end together.
 struct Assembly: Codable, Sendable, Equatable {
     let parties: Int
-    /// True from when all have come.
+    /// True once all parties have arrived.
     private(set) var isOpen = false
     private(set) var inside: [Party] = []
     private(set) var leaving: [Party] = []

@@ -99,7 +99,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     // MARK: - Barriers
 
-    /// Waits with the others: nil, or the generation if this is the last.
+    /// Adds a party to a barrier. Returns the generation if it is the last party, otherwise nil.
     distributed func arrive(_ key: String, parties: Int, breaks: Bool, ticket: Ticket) throws -> UInt64? {
         let found = gatherings[key] ?? Gathering(parties: parties, breaks: breaks)
         guard found.parties == parties else { throw CoordinationError.differs(key, found.parties, parties) }
@@ -127,7 +127,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     // MARK: - Double barriers
 
-    /// Waits with the others for the beginning: nil, or the generation if this is the last.
+    /// Adds a party to a double barrier. Returns the generation if it is the last party, otherwise nil.
     distributed func begin(_ key: String, parties: Int, ticket: Ticket) throws -> UInt64? {
         let found = assemblies[key] ?? Assembly(parties: parties)
         guard found.parties == parties else { throw CoordinationError.differs(key, found.parties, parties) }
@@ -138,7 +138,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return all.isEmpty ? nil : context.version
     }
 
-    /// Waits with the others for the end.
+    /// Marks a party of a double barrier as done. Returns nil if it must wait for others.
     distributed func end(_ key: String, began: Ticket, ticket: Ticket) -> UInt64? {
         let party = Party(ticket: ticket, owner: context.owner)
         let all = assemblies[key]?.leave(began, as: party) ?? [party]
@@ -167,7 +167,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return latches[key]?.counted ?? 0
     }
 
-    /// Waits until it was counted so often: nil, or the version if it was.
+    /// Adds a waiter to a latch. Returns the version if the latch has reached `count`, otherwise nil.
     distributed func attend(_ key: String, count: Int, ticket: Ticket) -> UInt64? {
         latches[key, default: Latch()].wait(for: count, Party(ticket: ticket, owner: context.owner))
         return open(key, except: ticket)
@@ -210,13 +210,13 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return item.number
     }
 
-    /// The time of an item has come.
+    /// Requeues a paused item that is due.
     distributed func resume(_ item: UInt64, of key: String) {
         queues[key]?.resume(item)
         _ = handOut(key)
     }
 
-    /// Waits for an item: nil, or its number if it is there.
+    /// Asks for an item. Returns its number, or nil if the caller must wait.
     distributed func take(from key: String, ticket: Ticket) -> UInt64? {
         queues[key, default: ItemQueue()].wait(Party(ticket: ticket, owner: context.owner))
         return handOut(key, except: ticket)
@@ -243,7 +243,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     distributed func fail(_ key: String, ticket: Ticket, because reason: String) {
         switch queues[key]?.fail(ticket, because: reason) {
         case .paused(let item, let pause):
-            // Where there is no room for one more timer, it is tried at once.
+            // If there is no room for another timer, the item is retried at once.
             if (try? after(pause).resume(item, of: key)) == nil { resume(item, of: key) }
         case .dead(let caller): tell([caller].compactMap(\.self))
         case nil: break

@@ -14,7 +14,7 @@ struct Gate: Codable, Sendable, Equatable {
         let label: String?
     }
 
-    /// A claim that is in.
+    /// An admitted claim.
     struct Hold: Codable, Sendable, Equatable {
         let claim: Claim
         /// Grows from one holder to the next.
@@ -61,7 +61,7 @@ struct Gate: Codable, Sendable, Equatable {
         return admitted
     }
 
-    /// Takes out one; false if it is not there.
+    /// Removes a ticket's claim. Returns false if there is none.
     mutating func remove(_ ticket: Ticket) -> Bool {
         // The claim is usually admitted, and then the queue is not searched.
         guard let place = holds.firstIndex(where: { $0.claim.party.ticket == ticket }) else {

@@ -32,7 +32,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
     enum Failure: Equatable {
         /// The item is paused for this duration.
         case paused(UInt64, Duration)
-        /// The item is dead. The party has waited for its result.
+        /// The item is dead. The party, if any, waits for its result.
         case dead(Party?)
     }
 
@@ -101,7 +101,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
 
     /// Removes parties. Their items come back to the front, in the order in which they were added.
     ///
-    /// - Parameter isFailure: True if an item may have ended its consumer: that counts as an attempt.
+    /// - Parameter isFailure: True if an item may have caused its consumer's death: that counts as an attempt.
     /// - Returns: Whether a party was removed, and the parties that have waited for the results of items that are dead now.
     mutating func remove(isFailure: Bool, where isGone: (Party) -> Bool) -> (isFound: Bool, told: [Party]) {
         let before = waiting.count

@@ -11,7 +11,7 @@ struct Latch: Codable, Sendable, Equatable {
     /// True if the latch is in its initial state.
     var isUnused: Bool { counted == 0 && waiting.isEmpty }
 
-    /// Counts, up to the greatest number there is.
+    /// Adds to the count, saturating at `Int.max`.
     mutating func count(by steps: Int) {
         let (sum, isTooLarge) = counted.addingReportingOverflow(max(0, steps))
         counted = isTooLarge ? .max : sum

@@ -62,7 +62,7 @@ distributed actor Store {
     @Query
     distributed func entry(at key: String, on shelf: String) -> Entry? { shelves[shelf]?[key] }
 
-    /// The entries whose keys begin so, in the order of the keys.
+    /// The entries whose keys begin with `prefix`, in the order of the keys.
     @Query
     distributed func entries(of shelf: String, prefix: String) -> Listing {
         let found = (shelves[shelf] ?? [:]).filter { $0.key.hasPrefix(prefix) }

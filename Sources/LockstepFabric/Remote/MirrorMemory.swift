@@ -9,7 +9,7 @@ package final class MirrorMemory: Sendable {
 
     package var mirror: Mirror { region.mirror }
 
-    /// - Parameter size: That of the peer's region.
+    /// - Parameter size: The size of the peer's region.
     package init(size: Int) throws(FabricError) {
         guard size >= SharedMemoryLayout.arenaOffset, size % 8 == 0 else {
             throw FabricError("A peer has a region of \(size) bytes, which is too small for a node.")

@@ -1,11 +1,11 @@
 /// The memory of a peer on another host, or of one treated as such: a local copy of its region, which receives the
 /// peer's pushes at their offsets.
 package protocol RemoteMemory: PeerMemory {
-    /// The way to the peer for one channel, from a node whose region is `own`. It is asked for once for each of
+    /// Opens one channel's link to the peer, from a node whose region is `own`. It is called once for each of
     /// ``PeerMemory/channels(from:)``.
     func open(_ channel: FabricChannel, from own: SharedMemoryRegion) -> any RemoteLink
 
-    /// False when nothing can be sent to the peer any more, and nothing comes.
+    /// False once nothing can be sent to the peer or received from it.
     var isOpen: Bool { get }
 
     /// Closes the connection to the peer. Data that the peer has already sent is still received if it arrives soon.
@@ -17,14 +17,14 @@ extension RemoteMemory {
     package func life(seenBy peer: Peer) -> Life { isOpen ? .alive : .lost }
 }
 
-/// The way of one channel to a peer whose memory is not shared: pushes are copied into the peer's mirror of my region.
+/// One channel's link to a peer whose memory is not shared: pushes are copied into the peer's mirror of my region.
 ///
 /// A link keeps the guarantees of ``Fabric`` for one peer. All calls come from the thread that owns the channel. The
 /// link chooses how incoming data reaches the mirror: by hardware, a thread, or ``poll()``. Data that arrives after a
 /// waking ``flush(waking:)`` must wake the channel's thread: ``FabricWaker/wake()`` does that from any thread, and
 /// costs little if the thread is awake.
 ///
-/// A broken link says nothing: pushes have no effect, nothing arrives any more, and the peer's silence decides.
+/// A broken link reports no error: pushes have no effect, nothing arrives any more, and the peer's silence decides.
 package protocol RemoteLink: AnyObject {
     /// Posts a range of my region, aligned to words of 8 bytes, with the values that it has now. It leaves with the next
     /// flush at the latest.
@@ -32,14 +32,14 @@ package protocol RemoteLink: AnyObject {
 
     /// Sends all pushed data.
     ///
-    /// - Parameter isWaking: True if the peer's thread must be woken behind it, if it sleeps.
+    /// - Parameter isWaking: True if the peer's thread must be woken after the data, if it sleeps.
     func flush(waking isWaking: Bool)
 
     /// Does the link's work for one turn, so that pushes leave and received data becomes visible.
     func poll()
 
-    /// The channel's thread is about to sleep: whatever wakes it from here on must not be lost. Everything is looked at
-    /// once more after this. False if it must not sleep yet, because the peer has to hear of it first.
+    /// Prepares for the channel's thread to sleep: no later wake-up may be lost. The thread checks for work once more
+    /// after this. Returns false if it must not sleep yet, because the peer has to be told first.
     func prepareToPark() -> Bool
 
     /// Ends the link. When this returns, nothing that the peer pushes on it is put into the mirror any more.

@@ -15,7 +15,7 @@ struct RemotePeer {
     private var lastRung: Int?
     /// True if something was pushed since the last flush.
     private var hasPushed = false
-    /// The last doorbell that the peer rang: it rings no other for the same.
+    /// The last doorbell that the peer rang. The peer does not ring it again for new data.
     private(set) var watchedDoorbell: Int?
 
     init(peer: Peer, memory: any RemoteMemory, channel: FabricChannel, own: SharedMemoryRegion, me: Peer) {

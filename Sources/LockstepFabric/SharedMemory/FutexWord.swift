@@ -37,7 +37,7 @@ struct WatchedWord: @unchecked Sendable {
     fileprivate var pointer: UnsafePointer<UInt32> { address.assumingMemoryBound(to: UInt32.self) }
 }
 
-/// The words that a node sleeps on, and the values that they had before it looked whether there is work.
+/// The words that a node sleeps on, and the values that they had before it checked for work.
 struct WaitSet {
     private let words: [WatchedWord]
     private let pointers: [UnsafePointer<UInt32>?]
@@ -55,7 +55,7 @@ struct WaitSet {
         for index in words.indices { expected[index] = words[index].value }
     }
 
-    /// Sleeps until one of the words is woken or has not its expected value, or the deadline passes.
+    /// Sleeps until one of the words is woken or differs from its expected value, or the deadline passes.
     func wait(until deadline: Int64?) {
         _ = lockstep_futex_wait_any(pointers, expected, UInt32(expected.count), deadline ?? -1)
     }

@@ -4,7 +4,7 @@ import CLockstep
 package enum Life: Sendable {
     case notStarted
     case alive
-    /// The thread that held the words has ended without a word, as with its process.
+    /// The thread that held the words has ended without releasing them, as when its process dies.
     case died
     case left
     /// The peer is on another host and cannot be reached any more. Whether it lives is not known here.

@@ -68,7 +68,7 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
 
     /// 1 while the owner sleeps or is about to.
     var parkedOffset: Int { offset }
-    /// The core on which the owner ran when it last wanted one for itself, and 1; 0 before.
+    /// The core on which the owner ran when it last wanted one for itself, plus 1; 0 before.
     var coreOffset: Int { offset + 8 }
     /// Raised by other threads of the owner's process.
     var ownWakeOffset: Int { offset + 64 }
@@ -82,7 +82,7 @@ package struct FabricChannel: Hashable, Sendable, CustomStringConvertible {
     var remoteDoorbellsOffset: Int { offset + FabricChannel.remoteDoorbellsPlace }
 }
 
-/// A doorbell that was rung, in a word: how many had been before it, over its number.
+/// A doorbell that was rung, in a word: its sequence count in the upper bits, its number in the lower 16.
 extension Doorbell {
     /// The number of doorbells kept; a reader that falls further behind checks every shard.
     static let countMax = 1024

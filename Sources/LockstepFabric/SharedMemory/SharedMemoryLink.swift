@@ -22,7 +22,7 @@ struct SharedMemoryLink {
         coreOffset = thread.coreOffset
     }
 
-    /// The words of a peer's that wake one of my threads: at most two of each, for the kernel waits on no more than 128.
+    /// Returns a peer's words that wake one of my threads: at most two a peer, as the kernel waits on at most 128.
     static func wordsToWatch(in mirror: Mirror, for me: Peer, on channel: FabricChannel) -> [WatchedWord] {
         let wake = mirror.watchedWord(channel.wakeOffset(for: me))
         let life = mirror.watchedWord(SharedMemoryLayout.lifeOffset(for: me))

@@ -66,7 +66,7 @@ package final class SharedMemoryRegion: Sendable {
     /// - Parameters:
     ///   - backing: The number of bytes that are backed with memory at once; nil for all. The rest must be backed before it is used
     ///     (``back(_:)``).
-    ///   - numaNode: Where it is to lie; then it begins and ends with a page.
+    ///   - numaNode: The NUMA node for the memory, which is then aligned to whole pages.
     package func allocate(
         _ count: Int, backing: Int? = nil, onNUMANode numaNode: Int? = nil
     ) throws(FabricError) -> Int {

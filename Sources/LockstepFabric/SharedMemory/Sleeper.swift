@@ -15,7 +15,7 @@ package final class Sleeper: @unchecked Sendable {
 
     deinit { address.deallocate() }
 
-    /// Changes with each wake: to be read before the look that finds nothing to do.
+    /// A value that changes with each wake-up. Read it before the last check for work.
     package var wakes: UInt32 { word.value }
 
     package func wake() {
@@ -23,8 +23,8 @@ package final class Sleeper: @unchecked Sendable {
         word.wake()
     }
 
-    /// Sleeps until it is woken, unless it was since `wakes` was read, or until the deadline passes, in nanoseconds of
-    /// the monotonic clock.
+    /// Sleeps until a wake-up or the deadline, in nanoseconds of the monotonic clock. Returns at once if there was a
+    /// wake-up since `wakes` was read.
     package func sleep(since wakes: UInt32, until deadline: Int64? = nil) {
         if !lockstep_sleep_simulated(address, wakes) { WaitSet([(WatchedWord(address), wakes)]).wait(until: deadline) }
     }

@@ -2,7 +2,7 @@ import Glibc
 
 /// A reader of the small files that the kernel provides.
 package enum KernelFile {
-    /// The first line; nil if there is none to be read.
+    /// Returns a file's first line; nil if none can be read.
     package static func line(_ path: String) -> String? {
         guard let file = fopen(path, "r") else { return nil }
         defer { fclose(file) }

@@ -31,10 +31,10 @@ struct ParkPromise: Equatable {
         return true
     }
 
-    /// The other has woken this end, whether it slept or not.
+    /// Records that the peer has woken this end, whether it slept or not.
     mutating func noteWake() { isSpent = true }
 
-    /// This end is about to sleep. True if the other must be told.
+    /// Records that this end is about to sleep. Returns true if the peer must be told.
     mutating func park() -> Bool {
         defer { isSpent = false }
         if Self.isParked(number) {
@@ -50,7 +50,7 @@ struct ParkPromise: Equatable {
     /// word.
     var maySleep: Bool { theirEcho == number || Self.isParked(theirNumber) }
 
-    /// This end is about to push. True if the other must be told before.
+    /// Records that this end is about to push. Returns true if the peer must be told first.
     mutating func push() -> Bool {
         guard Self.isParked(number) else { return false }
         number &+= 1
@@ -58,7 +58,7 @@ struct ParkPromise: Equatable {
         return true
     }
 
-    /// True if the flush, which is to wake, must wake for certain.
+    /// Returns true if a waking flush owes the peer a wake-up, and clears that debt.
     mutating func takeWake() -> Bool {
         defer { owesWake = false }
         return owesWake

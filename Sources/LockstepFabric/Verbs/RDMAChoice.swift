@@ -1,4 +1,4 @@
-/// The port and the address of it that a node uses, with the reason for the choice.
+/// The port and address that a node uses, with the reason for the choice.
 package struct RDMAChoice: Sendable, Equatable {
     package let port: RDMAPort
     package let address: RDMAAddress
@@ -9,8 +9,8 @@ package struct RDMAChoice: Sendable, Equatable {
     ///
     /// - Parameters:
     ///   - device: The device to use; any if nil.
-    ///   - number: The port of it to use; any if nil.
-    ///   - host: An IP address of this host that others reach. A port that has it goes before others.
+    ///   - number: The device's port to use; any if nil.
+    ///   - host: An IP address of this host that others reach. A port that has it is preferred.
     package init(
         among ports: [RDMAPort], device: String? = nil, port number: Int? = nil, reachedAt host: String? = nil
     ) throws(FabricError) {
@@ -44,7 +44,7 @@ package struct RDMAChoice: Sendable, Equatable {
         self = best
     }
 
-    /// The best address of one port.
+    /// Chooses the best address of one port.
     package init(_ port: RDMAPort, reachedAt host: String? = nil) throws(FabricError) {
         let name = "The RDMA port \(port.device):\(port.number)"
         guard port.isOrdered else {
@@ -73,7 +73,7 @@ package struct RDMAChoice: Sendable, Equatable {
 }
 
 extension RDMAAddress {
-    /// 0 is of no use: version 1 of RoCE crosses no router, and its packets are not IP's.
+    /// Ranks the address; 0 is unusable: RoCE v1 crosses no router, and its packets are not IP packets.
     fileprivate func rank(at host: String?) -> Int {
         switch kind {
         case .roceV1: 0

@@ -68,14 +68,14 @@ package struct RDMAAddress: Sendable, Equatable {
         self.index = index
         self.bytes = bytes
         let type = KernelFile.line("\(port)/gid_attrs/types/\(index)")
-        // Both are called so by the kernel.
+        // The kernel uses one name for InfiniBand and RoCE v1.
         kind = type == "IB/RoCE v1" ? .roceV1 : type.flatMap(Kind.init) ?? .infiniBand
         interface = KernelFile.line("\(port)/gid_attrs/ndevs/\(index)")
     }
 
     package var isIPv4: Bool { bytes.starts(with: [UInt8](repeating: 0, count: 10) + [0xFF, 0xFF]) }
 
-    /// Reaches hosts of the same link only.
+    /// True if the address reaches hosts of the same link only.
     package var isLinkLocal: Bool { bytes[0] == 0xFE && bytes[1] & 0xC0 == 0x80 }
 
     /// The IP address in its usual notation.

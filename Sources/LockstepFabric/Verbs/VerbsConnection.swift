@@ -1,8 +1,7 @@
 import CLockstep
 import Synchronization
 
-/// The two queue pairs of one channel to one peer, each with its completions: one that sends, and one at whose other end the
-/// peer does.
+/// The two queue pairs of one channel to one peer, each with its completions: one that sends, and one that receives.
 struct VerbsConnection: Sendable {
     struct End: Sendable {
         let queuePair: VerbsHandle
@@ -12,7 +11,7 @@ struct VerbsConnection: Sendable {
         let inlineBytes: Int
     }
 
-    /// At most two waking writes of a peer are on their way while this node does not look; it waits for more.
+    /// At most two waking writes of a peer are in flight while this node does not poll; this leaves room for more.
     static let receives = 8
 
     let sender: End
@@ -23,7 +22,7 @@ struct VerbsConnection: Sendable {
     private let slotsRegistration: VerbsHandle
     private let down = Fence()
 
-    /// - Parameter domain: Where the peer may write.
+    /// - Parameter domain: The protection domain in which the peer may write.
     init(_ channel: FabricChannel, on port: VerbsPort, receivingIn domain: VerbsHandle) throws(FabricError) {
         let (settings, limits) = (port.settings, port.attributes)
         guard settings.queueDepth <= limits.queue_depth_max, settings.queueDepth <= limits.completions_max else {
@@ -101,7 +100,7 @@ struct VerbsConnection: Sendable {
         }
     }
 
-    /// Sends a word of nothing, whose completion shows that the way is open.
+    /// Writes a zero word, whose completion shows that the path works.
     func probe(_ target: VerbsTarget, at offset: Int) throws(FabricError) {
         var write = lockstep_verbs_write()
         write.source = UInt64(UInt(bitPattern: slots.region.base))
@@ -130,7 +129,7 @@ struct VerbsConnection: Sendable {
     private static let pathMend =
         "Check that both hosts reach each other over these addresses, and that no filter drops UDP port 4791."
 
-    /// False when it is fenced.
+    /// False once the connection is fenced.
     var isUp: Bool { !down.isSet.load(ordering: .relaxed) }
 
     private final class Fence: Sendable {

@@ -5,7 +5,7 @@ import Synchronization
 package struct VerbsCounts: Sendable, Equatable {
     /// Writes.
     package var requests = 0
-    /// Times that the device was told of them.
+    /// The number of times that the device was told of new writes.
     package var doorbells = 0
     /// Completions that the device has written.
     package var completions = 0

@@ -1,6 +1,6 @@
 import CLockstep
 
-/// The way of one channel to a peer, over an RDMA device.
+/// One channel's link to a peer, over an RDMA device.
 final class VerbsLink: RemoteLink {
     private let memory: VerbsMemory
     private let connection: VerbsConnection
@@ -71,9 +71,9 @@ final class VerbsLink: RemoteLink {
             addWord()
             sender.post()
         }
-        // A device that takes no orders any more brings nothing either.
+        // A device that refuses requests receives nothing either.
         guard lockstep_verbs_arm(connection.receiver.completions.pointer) == 0 else { return true }
-        // Messages from before it was armed are not announced.
+        // Messages from before the queue was armed are not announced.
         guard !takeWakes() else { return false }
         poll()
         return promise.maySleep && !sender.hasBacklog

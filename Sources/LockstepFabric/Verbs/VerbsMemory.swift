@@ -23,11 +23,11 @@ package final class VerbsMemory: RemoteMemory {
     /// Returns the offset of a channel's word, after a mirror of `size` bytes.
     static func wordOffset(of channel: FabricChannel, behind size: Int) -> Int { size + channel.number * 64 }
 
-    /// Makes all that a peer is connected with.
+    /// Creates the mirror and the queue pairs for a peer.
     ///
     /// - Parameters:
-    ///   - size: That of the peer's region, and of this node's.
-    ///   - pollers: How many the peer has.
+    ///   - size: The size of the peer's region, and of this node's.
+    ///   - pollers: The peer's number of pollers.
     package init(on port: VerbsPort, size: Int, pollers: Int = 1) throws(FabricError) {
         self.port = port
         self.pollers = pollers
@@ -47,7 +47,7 @@ package final class VerbsMemory: RemoteMemory {
         )
     }
 
-    /// Connects to the peer that this memory is of. From here on it may write.
+    /// Connects to the peer, which may write this memory from then on.
     ///
     /// Open a link only after the peer has connected too: earlier pushes are retried, but not for long.
     package func connect(to peer: VerbsEndpoint) throws(FabricError) {

@@ -2,8 +2,9 @@ import CLockstep
 
 /// An opened port of an RDMA device, with the memory that this node pushes from.
 ///
-/// Queue pairs that send are in one protection domain, with the node's own region, which so is registered once. Queue pairs
-/// that receive are in a domain of their peer's, with its mirror and nothing else: so only that peer can write it.
+/// Queue pairs that send are in one protection domain, with the node's own region, which is thus registered once. Queue
+/// pairs that receive are in a separate domain for each peer, with its mirror and nothing else, so only that peer can
+/// write it.
 package final class VerbsPort: Sendable {
     package let choice: RDMAChoice
     let settings: VerbsSettings
@@ -20,7 +21,7 @@ package final class VerbsPort: Sendable {
     /// The requests of this node to the device so far.
     package var counts: VerbsCounts { counters.counts }
 
-    /// Opens a port for the node that has the region `own`, all of which becomes present.
+    /// Opens a port for the node that has the region `own`, and pins the whole region in RAM.
     package init(
         _ choice: RDMAChoice, own: SharedMemoryRegion, settings: VerbsSettings = VerbsSettings()
     ) throws(FabricError) {

@@ -1,6 +1,6 @@
 import CLockstep
 
-/// The way from a port of this host to one of another, as the network has it.
+/// The network's route from a port of this host to a port of another.
 struct VerbsRoute: Equatable {
     /// The fields of its packets from which switches take their priority.
     var serviceLevel: UInt8 = 0

@@ -54,9 +54,9 @@ final class VerbsSender {
 
     private var isFull: Bool { added - done == depth }
 
-    /// Adds a write of bytes that may change afterwards: as many as fit a slot.
+    /// Adds a write of bytes that may change afterwards. They must fit a slot.
     ///
-    /// - Parameter isLast: True for one whose end ``drain()`` waits for.
+    /// - Parameter isLast: True for a write whose completion ``drain()`` waits for.
     func add(copyOf bytes: UnsafeRawBufferPointer, to offset: Int, isLast: Bool = false) {
         guard !mayWait, !isBroken, isFull || hasBacklog else { return stage(bytes, to: offset, isLast: isLast) }
         guard backlog.count < Self.backlogMax else { return giveUp() }
@@ -135,7 +135,7 @@ final class VerbsSender {
         guard lockstep_verbs_post(end.queuePair.pointer, writes, UInt32(writes.count)) == 0 else { return giveUp() }
     }
 
-    /// Takes the completions that are there.
+    /// Takes the available completions.
     func look() {
         let count = lockstep_verbs_poll(end.completions.pointer, &completed, Int32(completed.count))
         if count < 0 { return giveUp() }

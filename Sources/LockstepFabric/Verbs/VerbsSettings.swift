@@ -13,12 +13,12 @@ package struct VerbsSettings: Sendable, Equatable {
 
     package init() {}
 
-    /// Settings with which the device gives a dead peer up no sooner than after `time`, so that a cable that is out for less
+    /// Settings with which the device waits at least `time` before it gives up on a peer, so that a shorter outage
     /// breaks no connection.
     package init(givingUpAfter time: Duration) {
         let (seconds, attoseconds) = time.components
         let wanted = Double(seconds) * 1e9 + Double(attoseconds) / 1e9
-        // Devices know numbers up to 31.
+        // Devices accept values up to 31.
         while timeout < 24, 4096 * Double(1 << Int(timeout)) * Double(retries + 1) < wanted { timeout += 1 }
     }
 }

@@ -45,7 +45,7 @@ package final class VerbsWaker: Sendable {
     /// Makes a current or later call of ``serve()`` return. The port calls this when its last reference goes.
     package func end() {
         var byte: UInt8 = 0
-        // A full pipe says so already.
+        // If the pipe is full, it already signals the end.
         _ = write(leave, &byte, 1)
     }
 }

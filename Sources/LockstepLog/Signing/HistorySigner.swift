@@ -1,5 +1,5 @@
-/// Signs one group's history. Each note continues the chain of an earlier one, so an entry that was changed behind its
-/// signature never gets another. The methods read files, and block.
+/// Signs one group's history. Each note continues the chain of an earlier one, so an entry that was changed after it
+/// was signed never gets another. The methods read files, and block.
 package struct HistorySigner: Sendable {
     private let group: String
     private let key: SignerKey

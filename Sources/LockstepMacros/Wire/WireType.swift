@@ -20,7 +20,7 @@ struct WireField {
     let key: String
     /// The name of the property as spelled; of a value, the label as spelled, or nil if it has none.
     let name: String?
-    /// The type as spelled, if it is.
+    /// The type of a case's value, as spelled; nil for a property.
     let type: String?
     /// The field's position in the declaration.
     let index: Int
@@ -43,7 +43,7 @@ struct WireCase {
 }
 
 extension [WireField] {
-    /// The fields in the order in which the format has them: that of the bytes of their names.
+    /// The fields in the order of the format: sorted by the bytes of their encoded names.
     var inOrder: [WireField] { sorted { $0.key.encoded.lexicographicallyPrecedes($1.key.encoded) } }
 }
 

@@ -114,7 +114,7 @@ extension TypeSyntax {
 }
 
 extension AttributeListSyntax {
-    /// An attribute that is not one of the language's own.
+    /// An attribute that is not one of Swift's own.
     fileprivate var propertyWrapper: AttributeSyntax? {
         lazy.compactMap { $0.as(AttributeSyntax.self) }
             .first { $0.attributeName.trimmedDescription.first?.isUppercase == true && !$0.isNamed("Renamed") }
@@ -155,7 +155,7 @@ extension EnumDeclSyntax {
     }
 }
 
-/// The types of the library that raw values have.
+/// The standard library's types that raw values can have.
 private let rawTypes =
     ["Double", "Float", "String"]
     + ["Int", "UInt"].flatMap { name in ["", "8", "16", "32", "64", "128"].map { name + $0 } }

@@ -1,7 +1,7 @@
 import Lockstep
 import NIOCore
 
-/// Reads the messages of a connection between hosts, as many as are taken.
+/// Reads the messages of a connection between hosts, as fast as the socket's owner takes them.
 final class MessageHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -14,7 +14,7 @@ final class MessageHandler: ChannelInboundHandler {
     private let onFlaw: (_ sentence: String) -> Void
     private var received = ByteBuffer()
     private var isPassingOn = false
-    /// False while the thread that polls has enough.
+    /// False while the thread that polls has too many unread bytes.
     private var mayRead = true
 
     init(
@@ -70,7 +70,7 @@ final class MessageHandler: ChannelInboundHandler {
         received.discardReadBytes()
     }
 
-    /// The next message that is all here.
+    /// Returns the next complete message.
     private func next(_ context: ChannelHandlerContext) -> [UInt8]? {
         guard let size = received.getInteger(at: received.readerIndex, endianness: .little, as: UInt32.self) else {
             return nil

@@ -10,12 +10,12 @@ final class TCPPort: StreamPort {
     let address: NodeAddress
     private let port: any Channel
 
-    /// Listens.
+    /// Starts listening at an address.
     ///
     /// - Parameters:
     ///   - logger: Receives why connections were refused.
     ///   - take: Receives the connections; returns false to end one.
-    /// - Throws: `RendezvousError.rejected` or `.unresolved` if that address cannot be had.
+    /// - Throws: `RendezvousError.rejected` or `.unresolved` if the address cannot be bound.
     init(
         at address: NodeAddress, _ security: StreamSecurity, logger: Logger,
         take: @escaping @Sendable (IncomingStream) -> Bool
@@ -49,7 +49,7 @@ final class TCPPort: StreamPort {
         }
     }
 
-    /// Tries some times: the incarnation of this node before may just be about to free the port.
+    /// Binds, with retries: this node's previous incarnation may be about to free the port.
     static func bind(_ bootstrap: ServerBootstrap, to address: NodeAddress) async throws -> any Channel {
         for _ in 0..<20 {
             do {
@@ -112,7 +112,7 @@ private final class Strangers: Sendable {
 
     init(_ logger: Logger) { rejections = Mutex(RejectionLog(logger)) }
 
-    /// False if there are too many.
+    /// Counts a connection. Returns false if there are too many.
     func add() -> Bool {
         count.withLock { count in
             guard count < ControlLimit.connectionsMax else { return false }

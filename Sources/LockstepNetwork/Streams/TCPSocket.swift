@@ -5,8 +5,8 @@ import LockstepFabric
 import NIOCore
 import Synchronization
 
-/// One end of a connection between hosts, for a thread that polls. Messages travel behind their length, in 4 bytes,
-/// little-endian; descriptors cannot.
+/// One end of a connection between hosts, for a thread that polls. Each message follows its length, in 4 bytes,
+/// little-endian. Descriptors cannot be sent.
 final class TCPSocket: StreamSocket {
     /// The time that the other side may take to read the last messages.
     private static let lastWordsMax = TimeAmount.seconds(1)
@@ -150,10 +150,10 @@ final class TCPSocket: StreamSocket {
 
     // MARK: - The connection's thread
 
-    /// The other side has shown a certificate for these names.
+    /// Records the names that the other side has shown a certificate for.
     func note(names: Set<String>) { state.withLock { $0.names = names } }
 
-    /// The connection is there.
+    /// Starts using the established connection.
     func begin(on channel: any Channel) {
         let isHandedOver = state.withLock { state in
             state.channel = channel
@@ -164,7 +164,7 @@ final class TCPSocket: StreamSocket {
         if isHandedOver { handOver(channel) }
     }
 
-    /// A message has come. False if no more are to be read for now.
+    /// Queues a received message. Returns false if reading must pause.
     func take(_ message: [UInt8]) -> Bool {
         state.withLock { state in
             if state.inbox.isEmpty { wake.wake() }
@@ -174,7 +174,7 @@ final class TCPSocket: StreamSocket {
         }
     }
 
-    /// The connection has ended.
+    /// Records that the connection has ended.
     ///
     /// - Parameter flaw: The description of a problem that an operator must fix.
     func end(isTooLong: Bool = false, because flaw: String? = nil) {

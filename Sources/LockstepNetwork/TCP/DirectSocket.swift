@@ -2,8 +2,8 @@ import Glibc
 import LockstepFabric
 import NIOCore
 
-/// The socket of a connection by a number of its own, for a thread that is not the connection's. It must go when the
-/// connection does, which it would keep.
+/// A duplicate descriptor of a connection's socket, for a thread that is not the connection's. It must be released when
+/// the connection ends, or it would keep the socket open.
 ///
 /// Handing bytes to the connection's thread wakes that thread, which takes longer than a small write. With TLS, the calling thread
 /// also encrypts and decrypts.

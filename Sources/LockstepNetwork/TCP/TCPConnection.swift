@@ -9,7 +9,7 @@ final class TCPConnection: Sendable {
     /// The time allowed for flushed data to leave when the connection closes.
     private static let lastWordsMax = TimeAmount.seconds(1)
     private let isCalled: Bool
-    /// More than this is left to the connection's thread, while this one goes on.
+    /// The most bytes that the calling thread writes itself; more are left to the connection's thread.
     private static let directMax = 16 << 10
     private let state: Mutex<State>
 
@@ -18,7 +18,7 @@ final class TCPConnection: Sendable {
         /// The buffers that are flushed but not yet given to the socket.
         var waiting: [ByteBuffer] = []
         var waitingBytes = 0
-        /// Has been sent, and can be filled again: fresh memory costs more than the copy into it.
+        /// Sent buffers that can be filled again: fresh memory costs more than the copy into it.
         var spare: [ByteBuffer] = []
         var isSending = false
         /// False until the other side is known to listen for frames.
@@ -67,7 +67,7 @@ final class TCPConnection: Sendable {
         }
     }
 
-    /// On the connection's thread.
+    /// Writes the queued buffers. Call it on the connection's thread.
     private func sendWaiting(on channel: any Channel) {
         let (buffers, isClosed) = state.withLock { state in
             if state.waiting.isEmpty { state.isSending = false }
@@ -91,7 +91,7 @@ final class TCPConnection: Sendable {
 
     // MARK: - The connection's thread
 
-    /// The connection is there.
+    /// Starts using the established connection.
     func begin(on channel: any Channel) {
         let isLate = state.withLock { state in
             state.channel = channel
@@ -103,7 +103,7 @@ final class TCPConnection: Sendable {
         if !isCalled { send(&greeting) }
     }
 
-    /// The other side listens.
+    /// Records that the other side listens, and sends the queued bytes.
     func noteHeard() {
         let channel = state.withLock { state in
             state.maySend = true
@@ -133,7 +133,7 @@ final class TCPConnection: Sendable {
         channel.eventLoop.scheduleTask(in: Self.lastWordsMax) { channel.close(promise: nil) }
     }
 
-    /// Says that nothing follows. The peer closes then; closing first would drop data that it has not read yet.
+    /// Closes the sending direction. The peer closes then; closing first would drop data that it has not read yet.
     private static func finish(_ channel: any Channel) { channel.close(mode: .output, promise: nil) }
 }
 
@@ -150,7 +150,7 @@ extension TCPConnection.State {
         return channel
     }
 
-    /// Sends bytes on the calling thread, if that may be and there is room; some may be left.
+    /// Sends bytes on the calling thread, if that is allowed and there is room; some may be left.
     fileprivate func sendNow(_ bytes: inout ByteBuffer) -> Bool {
         guard let direct, !isSending, waiting.isEmpty, direct.write(&bytes) else { return false }
         bytes.clear()

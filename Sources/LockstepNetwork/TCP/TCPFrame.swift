@@ -1,15 +1,15 @@
 /// The unit sent on a fabric connection: a head of one little-endian word, then the bytes for the receiver's mirror.
 /// The head has the number of bytes in its upper 24 bits and their offset in the lower 40.
 ///
-/// A frame without bytes asks the receiver to wake its thread, behind everything before it.
+/// A frame without bytes asks the receiver to wake its thread, after all earlier frames.
 enum TCPFrame {
     static let headSize = 8
     /// Longer pushes are several frames.
     static let bytesMax = 1 << 23
     /// The limit of bytes per read: they are still in the core's own cache when they are put into the mirror. (Three
-    /// members on two cores, 10 KB messages: a fifth more than with four times as many.)
+    /// members on two cores, 10 KB messages: a fifth more throughput than with reads four times as large.)
     static let readMax = 1 << 16
-    /// Asks to be woken.
+    /// The head of a frame that wakes the receiver's thread.
     static let wake: UInt64 = 0
 
     private static let offsetBits = 40

@@ -18,10 +18,10 @@ package final class TCPMemory: StreamMemory {
     package var waitingBytes: Int { connections.map(\.waitingBytes).max() ?? 0 }
 
     /// - Parameters:
-    ///   - size: That of the peer's region.
-    ///   - pollers: How many the peer and this node have.
-    ///   - isCalled: True at the side that is called by the other.
-    ///   - waitingBytesMax: How much may wait for a peer that does not read, on each connection.
+    ///   - size: The size of the peer's region.
+    ///   - pollers: The numbers of pollers of the peer and of this node.
+    ///   - isCalled: True at the side that accepted the connections.
+    ///   - waitingBytesMax: The most bytes that may wait for a peer that does not read, on each connection.
     package init(
         size: Int, isCalled: Bool, pollers: (peer: Int, own: Int) = (1, 1), waitingBytesMax: Int = 256 << 20
     ) throws(FabricError) {
@@ -38,7 +38,7 @@ package final class TCPMemory: StreamMemory {
         close()
     }
 
-    /// Gives a connection its socket. From here on everything that comes on it is frames. On the socket's thread.
+    /// Gives a connection its socket. From then on it receives only frames. Call it on the socket's thread.
     ///
     /// - Parameter own: The region of this node, whose thread is woken.
     package func begin(_ channel: FabricChannel, on socket: any Channel, of own: SharedMemoryRegion) throws {
@@ -62,7 +62,7 @@ package final class TCPMemory: StreamMemory {
         TCPLink(own.region, channel, of: self, connections[channel.number])
     }
 
-    /// A channel of this node does not need its connection any more. When none does, all end.
+    /// Records that a channel no longer needs its connection. When no channel does, all connections end.
     func noteClosed(_ channel: FabricChannel) {
         let isLast = closedLinks.withLock { closed in
             closed.insert(channel)

@@ -13,9 +13,9 @@ final class TCPReceiver: ChannelDuplexHandler {
     private let waker: FabricWaker
     private let mayLend: Bool
     private let onEnd: @Sendable () -> Void
-    /// The connection knows that the other side listens; to say it again would be to wait for a thread that sends.
+    /// True once the connection knows that the other side listens. Telling it again would wait for a sending thread.
     private var hasHeard = false
-    /// A frame has asked to wake the thread.
+    /// True if a frame has asked to wake the thread.
     private var isWaking = false
     /// The number of bytes in the current batch of reads.
     private var batchBytes = 0
@@ -45,7 +45,7 @@ final class TCPReceiver: ChannelDuplexHandler {
         connection.noteHeard()
     }
 
-    /// Once for all that was there to be read.
+    /// Runs once for each batch of reads.
     func channelReadComplete(context: ChannelHandlerContext) {
         if mayLend, isWaking, batchBytes < TCPInbox.bulkMin, connection.idleSocket != nil { lend(context.channel) }
         batchBytes = 0

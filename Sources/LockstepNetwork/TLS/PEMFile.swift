@@ -9,7 +9,7 @@
         /// The file's description in error messages.
         let what: String
         let path: String
-        /// True if only its owner may be able to read it.
+        /// True if the file must be readable by its owner only.
         var isSecret = false
 
         func read() throws(LockstepError) -> [UInt8] {

@@ -6,7 +6,7 @@
     /// The node that a certificate names. It can be trusted once an authority's signature was checked.
     struct PeerCertificate: Sendable {
         private let certificate: NIOSSLCertificate
-        /// The nodes that it is for.
+        /// The nodes that the certificate is for.
         let identities: [NodeIdentity]
 
         init(_ certificate: NIOSSLCertificate) {
@@ -19,7 +19,7 @@
         var validFrom: Int { certificate.notValidBefore }
         var validUntil: Int { certificate.notValidAfter }
 
-        /// The nodes in words.
+        /// The certificate's nodes, as text for error messages.
         var owner: String {
             identities.isEmpty ? "for no node of Lockstep" : "for \(identities.map(\.uri).joined(separator: " and "))"
         }

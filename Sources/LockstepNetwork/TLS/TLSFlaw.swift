@@ -9,7 +9,7 @@
         /// - Parameters:
         ///   - error: The error that TLS reported.
         ///   - peer: The certificate of the other side, if it has shown one.
-        ///   - whom: The other side, in words.
+        ///   - whom: The description of the other side.
         func flaw(_ error: any Error, of peer: PeerCertificate?, whom: String) -> String? {
             let text = "\(error)"
             if text.contains("CERTIFICATE_VERIFY_FAILED") { return peer.map { flaw(of: $0, whom: whom) } }

@@ -3,17 +3,17 @@
     import NIOCore
     import NIOTLS
 
-    /// Stands behind TLS in a connection's pipeline. It lets nothing through before the other side has shown that it is a
-    /// node of this cluster, and says why if it is not.
+    /// The handler after TLS in a connection's pipeline. It lets nothing through before the other side has shown that
+    /// it is a node of this cluster, and says why if it is not.
     final class TLSGate: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
         typealias InboundOut = ByteBuffer
 
         private let session: TLSSession
         private let credentials: TLSCredentials
-        /// The other side, in words.
+        /// The description of the other side in error messages.
         private let whom: String
-        /// The node that was called, nil if it is not known or this node was.
+        /// The name of the node that was called; nil if it is unknown, or if the connection is incoming.
         private let expected: String?
         private var onOpen: ((_ names: Set<String>) -> Void)?
         private let onFlaw: (_ sentence: String) -> Void
