@@ -60,7 +60,7 @@ struct MembersCommand: ParsableCommand {
             }
             guard yes || isConfirmed(in: first.cluster) else { throw ProgramExit.failure }
             let results = others.map { node in Result { try NodeOrder.forget(names).give(to: node) } }
-            // One member that knows it is enough: the others follow it.
+            // It is enough that one member accepts the order: the others follow it.
             if results.allSatisfy({ (try? $0.get()) == nil }) {
                 for case .failure(let error) in results.prefix(1) { Terminal.writeError("\(error)") }
                 throw ProgramExit.failure
@@ -84,7 +84,7 @@ struct MembersCommand: ParsableCommand {
 }
 
 extension StatusAddress {
-    /// The nodes of this host and user in the named cluster, or in the only one: at least one.
+    /// Returns this user's nodes on this host in the named cluster, or in the only one. Throws if there is none.
     static func all(inOne cluster: String?) throws -> [StatusAddress] {
         let nodes = try all(in: cluster)
         let names = Set(nodes.map(\.cluster)).sorted()

@@ -46,7 +46,7 @@ extension NodeStatus.Member {
     fileprivate var json: JSONText {
         .object([
             "name": .text(name),
-            // Too large for the numbers of many readers.
+            // A string, because the value is too large for the numbers of many JSON readers.
             "incarnation": .text("\(incarnation)"),
             "process": .integer(UInt64(processID)),
             "role": .text(role.rawValue),

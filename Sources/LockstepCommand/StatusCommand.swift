@@ -2,7 +2,7 @@ import ArgumentParser
 import Lockstep
 import LockstepFleet
 
-/// Prints how the nodes of this host stand.
+/// Prints the status of the nodes of this host.
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
@@ -41,7 +41,7 @@ struct StatusCommand: ParsableCommand {
 }
 
 extension StatusAddress {
-    /// The nodes of this host and user, of one cluster or of all: at least one.
+    /// Returns this user's nodes on this host, of one cluster or of all. Throws if there is none.
     static func all(in cluster: String?) throws(NoNodes) -> [StatusAddress] {
         let addresses = all().filter { cluster == nil || $0.cluster == cluster }
         guard !addresses.isEmpty else { throw NoNodes(cluster: cluster) }

@@ -36,7 +36,7 @@ extension DemoOptions {
 
 /// The display of a running demonstration.
 protocol DemoDisplay: AnyObject {
-    /// Shows the members as they are, if it is time to.
+    /// Shows the members' current state, if the next frame is due.
     func show(_ members: [DemoWatch])
 
     /// Reports an event between two frames.

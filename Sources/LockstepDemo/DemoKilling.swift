@@ -17,7 +17,7 @@ final class DemoKilling {
         (self.count, self.seconds) = (count, seconds)
         Terminal.writeLine(
             "\(count.spelled.capitalizedFirst) processes find each other. One of them is killed each second.")
-        // A host that is busy enough may make members look dead that are not.
+        // On a busy host, live members may be suspected.
         fleet = try Fleet(Fleet.Setup(members: count, callers: callers, tolerated: [FleetWorker.excluded]))
     }
 
@@ -45,7 +45,7 @@ final class DemoKilling {
         timeline.tell("\(victim.name) (process \(victim.process.id)) is killed. \(view) \(wait)")
     }
 
-    /// Members may be missing that were not killed, but only looked dead.
+    /// Starts new members until the cluster has its size. Members that only looked dead may be missing too.
     private func replace() throws {
         while fleet.members.count < count {
             try fleet.start()
@@ -64,7 +64,7 @@ final class DemoKilling {
 
     // MARK: - Lines
 
-    /// The view of all, once they are settled.
+    /// A sentence on the common view, once the members have settled.
     private var view: String {
         guard let view = fleet.members.first?.view else { return "" }
         return "View \(view.number) has \(view.members.spelled) members."

@@ -3,7 +3,7 @@ import Lockstep
 import LockstepFleet
 import LockstepTesting
 
-/// Calls the inventory from many tasks for a time, and tells how it goes.
+/// Calls the inventory from many tasks for a time, and reports the progress.
 struct DemoLoad {
     let node: Node
     let name: String
@@ -79,7 +79,7 @@ struct DemoLoad {
 
     // MARK: - The end
 
-    /// After this every member that is left has made its last update, and this copy has executed them all.
+    /// Waits until every remaining member has made its last update, and this replica has executed them all.
     private func waitForOthers(at inventory: Inventory.Handle) async throws {
         try await inventory.finish(name)
         while true {

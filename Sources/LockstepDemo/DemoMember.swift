@@ -12,7 +12,7 @@ struct DemoMember {
     private let seconds: Int
     private let callers: Int
 
-    /// - Parameter words: The arguments behind ``command``.
+    /// - Parameter words: The arguments after ``command``.
     init(_ words: some Collection<String>) throws {
         let arguments = MemberArguments(words)
         var configuration = try arguments.configurationOfChild()

@@ -11,7 +11,7 @@ final class DemoMeter: Sendable {
         /// The actor threw: there was too little to ship.
         case refused
         case failed
-        /// The demonstration was stopped while it ran.
+        /// The demonstration was stopped during the call.
         case givenUp
     }
 

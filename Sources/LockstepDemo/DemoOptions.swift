@@ -45,7 +45,7 @@ struct DemoOptions: Equatable {
             try read(words)
             if kill, durable { throw ProgramFailure("--durable cannot be combined with --kill. Choose one.") }
             let mode = kill ? " with --kill" : durable ? " with --durable" : ""
-            // Without one of three there is still a majority.
+            // With at least three members, a majority survives the loss of one.
             try Self.check(members, in: mode.isEmpty ? 1...64 : 3...16, named: "--members\(mode)")
             try Self.check(seconds, in: 1...86_400, named: "--seconds")
             try Self.check(callers, in: 1...(mode.isEmpty ? 1024 : Fleet.callersMax), named: "--callers\(mode)")

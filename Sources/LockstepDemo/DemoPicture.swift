@@ -72,7 +72,7 @@ struct DemoPicture {
     // MARK: - Below each other
 
     private func list(_ size: (columns: Int, rows: Int)) -> [String] {
-        // The clock, the empty lines and the cursor's own take the rest.
+        // The clock, the empty lines and the cursor's line take the other rows.
         let room = max(1, size.rows - 6)
         let shown = members.count <= room ? members.count : room - 1
         let lines = members.indices.prefix(shown).map { line($0, size.columns) }
@@ -98,7 +98,7 @@ struct DemoPicture {
     /// All members have the same scale, or their bars could not be compared.
     private var rateMax: Double { max(1, members.flatMap(\.rates).max() ?? 1) }
 
-    /// A bar to an eighth of a character.
+    /// Returns a bar whose length is precise to an eighth of a character.
     static func bar(_ part: Double, _ width: Int) -> String {
         let eighths = Int((min(1, max(0, part)) * Double(width) * 8).rounded())
         let full = String(repeating: "█", count: eighths / 8)

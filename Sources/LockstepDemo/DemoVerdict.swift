@@ -42,7 +42,7 @@ extension DemoWatch {
     }
 }
 
-/// The copies that gave a result, beside each other.
+/// A comparison of the copies that reported a result.
 struct Comparison {
     private let results: [(name: String, result: DemoResult)]
 

@@ -12,7 +12,7 @@ struct DemoWatch {
     private(set) var earlyEnd: ProcessStatus?
     /// Calls per second in each of the last reports.
     private(set) var rates: [Double] = []
-    /// The last lines that are no messages.
+    /// The last lines of output that are not messages.
     private(set) var log: [String] = []
 
     private static let ratesMax = 64
@@ -65,7 +65,7 @@ struct DemoWatch {
     /// True if the member runs and has its view.
     var hasBegun: Bool { progress != nil || result != nil }
 
-    /// True if nothing more is expected of it.
+    /// True if the member has reported its result, or has ended.
     var isOver: Bool { result != nil || earlyEnd != nil }
 
     /// Calls per second by the last report.

@@ -31,7 +31,7 @@ final class LiveDisplay: DemoDisplay {
         Terminal.write(Self.showCursor)
     }
 
-    /// One write a picture, so that the terminal never shows half of one.
+    /// Draws a picture with one write, so that the terminal never shows half of it.
     private func draw(_ members: [DemoWatch]) {
         let picture = DemoPicture(members: members.map(DemoPicture.Cell.init), seconds: seconds)
         let lines = picture.lines(in: Terminal.size)

@@ -6,7 +6,7 @@ final class PlainDisplay: DemoDisplay {
 
     func show(_ members: [DemoWatch]) {
         guard .now >= next, members.contains(where: { !$0.rates.isEmpty && !$0.isOver }) else { return }
-        // Ahead of now, so that a late line is not followed by a hasty one.
+        // Counted from now, so that the next line does not follow a late one too soon.
         next = .now + .seconds(1)
         Terminal.writeLine(Self.line(members))
     }

@@ -10,15 +10,15 @@ package final class Fleet {
     private var ending: [FleetMember] = []
     /// The members that have ended in a permitted way; their callers' updates still count.
     private var former: [FleetMember] = []
-    /// Clients, to whose processes nothing is done.
+    /// The client processes, into which no faults are injected.
     private var clients: [FleetMember] = []
     /// The number of members that ended without an injected fault, in a tolerated way.
     package private(set) var unexpectedEnds: UInt64 = 0
     private var startedEver = 0
     private let setup: Setup
     package let cluster = "fleet-\(getpid())-\(String(UInt16.random(in: 4096...UInt16.max), radix: 16))"
-    /// The address at which members listen if they use TCP. The whole network 127.0.0.0/8 is this host, so other
-    /// programs are elsewhere.
+    /// The address at which members listen if they use TCP. All of 127.0.0.0/8 is this host, so a random address there
+    /// avoids other programs.
     private let host = "127.\((1...3).map { _ in "\(UInt8.random(in: 1...254))" }.joined(separator: "."))"
     private static let firstPort = 7400
 
@@ -63,7 +63,7 @@ package final class Fleet {
         }
     }
 
-    /// The time that a fleet may take for anything before something must be wrong.
+    /// The limit on any wait for the fleet; a longer wait is a failure.
     private static let patience = Duration.seconds(60)
     /// The time that a member may take to end, once it is told to.
     private static let leaveTime = Duration.seconds(5)
@@ -77,7 +77,7 @@ package final class Fleet {
 
     deinit { ChildProcess.end((clients + members + ending).map(\.process), grace: Self.leaveTime) }
 
-    /// Starts one more.
+    /// Starts one more member.
     package func start() throws {
         try start(startedEver)
         startedEver += 1
@@ -140,7 +140,7 @@ package final class Fleet {
         try waitForEnds()
     }
 
-    /// From now on nothing more is expected of a member than that it ends, in one of these ways.
+    /// Expects a member to end with one of `ends`, and no longer counts it as running. Returns its process.
     package func dismiss(_ name: String, allowing ends: Set<ProcessStatus>) -> ChildProcess {
         var member = members.remove(at: place(of: name))
         member.allowedEnds = ends
@@ -148,7 +148,7 @@ package final class Fleet {
         return member.process
     }
 
-    /// A member may end in this way until all are at work again.
+    /// Allows a member to end with `end` until the fleet has settled again. Returns its process.
     package func doubt(_ name: String, allowing end: ProcessStatus) -> ChildProcess {
         let place = place(of: name)
         members[place].allowedEnds = [end]
@@ -172,7 +172,7 @@ package final class Fleet {
     /// The longest pause that a running member saw.
     package var longestPause: UInt64 { members.map(\.longestPause).max() ?? 0 }
 
-    /// The longest pause in a time in which nothing happens to them.
+    /// Waits for `time` without injecting a fault, and returns the longest pause that a member saw.
     package func longestPause(within time: Duration) throws -> UInt64 {
         watchPauses(endingAfter: lockstep_monotonic_ns())
         try wait(until: .now + time)
@@ -181,7 +181,7 @@ package final class Fleet {
 
     /// Stops all members for a time, and waits until they are at work again.
     ///
-    /// - Throws: A sentence if a view has changed, although no member has missed anything.
+    /// - Throws: `ProgramFailure` if the view has changed, although no member has missed anything.
     package func freeze(for time: Duration) throws {
         let before = members.map { $0.view?.number }
         for member in members { member.process.stop() }
@@ -202,7 +202,7 @@ package final class Fleet {
 
     /// Reads the members' output until a condition holds.
     ///
-    /// - Throws: A sentence if it takes too long, or if a member ends that should not, or not so.
+    /// - Throws: `ProgramFailure` if the wait takes too long, or if a member ends in a way that is not allowed.
     package func wait(for what: String, until isSo: (Fleet) throws -> Bool) throws {
         let deadline = ContinuousClock.now + Self.patience
         repeat {
@@ -234,7 +234,7 @@ package final class Fleet {
         former += dead
     }
 
-    /// Lets time pass.
+    /// Reads the members' output until `end`.
     package func wait(until end: ContinuousClock.Instant) throws {
         while .now < end {
             ChildProcess.wait(for: members.map(\.process), upTo: end - .now)
@@ -242,7 +242,7 @@ package final class Fleet {
         }
     }
 
-    /// Waits until all whose end is expected have ended.
+    /// Waits until all dismissed members have ended.
     package func waitForEnds() throws {
         try wait(for: "The end of \(ending.map(\.name).joined(separator: ", "))") { $0.ending.isEmpty }
     }

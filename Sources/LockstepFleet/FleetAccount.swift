@@ -8,9 +8,9 @@ struct FleetAccount: Codable {
     /// A digest of all updates, in the order in which they ran.
     private var digest: UInt64 = 0
 
-    /// Calls that one caller has on their way at most.
+    /// The limit of calls that one caller has in flight.
     static let callsAtOnce = 8
-    /// Results of each caller that are kept. There are more than calls on their way, so some of them were told.
+    /// The number of results kept for each caller. It exceeds the calls in flight, so the caller has received some.
     static let resultsKept = 2 * callsAtOnce
 
     /// The progress of a caller.
@@ -30,7 +30,7 @@ struct FleetAccount: Codable {
     /// Notes an update of a caller. A higher attempt begins again with the first update whose result the caller does
     /// not know: that one and later ones may have run before.
     ///
-    /// - Returns: A digest of all updates so far. A caller that is told the right one has the result of the right place.
+    /// - Returns: A digest of all updates so far. It shows whether a caller's result is from the right position.
     mutating func note(_ sequence: UInt64, attempt: UInt64, of caller: UInt64) -> UInt64 {
         var entry = callers.removeValue(forKey: caller) ?? Entry()
         let isAgain = attempt > entry.attempt && sequence + UInt64(Self.callsAtOnce) > entry.sequence

@@ -5,7 +5,7 @@ package struct FleetCall: Hashable {
     }
 
     package enum Action: UInt64 {
-        /// Locks and offices, to ``release``; with permits as ``argument``.
+        /// Locks and offices; for ``acquire``, ``FleetCall/argument`` is the number of permits.
         case acquire, release
         /// Barriers; a double one is left when ``end`` is answered.
         case arrive, end
@@ -18,7 +18,7 @@ package struct FleetCall: Hashable {
         case get, put, replace
         /// Queues: ``argument`` is the item, except for ``take``, which is answered with it.
         case offer, take, finish, giveBack
-        /// Topics and maps: to be told the next message or value, by a client that does nothing else.
+        /// Topics and maps: a client that does nothing else waits for the next message or value.
         case hear
         /// Topics: ``value`` is the message.
         case publish
@@ -27,7 +27,7 @@ package struct FleetCall: Hashable {
     /// The number of parties at a barrier, and the count of a latch.
     package static let (parties, steps) = (3, 5)
     package static let permits = 3
-    /// A reader takes one of these.
+    /// The permits that a writer takes from a read-write lock; a reader takes one.
     package static let permitsOfWriter = 1 << 20
 
     package let part: Part

@@ -8,13 +8,13 @@ package final class FleetClient: Sendable {
     private let id: UInt64
     private let calls = Atomic<UInt64>(0)
 
-    /// One of a member, which no other of its clients has the number of.
+    /// Creates a client. `id` must be unique among the clients of its member.
     package init(id: UInt64) { self.id = id }
 
     /// Returns a number that is unique in the whole fleet.
     package func unique() -> UInt64 { UInt64(getpid()) << 40 | id << 32 | calls.add(1, ordering: .relaxed).newValue }
 
-    /// Tells that a call is made; returns its number.
+    /// Reports the start of a call, and returns its number.
     package func begin(_ call: FleetCall) -> UInt64 {
         let number = id << 32 | calls.add(1, ordering: .relaxed).newValue
         Terminal.writeLine(FleetMessage.call(number, call, time: UInt64(lockstep_monotonic_ns())).line)

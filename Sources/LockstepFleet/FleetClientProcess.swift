@@ -12,7 +12,7 @@ package struct FleetClientProcess {
     private let callers: Int
     private let isStrict: Bool
 
-    /// - Parameter words: The arguments behind ``command``.
+    /// - Parameter words: The arguments after ``command``.
     package init(_ words: some Collection<String>) throws {
         let arguments = MemberArguments(words)
         try arguments.endWithParent()

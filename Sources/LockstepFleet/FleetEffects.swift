@@ -6,7 +6,7 @@ struct FleetEffects {
     /// The updates, by the version that identifies an effect.
     private var updates: [UInt64: FleetUpdate] = [:]
     private var done: Set<FleetUpdate> = []
-    /// A sentence if one identity stands for two effects.
+    /// The violation, if two effects have the same identity.
     private(set) var flaw: String?
 
     /// A member has done an effect. Another may have done it before, under the same identity.
@@ -23,7 +23,8 @@ struct FleetEffects {
 
     /// The updates whose effects were asked for and not done.
     ///
-    /// - Parameter callers: The last update of each caller whose result it has. It made that one after the effects before were accepted.
+    /// - Parameter callers: Each caller's last acknowledged update. The caller made it after its earlier effects were
+    ///   accepted.
     func missing(of callers: [(caller: UInt64, sequence: UInt64)]) -> [FleetUpdate] {
         callers.flatMap { caller, sequence -> [FleetUpdate] in
             guard FleetLoad.makesQueries(caller), sequence > Self.updatesPerEffect else { return [] }

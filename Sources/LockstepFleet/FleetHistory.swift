@@ -33,7 +33,7 @@ struct FleetHistory {
         }
 
         fileprivate func add(to history: inout FleetHistory, process: pid_t, isOut: Bool) {
-            // Before it was given the last thing, a client had given back the one before.
+            // A client has released each hold or item before it gets the next.
             let lasts = Dictionary(
                 calls.values.filter(\.givesSomething).map { ($0.client, $0.began) }, uniquingKeysWith: max)
             for var record in calls.values {
@@ -48,7 +48,7 @@ struct FleetHistory {
 
     /// Adds a member's reported calls.
     ///
-    /// - Parameter isOut: True if the others have gone on without it.
+    /// - Parameter isOut: True if the cluster has continued without the member.
     mutating func add(_ member: Member, process: pid_t, isOut: Bool) {
         member.add(to: &self, process: process, isOut: isOut)
     }

@@ -1,16 +1,16 @@
 import Distributed
 import Lockstep
 
-/// The actor of a fleet: it knows of every caller how far it got, so that an update that is lost or runs twice is seen.
+/// The actor of a fleet. It records each caller's progress, so that a lost or repeated update is detected.
 @Replicated
 distributed actor FleetLedger {
-    /// An effect outside, for an update of a caller.
+    /// An external effect of a caller's update.
     struct Effect: Codable, Sendable {
         let caller: UInt64
         let sequence: UInt64
     }
 
-    /// The error of an update that came behind one that has not run.
+    /// The error of an update whose predecessor has not run.
     struct Gap: Error, Codable {}
 
     private let refusesGaps: Bool
@@ -18,8 +18,8 @@ distributed actor FleetLedger {
     private var ballast: [UInt8] = []
     private var finishers: [String] = []
 
-    /// - Parameter refusesGaps: True in a group with a canary, where an update in the middle of a pipeline may be passed over. A caller
-    ///   that gets a ``Gap`` without having heard of that fails.
+    /// - Parameter refusesGaps: True in a group with a canary, where an update in the middle of a pipeline may be
+    ///   skipped. A caller that gets a ``Gap`` without having learned of a skip fails.
     init(refusingGaps refusesGaps: Bool, actorSystem: LockstepSystem) {
         self.refusesGaps = refusesGaps
         self.actorSystem = actorSystem
@@ -43,7 +43,7 @@ distributed actor FleetLedger {
     @Query
     distributed func lastResult(of caller: UInt64) -> UInt64? { noted.callers[caller]?.lastResults.last?.result }
 
-    /// Makes the state some bytes larger, of all that it will be made larger.
+    /// Grows the state by `bytes`, and reserves room for its final size of `all` bytes.
     distributed func fill(_ bytes: Int, of all: Int) {
         ballast.reserveCapacity(all)
         ballast.append(contentsOf: repeatElement(0x5A, count: bytes))

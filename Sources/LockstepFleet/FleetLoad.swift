@@ -16,8 +16,8 @@ final class FleetLoad: Sendable {
     /// The number of updates per query, for a caller that makes queries.
     private static let updatesPerQuery: UInt64 = 16
 
-    /// - Parameter isMixed: Every second caller has several updates on their way, and the others also make queries. Else each awaits
-    ///   the result of its update before it makes the next.
+    /// - Parameter isMixed: True if every second caller has several updates in flight, and the others also make
+    ///   queries. Otherwise each caller awaits one update before it makes the next.
     init(_ ledger: FleetLedger.Handle, callers: Int, isMixed: Bool, isStrict: Bool) throws {
         (self.ledger, self.callers, self.isMixed, self.isStrict) = (ledger, callers, isMixed, isStrict)
         sheet = try FleetSheet()
@@ -85,7 +85,7 @@ final class FleetLoad: Sendable {
         }
     }
 
-    /// Asks until it is certain that the effect is to be done. It may be done more than once then.
+    /// Retries until the effect is certain to be performed. After a retry it may be performed more than once.
     private func askForEffect(_ sequence: UInt64, of caller: UInt64) async throws {
         while true {
             do {
@@ -96,7 +96,7 @@ final class FleetLoad: Sendable {
         }
     }
 
-    /// Keeps calls on their way until ``stop()``. If it throws, nothing is on its way any more.
+    /// Keeps calls in flight until ``stop()``. If it throws, no call is in flight any more.
     private func callMany(
         _ callsAtOnce: Int, as caller: Int, _ id: UInt64, behind known: inout UInt64, _ attempt: UInt64
     ) async throws {

@@ -37,7 +37,7 @@ struct FleetMeetings {
     private var meetings: [Meeting] {
         var found: [UInt64: Meeting] = [:]
         for record in records {
-            // Generation 0: it was not let go.
+            // Generation 0 means that the client was not released.
             guard let ended = record.ended, let generation = record.answers.first?.answer.output, generation > 0 else {
                 continue
             }
@@ -50,7 +50,7 @@ struct FleetMeetings {
         return found.values.sorted { $0.generation < $1.generation }
     }
 
-    /// There must be a moment for each, and they must be in the order of the generations.
+    /// Checks that each generation has a possible moment of release, and that these moments are in order.
     private func checkOrder(of meetings: [Meeting]) throws(FleetFlaw) {
         var moment: UInt64 = 0
         for meeting in meetings {
@@ -113,7 +113,7 @@ struct FleetMeetings {
 }
 
 extension FleetRecord {
-    /// Tells the calls of a thing apart.
+    /// Identifies a call among those of one primitive.
     fileprivate struct Place: Hashable {
         let client: Int
         let began: UInt64

@@ -10,7 +10,7 @@ package struct FleetMember {
     package var allowedEnds: Set<ProcessStatus> = []
     /// The reader of the member's sheet; nil until its callers begin.
     package private(set) var reading: FleetReading?
-    /// The last view that it has told.
+    /// The last view that the member has reported.
     package private(set) var view: FleetView?
     /// The final state of the member's replica, as the member reports it.
     package private(set) var replica: FleetVerdict.Replica
@@ -18,9 +18,9 @@ package struct FleetMember {
     private(set) var effects = FleetEffects()
     /// The coordination calls of the member's clients.
     private(set) var history = FleetHistory.Member()
-    /// The last lines that are no messages.
+    /// The last lines of output that are not messages.
     package private(set) var log: [String] = []
-    /// The longest pause of its callers since they are watched, in nanoseconds.
+    /// The longest pause of the member's callers since watching began, in nanoseconds.
     package private(set) var longestPause: UInt64 = 0
     private var watchedSince: Int64 = .max
     /// The number of results that the member's callers had when it reported its view.
@@ -72,9 +72,9 @@ package struct FleetMember {
 
     private mutating func note(_ line: String) { log = (log + [line]).suffix(Self.logMax) }
 
-    // MARK: - How far it is
+    // MARK: - Progress
 
-    /// The last update of each of its callers whose result they have.
+    /// The last acknowledged update of each of the member's callers.
     package var acknowledged: [(caller: UInt64, sequence: UInt64)] {
         guard let reading else { return [] }
         return reading.acknowledged(callers: callers).enumerated().map { caller, sequence in
@@ -82,7 +82,7 @@ package struct FleetMember {
         }
     }
 
-    /// The results that its callers were told of their last updates.
+    /// The results that the member's callers received for their last updates.
     var told: [FleetUpdate: UInt64] {
         guard let reading else { return [:] }
         let results = (0..<callers).flatMap { caller in
@@ -98,7 +98,7 @@ package struct FleetMember {
 
     private var results: UInt64 { acknowledged.reduce(0) { $0 + $1.sequence } }
 
-    /// True if its callers get results in the view that it has told last.
+    /// True if the member's callers get results in the view that it reported last.
     package var isAtWork: Bool { view != nil && results > resultsBefore + resultsAtWork }
 
     /// The member's state or exit status, with its last output, as readable text.

@@ -3,7 +3,7 @@ package enum FleetMessage: MemberMessage {
     /// The member's callers begin, and record their progress in the memory of this descriptor.
     case begins(descriptor: UInt64)
     case view(FleetView)
-    /// The last update that its replica ran of a caller.
+    /// The last update of a caller that the member's replica ran.
     case caller(UInt64, sequence: UInt64)
     /// The result of one of a caller's last updates on the member's replica.
     case result(FleetUpdate, UInt64)
@@ -58,7 +58,7 @@ package enum FleetMessage: MemberMessage {
     }
 }
 
-/// A view, as a member is in it.
+/// A view, with the reporting member's rank in it.
 package struct FleetView: Equatable {
     package var number: UInt64 = 0
     package var rank: UInt64 = 0

@@ -15,7 +15,7 @@ struct FleetNews {
         for record in heard { try check(record) }
     }
 
-    /// There must be one order from which each has heard a part.
+    /// Checks that there is one order of which each listener has heard a part.
     private func checkOrder() throws(FleetFlaw) {
         var (next, previous): ([UInt64: UInt64], [UInt64: UInt64]) = ([:], [:])
         for record in heard {
@@ -62,7 +62,7 @@ extension FleetRecord {
     fileprivate var isSaid: Bool {
         switch call.action {
         case .publish, .put: true
-        // If it was not put, the version is 0.
+        // A replace that did not take effect is answered with 0.
         case .replace: answers.first?.answer.output != 0
         default: false
         }

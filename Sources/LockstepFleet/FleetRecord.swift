@@ -16,7 +16,7 @@ struct FleetRecord {
         switch call.action {
         case .acquire where isOut: [unanswered(.release, call.argument)]
         case .take where isOut: answers.map { unanswered(.giveBack, $0.answer.output) }
-        // If it has lost the item before it was done, that comes back.
+        // If the client lost the item before finishing it, the item returns to the queue.
         case .finish where answers.isEmpty: [unanswered(.giveBack, call.argument)]
         default: []
         }

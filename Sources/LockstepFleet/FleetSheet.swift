@@ -2,20 +2,20 @@ import CLockstep
 import Glibc
 import LockstepFabric
 
-/// Memory of a member in which its parent reads how far it got, also when it was killed.
+/// Shared memory in which a member records its progress. The parent can read it even after the member is killed.
 package struct FleetSheet: Sendable {
     private let memory: SharedMemoryRegion
 
-    /// Callers that one member can have.
+    /// The most callers that one member can have.
     package static let callersMax = 64
-    /// Only pauses of a tenth of a millisecond are written down. So there cannot be more than one for each tenth, and the
-    /// parent, if it looks every second, misses none.
+    /// The shortest pause that is recorded: 0.1 ms. So there is at most one record for each 0.1 ms, and a parent that
+    /// reads every second misses none.
     package static let pauseMin: Int64 = 100_000
     package static let pausesMax = 1 << 15
 
-    /// One caller's last update whose result it has.
+    /// Returns the offset of a caller's last acknowledged update.
     package static func acknowledged(by caller: Int) -> Int { SharedMemoryRegion.firstAllocation + caller * 8 }
-    /// The result of one of a caller's last updates.
+    /// Returns the offset of the result of one of a caller's last updates.
     fileprivate static func result(of sequence: UInt64, by caller: Int) -> Int {
         acknowledged(by: callersMax) + (caller * FleetAccount.resultsKept + Int(sequence) % FleetAccount.resultsKept)
             * 8
@@ -62,7 +62,7 @@ package struct FleetReading {
     private let memory: SharedMemoryMirror
     private var pausesRead: UInt64 = 0
 
-    /// Maps the sheet of a process that lives.
+    /// Maps the sheet of a running process.
     package init(of process: pid_t, descriptor: Int32) throws {
         let path = "/proc/\(process)/fd/\(descriptor)"
         let file = open(path, O_RDONLY | O_CLOEXEC)
@@ -76,7 +76,8 @@ package struct FleetReading {
         (0..<callers).map { memory.mirror.loadAcquiring(FleetSheet.acknowledged(by: $0)) }
     }
 
-    /// The results of a caller's last updates, by their numbers. The caller must have ended, maybe while it wrote one more.
+    /// Returns the results of a caller's last updates, by number. The caller must have ended, possibly in the middle of
+    /// writing another result.
     func lastResults(of caller: Int) -> [(sequence: UInt64, result: UInt64)] {
         let last = memory.mirror.loadAcquiring(FleetSheet.acknowledged(by: caller))
         return (last - min(last, UInt64(FleetAccount.resultsKept - 1))..<last).map { sequence in

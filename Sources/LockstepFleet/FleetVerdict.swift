@@ -19,7 +19,7 @@ package struct FleetVerdict {
     /// The final state of one replica.
     package struct Replica {
         package var name: String
-        /// The last update of each caller that it ran.
+        /// The last update of each caller that the replica ran.
         package var sequences: [UInt64: UInt64] = [:]
         /// The results of each caller's last updates.
         package var results: [FleetUpdate: UInt64] = [:]
@@ -30,7 +30,7 @@ package struct FleetVerdict {
     ///
     /// - Parameters:
     ///   - told: The results that the callers received for their last updates.
-    ///   - wrongAnswers: How many queries had answers that cannot be.
+    ///   - wrongAnswers: The number of queries with wrong answers.
     ///   - effectFlaw: The violation found in the effects, if any.
     init(
         _ replicas: [Replica], acknowledged callers: [(caller: UInt64, sequence: UInt64)],
@@ -57,7 +57,7 @@ package struct FleetVerdict {
 
     package var isGood: Bool { lost == 0 && duplicated == 0 && wrong == 0 && isEqual && flaw == nil }
 
-    /// One sentence.
+    /// The verdict as one sentence.
     package var sentence: String {
         let what = "\(acknowledged.grouped) updates were acknowledged"
         if lost > 0 || duplicated > 0 {

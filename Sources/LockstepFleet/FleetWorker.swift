@@ -4,8 +4,8 @@ import Lockstep
 import LockstepTesting
 import Logging
 
-/// One member of a fleet, in a process that ``Fleet`` has started. SIGUSR1 asks it for its last word, SIGUSR2 to cut connections,
-/// and SIGTERM to leave.
+/// One member of a fleet, in a process that ``Fleet`` has started. SIGUSR1 asks it for its final report, SIGUSR2 to cut
+/// connections, and SIGTERM to leave.
 package struct FleetWorker {
     /// The first argument of such a process.
     package static let command = "fleet-member"
@@ -24,7 +24,7 @@ package struct FleetWorker {
     private let isStrict: Bool
     private let (sharesMore, mixesCalls, usesCanary): (Bool, Bool, Bool)
 
-    /// - Parameter words: The arguments behind ``command``.
+    /// - Parameter words: The arguments after ``command``.
     package init(_ words: some Collection<String>) throws {
         let arguments = MemberArguments(words)
         var configuration = try arguments.configurationOfChild()
@@ -57,7 +57,7 @@ package struct FleetWorker {
     package func run(
         sharing makeMore: @escaping @Sendable (Node) async throws -> (any FleetActivity)? = { _ in nil }
     ) async throws {
-        // From here on they are noted, not deadly.
+        // From here on these signals no longer end the process.
         let signals = ProgramSignals.sequence(SIGUSR1, SIGUSR2, SIGTERM)
         var logger = Logger(label: configuration.name) { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = .info
@@ -122,14 +122,14 @@ package struct FleetWorker {
         var options = GroupOptions(durability: configuration.dataDirectory == nil ? .inMemory : .everyMember)
         // Several snapshots a second, so that kills hit them too.
         options.snapshots.logBytes = 1 << 20
-        // Replicas are compared at the end. To hash gigabytes in between would be a pause of its own.
+        // Replicas are compared at the end. Hashing gigabytes in between would cause a pause of its own.
         if state > 0 { options.auditInterval = 0 }
         options.poller = Self.poller
         options.usesCanary = usesCanary
         return options
     }
 
-    /// The first member of the first view makes the state as large as it shall be.
+    /// Grows the state to its configured size, on the first member of the first view only.
     private func fill(_ ledger: FleetLedger.Handle, _ view: View) async throws {
         guard view.number == 1, view.rank == 0 else { return }
         for start in stride(from: 0, to: state, by: Self.fillStep) {

@@ -42,7 +42,7 @@ package struct CompletenessChecker: DeliveryChecker {
         counts[member][delivery.sender] += 1
     }
 
-    /// To be called in the end, with how many messages each member wanted to send.
+    /// Checks at the end that every message was delivered. `sent` has the number that each member wanted to send.
     package func finish(sent: [Int]) throws(Violation) {
         for member in counts.indices {
             for sender in sent.indices where counts[member][sender] < sent[sender] {

@@ -30,7 +30,7 @@ package struct LeftoverWriter {
 
     /// Fills a member's counter row and ring with noise.
     ///
-    /// A view begins with counter rows that do not bear its tag; in a ring any word may, by chance.
+    /// No word of a counter row bears the view's tag when the view begins; any word of a ring may, by chance.
     package func writeGarbage(of member: ShardLayout.Member, into memory: SimulatedMemory) {
         let tag = WireWord.tag(of: group.view)
         for offset in stride(from: 0, to: CounterRow.size, by: 8) {
@@ -57,7 +57,7 @@ package struct LeftoverWriter {
     }
 }
 
-/// The words of the protocol as they lie in memory, written down a second time.
+/// The protocol's words as they lie in memory, encoded independently of the protocol's code.
 enum WireWord {
     /// The offset of `received` in a counter row.
     static let receivedOffset = 8
@@ -66,7 +66,7 @@ enum WireWord {
     static func tag(in word: UInt64) -> UInt64 { word >> 48 }
     static func counter(_ count: UInt64, _ tag: UInt64) -> UInt64 { tag << 48 | count }
 
-    /// The count if the word is of this view.
+    /// Returns the count in a word; nil if the word is of another view.
     static func count(in word: UInt64, view: UInt64) -> UInt64? {
         tag(in: word) == tag(of: view) ? word & (1 << 48 - 1) : nil
     }

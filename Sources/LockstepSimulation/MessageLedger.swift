@@ -23,7 +23,7 @@ package struct MessageLedger {
     /// The number of messages that each member wanted to send.
     package var sentCounts: [Int] { entries.map(\.count) }
 
-    /// Makes a sender's next message, which says whose it is and is like no other: its number in the ledger.
+    /// Makes a sender's next message, which is unique and identifies its sender. Returns its number in the ledger.
     package mutating func add(size: Int, sender: Int) -> Int {
         let sequence = entries[sender].count
         let identity = UInt64(group) << 56 | UInt64(sender) << 48 | UInt64(sequence)
@@ -66,7 +66,7 @@ package struct MessageLedger {
         }
     }
 
-    /// The identity, as far as there is room for it, and then noise that follows from it.
+    /// Returns as much of the identity as fits, followed by noise that is derived from it.
     private static func filler(_ identity: UInt64, _ size: Int) -> [UInt8] {
         var random = SeededRandom(seed: identity)
         var words = [identity]

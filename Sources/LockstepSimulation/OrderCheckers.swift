@@ -1,7 +1,7 @@
-/// All members deliver the same messages in the same order: at any time, of two histories one begins with
-/// the other.
+/// All members deliver the same messages in the same order: at any time, one of any two histories is a prefix of the
+/// other.
 package struct TotalOrderChecker: DeliveryChecker {
-    /// The longest history so far; all others must be how it begins.
+    /// The longest history so far; every other history must be a prefix of it.
     private var longest: [SimulatedDelivery] = []
     private var longestMember = 0
     private var counts: [Int]

@@ -28,7 +28,7 @@ package struct Scenario: Sendable {
     package struct Writing: Sendable {
         /// The longest time from a claim to its commit.
         package let holdMax: Int
-        /// One in so many claims is abandoned; 0 for none.
+        /// One claim in this many is abandoned; 0 for none.
         package let abandonOneIn: Int
         /// The limit of messages of one size in a claim.
         package let batchMax: Int

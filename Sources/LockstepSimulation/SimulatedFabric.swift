@@ -81,7 +81,7 @@ package final class SimulatedFabric: Fabric {
 
     // MARK: - Arrivals
 
-    /// Some words of a push, ahead of the rest.
+    /// Applies some words of a push, ahead of the rest.
     func arrive(_ snapshot: Snapshot, _ masks: [UInt64], from sender: Peer) {
         snapshot.apply(masks, to: copies[sender.index])
     }

@@ -4,7 +4,7 @@ import LockstepFabric
 package final class SimulatedMemory {
     package let base: UnsafeMutableRawPointer
     package let size: Int
-    /// The owner of the memory, if this is not.
+    /// The object that owns the memory; nil if this one does.
     private let owner: AnyObject?
 
     /// Wraps a region that another object owns.

@@ -95,6 +95,6 @@ package final class SharedRandom {
     package func pick(_ range: ClosedRange<Int>) -> Int { generator.pick(range) }
     package func oneIn(_ count: Int) -> Bool { generator.oneIn(count) }
 
-    /// Draws something larger.
+    /// Lends the generator to `body`, to draw a compound value.
     func draw<Value>(_ body: (inout SeededRandom) -> Value) -> Value { body(&generator) }
 }

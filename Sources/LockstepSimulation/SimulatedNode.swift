@@ -42,7 +42,7 @@ package final class SimulatedNode {
         scheduleTurn()
     }
 
-    /// The program has something for the poller.
+    /// Marks a shard as changed by the program, and wakes the poller.
     private func mark(_ shard: SimulatedShard) {
         changed.insert(shard.group.number)
         fabric.wake()
@@ -51,13 +51,13 @@ package final class SimulatedNode {
     /// True if the program here waits for nothing.
     func isDone(group: Int) -> Bool { shards.allSatisfy { $0.group.number != group || $0.isDone } }
 
-    /// No turn, and no further step of one, before this time.
+    /// Delays every turn, and the remaining steps of the current one, until `time`.
     func pause(until time: Int64) {
         note("is paused until \(time)")
         pausedUntil = max(pausedUntil, time)
     }
 
-    /// The program at this node sends.
+    /// Queues messages that the program at this node wants to send.
     func queue(_ sizes: [Int], group: Int) {
         guard let shard = shards.first(where: { $0.group.number == group }) else { return }
         note("group \(group): wants to send \(sizes.count) messages of \(sizes.reduce(0, +)) bytes")
@@ -119,7 +119,7 @@ package final class SimulatedNode {
         if !fabric.isParked { scheduleTurn() }
     }
 
-    /// Parks, unless a last look finds something: that is a whole turn, with whatever comes of it.
+    /// Parks, unless a last check finds work. That check is a whole turn, with all its effects.
     private func park() throws(Violation) {
         var failure: Violation?
         fabric.park(until: nil) {
@@ -149,7 +149,7 @@ package final class SimulatedNode {
         note("group \(shard.group.number): pushes \(count) bytes")
     }
 
-    /// Delivers some messages; false if there are none, or if it has been enough for this turn.
+    /// Delivers some messages; false if there are none, or if this turn has reached its limit.
     private func deliver(_ shard: SimulatedShard) throws(Violation) -> Bool {
         let rest = pace.deliveriesMax - deliveryCount
         let deliveries = rest > 0 ? try shard.deliver(upTo: rest, among: world.fabrics) : []

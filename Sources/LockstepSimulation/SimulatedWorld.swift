@@ -1,7 +1,7 @@
 import LockstepFabric
 import LockstepProtocol
 
-/// All nodes of a simulation, with the time and the chance that they share.
+/// All nodes of a simulation, with the clock and the random generator that they share.
 package final class SimulatedWorld {
     let clock = VirtualClock()
     let random: SharedRandom
@@ -69,7 +69,7 @@ package final class SimulatedWorld {
         }
     }
 
-    /// An earlier view left the same everywhere; noise is another in each copy.
+    /// Fills a member's memory and its copies: an earlier view left the same bytes in all, but noise differs in each.
     private func fill(
         _ member: ShardLayout.Member, with writer: LeftoverWriter, _ leftovers: Scenario.Leftovers
     ) {

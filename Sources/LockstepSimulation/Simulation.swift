@@ -21,11 +21,11 @@ package struct Simulation {
         package let eventCount: Int
         /// The run's duration, in nanoseconds of virtual time.
         package let duration: Int64
-        /// Empty unless asked for.
+        /// The lines of the trace; empty unless the run is traced.
         package let trace: [String]
     }
 
-    /// Without some of the rules, or on a fabric that loses wake-ups, to see that the checkers notice.
+    /// Creates a run. It may omit some rules, or lose wake-ups, to see that the checkers notice.
     package init(seed: UInt64, rules: Rules = .all, losesWakes: Bool = false, isTraced: Bool = false) {
         self.seed = seed
         self.losesWakes = losesWakes
@@ -33,7 +33,7 @@ package struct Simulation {
         self.isTraced = isTraced
     }
 
-    /// Runs it to the end, or to the first broken promise.
+    /// Runs to the end, or to the first broken promise.
     package func run() -> Result {
         var random = SeededRandom(seed: seed)
         let scenario = Scenario.draw(&random)

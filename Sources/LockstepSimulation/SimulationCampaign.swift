@@ -24,7 +24,7 @@ package struct SimulationCampaign: Sendable {
         package var failure: Failure?
     }
 
-    /// A seed that breaks a promise, and which.
+    /// A seed that breaks a promise, and the violation.
     package struct Failure: Sendable {
         package let seed: UInt64
         package let violation: Violation
@@ -49,7 +49,7 @@ package struct SimulationCampaign: Sendable {
         self.runOne = runOne
     }
 
-    /// Runs the seeds in order; `progress` hears now and then how many are done.
+    /// Runs the seeds in order, and now and then calls `progress` with the number that are done.
     ///
     /// Seeds are begun in order and finished once begun, so the failure found is that of the least seed.
     package func run(progress: @escaping @Sendable (Int) -> Void = { _ in }) async -> Summary {

@@ -62,14 +62,14 @@ package struct SimulatedDelivery: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Something that a group's history must keep, watched delivery by delivery.
+/// A guarantee of a group's history, checked delivery by delivery.
 package protocol DeliveryChecker {
     /// Records a member's next delivery.
     mutating func note(_ delivery: SimulatedDelivery, at member: Int) throws(Violation)
 }
 
 extension DeliveryChecker {
-    /// Checks whole histories, one a member.
+    /// Checks whole histories, one for each member.
     package mutating func check(_ histories: [[SimulatedDelivery]]) throws(Violation) {
         for (member, history) in histories.enumerated() {
             for delivery in history { try note(delivery, at: member) }

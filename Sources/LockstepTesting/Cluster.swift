@@ -61,10 +61,10 @@ private func join(_ configurations: [NodeConfiguration], _ logger: Logger) async
     }
 }
 
-/// Hosts a group on all the nodes of a cluster: their handles, in the order of the nodes.
+/// Hosts a group on all the nodes of a cluster, and returns their handles in the order of the nodes.
 ///
 /// - Parameters:
-///   - perform: Does the effects that updates leave to be done outside; without it they are done at once.
+///   - perform: Performs the external effects that updates request. By default they count as done at once.
 public func hostEverywhere<Replica: ReplicatedActor>(
     _ group: GroupID, on nodes: [Node], options: GroupOptions = GroupOptions(),
     performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void = { _, _ in },
@@ -73,7 +73,7 @@ public func hostEverywhere<Replica: ReplicatedActor>(
     try await concurrentMap(nodes) { try await $0.host(group, options: options, performing: perform, make) }
 }
 
-/// The results in the order of the values, computed at once.
+/// Transforms the values concurrently, and returns the results in the order of the values.
 private func concurrentMap<Value: Sendable, Result: Sendable>(
     _ values: [Value], _ transform: @escaping @Sendable (Value) async throws -> Result
 ) async throws -> [Result] {
@@ -87,7 +87,7 @@ private func concurrentMap<Value: Sendable, Result: Sendable>(
     }
 }
 
-/// `a` to `z`, then `za` and so on: names whose order is that of the places.
+/// Returns `a` to `z`, then `za` and so on: names that sort in the order of their indices.
 private func nodeName(_ place: Int) -> String {
     let letters = Array("abcdefghijklmnopqrstuvwxyz")
     return String(repeating: "z", count: place / 25) + String(letters[place % 25])

@@ -4,7 +4,6 @@ import Lockstep
 package struct SeededRandom: RandomNumberGenerator, Sendable {
     private var generator: UpdateRandom
 
-    /// Numbers that depend on nothing but the seed.
     package init(seed: UInt64) { generator = UpdateRandom(seed: seed) }
 
     package mutating func next() -> UInt64 { generator.next() }

@@ -23,7 +23,7 @@ struct BenchmarkMemory: Sendable {
     private let incarnations: Set<UInt64>
     private let base: Int
 
-    /// Takes the memory; the ring, if there is to be one, is the first member's alone.
+    /// Allocates the words and, on the first member only, the ring if there is one.
     init(_ node: Node, ringBytes: Int = 0) async throws {
         let view = try await node.runOnPoller { _, view in view }
         (rank, count) = (view.rank, view.members.count)
@@ -74,7 +74,7 @@ struct BenchmarkWords {
         others = PeerSet((0..<memory.count).filter { $0 != memory.rank }.map { Peer($0) })
     }
 
-    /// Writes a word of this member, with everything that it vouches for.
+    /// Publishes a word of this member, and with it all earlier writes.
     func set(_ word: BenchmarkMemory.Word, _ value: UInt64) {
         let offset = memory.offset(of: word)
         fabric.region.storeReleasing(value, at: offset)

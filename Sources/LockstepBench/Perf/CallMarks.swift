@@ -23,7 +23,7 @@ final class CallMarks: Sendable {
     /// The time of the last mark.
     var end: Moment { state.withLock { $0.end } }
 
-    /// Notes one.
+    /// Counts one mark.
     func count() {
         let isLast = state.withLock { state in
             state.missing -= 1

@@ -69,12 +69,12 @@ struct CallsBench {
         figures.state = try await counter.group.status().stateHash
     }
 
-    /// Calls for a time, with as many calls on their way as are set up.
+    /// Calls until `deadline`, with the configured number of calls in flight.
     private mutating func callMany(until deadline: Int64) async throws -> Tally {
         var tally = Tally()
         var window: Deque<Call<Int>> = []
         while lockstep_monotonic_ns() < deadline {
-            // Some at a time, because looking at the clock takes its time too.
+            // Several calls between two readings of the clock, because a reading takes time too.
             for _ in 0..<max(1, setup.callsAtOnce / 8) {
                 let (a, b, c) = CallNumbers.arguments(of: sequence)
                 window.append(try await counter.pipeline.add(a, b, c))
@@ -133,7 +133,7 @@ struct CallsBench {
 }
 
 extension MulticastPlan.Slices {
-    /// Without the parts that measure the limits of the machine.
+    /// The slices without the parts that measure the limits of the machine.
     fileprivate var withoutLimits: Self {
         var slices = self
         (slices.ringLimit, slices.wakeLimit) = (0, 0)

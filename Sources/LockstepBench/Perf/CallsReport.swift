@@ -50,7 +50,7 @@ struct CallsReport {
 }
 
 extension CallsReport {
-    /// One object, with everything that was measured.
+    /// All measurements as one JSON object.
     var json: JSONText {
         .object([
             "members": .integer(UInt64(setup.members)),
@@ -80,7 +80,7 @@ extension CallsReport {
         ])
     }
 
-    /// A table for people.
+    /// The report as a readable table.
     var text: String {
         let rate = "\(callsPerSecond.withThreeDigits) calls/s"
         let processor = "\(cpuNanosecondsPerCall.withThreeDigits) ns of processor time each"

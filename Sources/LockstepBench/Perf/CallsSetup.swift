@@ -2,7 +2,7 @@ import ArgumentParser
 
 /// The way in which a member makes its calls.
 enum CallMode: String, ExpressibleByArgument, CaseIterable {
-    /// Many are on their way at once.
+    /// Many calls are in flight at once.
     case pipelined
     /// Each call waits for the result of the previous one.
     case awaited
@@ -28,13 +28,13 @@ struct CallsSetup: Equatable {
         ] + (usesCanary ? ["--canary"] : [])
     }
 
-    /// Calls that a pipelined caller has on their way.
+    /// The number of calls that a pipelined caller has in flight.
     static let inFlight = 2048
 
-    /// Calls that one member has on its way.
+    /// The number of calls that one member has in flight.
     var callsAtOnce: Int { mode == .pipelined ? Self.inFlight : 1 }
 
-    /// The raw messages that calls are compared with, of as many senders, and sent in the same way.
+    /// The setup of the raw messages that calls are compared with: as many senders, which send in the same way.
     var raw: MulticastSetup {
         MulticastSetup(
             members: members, senders: callers, size: 100, seconds: seconds, groups: 1, order: .total,

@@ -8,7 +8,7 @@ import LockstepTesting
 enum FailoverKind: String, ExpressibleByArgument, CaseIterable {
     case kill
     case leader
-    /// All are killed at once but for one.
+    /// All members but one are killed at once.
     case allButOne = "all-but-one"
     case stop
     case leave
@@ -36,7 +36,7 @@ enum FailoverKind: String, ExpressibleByArgument, CaseIterable {
         try fleet.settle()
     }
 
-    /// The leader, or one of the others in turn.
+    /// Dismisses the leader, or one of the other members in turn.
     private func dismissOne(of fleet: Fleet, number: Int) -> ChildProcess {
         let names = fleet.namesByRank
         let name = self == .leader ? names[0] : names[1 + number % (names.count - 1)]

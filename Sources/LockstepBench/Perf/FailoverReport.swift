@@ -11,7 +11,7 @@ struct FailoverReport {
     let quiet: [UInt64]
     let verdict: FleetVerdict
 
-    /// One object, with everything that was measured.
+    /// All measurements as one JSON object.
     var json: JSONText {
         .object([
             "kind": .text(kind.rawValue),
@@ -30,7 +30,7 @@ struct FailoverReport {
         ])
     }
 
-    /// A table for people.
+    /// The report as a readable table.
     var text: String {
         MulticastReport.table(
             heading,

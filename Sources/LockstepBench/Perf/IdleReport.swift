@@ -10,7 +10,7 @@ struct IdleReport {
         (self.groups, self.seconds, self.members) = (groups, seconds, members)
     }
 
-    /// The most of all nodes.
+    /// The highest processor usage of any node, in percent.
     var cpuPercent: Double { members.map(\.cpuPercent).max() ?? 0 }
 
     var json: JSONText {

@@ -4,13 +4,13 @@ import Lockstep
 struct Meeting {
     private let node: Node
     private let memory: BenchmarkMemory
-    /// Parts begun so far, in which this member is like the others.
+    /// The number of parts begun so far, the same on all members.
     private var part: UInt64 = 0
 
     init(_ node: Node, _ memory: BenchmarkMemory) { (self.node, self.memory) = (node, memory) }
 
-    /// Waits until all are done with the part before, and gives the number of the next one. The pollers run meanwhile:
-    /// others may need this one's.
+    /// Waits until all members are done with the previous part, and returns the number of the next. The poller keeps
+    /// running meanwhile, because other members may need it.
     mutating func meet() async throws -> UInt64 {
         part += 1
         let part = part

@@ -3,9 +3,9 @@
 struct MulticastPlan {
     /// Rounds that count; one before them, a fifth as long, warms up.
     static let rounds = 5
-    /// Shorter parts say nothing.
+    /// The shortest length of a part that gives a meaningful result.
     private static let nanosecondsMin: Int64 = 5_000_000
-    /// A poller that is at one thing for longer could be taken for stuck.
+    /// The limit on a part that occupies the poller; after longer, the poller could be considered stuck.
     private static let nanosecondsAtOnceMax: Int64 = 2_000_000_000
 
     /// The time for which messages are sent, over all rounds.

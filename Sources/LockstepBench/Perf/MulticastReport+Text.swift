@@ -1,7 +1,7 @@
 import LockstepFleet
 
 extension MulticastReport {
-    /// One object, with everything that was measured.
+    /// All measurements as one JSON object.
     var json: JSONText {
         .object([
             "members": .integer(UInt64(setup.members)),
@@ -39,7 +39,7 @@ extension MulticastReport {
         ])
     }
 
-    /// A table for people.
+    /// The report as a readable table.
     var text: String {
         Self.table(heading, [rateRow, ringRow, streamRow, latencyRow, wakeRow].compactMap { $0 } + writeRows)
     }

@@ -136,7 +136,7 @@ struct RoundCheck {
         (self.members, self.names, self.subjects) = (members, names, subjects)
     }
 
-    /// Throws a sentence about the first member that has not.
+    /// Throws an error that names the first member whose figures differ.
     func check() throws {
         var sent = Tally()
         for member in members { sent.add(member.sent) }

@@ -30,7 +30,7 @@ struct MulticastSetup: Equatable {
     /// Messages that a sender posts at once: about a quarter of its ring, headers included.
     var batch: Int { max(1, ringBytes / 4 / (16 + (size + 15) & ~15)) }
 
-    /// The size of the message by which a sender says that it has sent its last: no other message has it.
+    /// The size of the message that marks a sender's end; no other message has this size.
     var markSize: Int { size == 0 ? 8 : 0 }
 
     /// The memory that a member needs for its rings and groups.

@@ -1,6 +1,6 @@
 /// The bytes of a benchmark's messages: each is written, and each is read.
 ///
-/// Unsafe memory stays in here: the loops are over plain words, for the compiler to make vectors of.
+/// Unsafe memory stays in this type. The loops run over plain words, so that the compiler can vectorize them.
 enum Payload {
     /// Fills a message with words that count up from one that depends on its number, and returns their sum.
     @inline(__always)
@@ -8,13 +8,13 @@ enum Payload {
         bytes.withUnsafeMutableBytes { fill($0.baseAddress, $0.count, number) }
     }
 
-    /// The sum of the words of a message, and of the bytes behind the last whole word.
+    /// Returns the sum of the words of a message, and of the bytes after the last whole word.
     @inline(__always)
     static func sum(_ bytes: RawSpan) -> UInt64 {
         bytes.withUnsafeBytes { sum($0.baseAddress, $0.count) }
     }
 
-    /// Fills messages that lie behind each other, `stride` bytes apart.
+    /// Fills consecutive messages, `stride` bytes apart.
     @inline(__always)
     static func fill(
         _ bytes: UnsafeMutableRawBufferPointer, messageSize: Int, stride: Int, firstNumber: UInt64
@@ -28,7 +28,7 @@ enum Payload {
         return sum
     }
 
-    /// The sum of messages that lie behind each other.
+    /// Returns the sum of consecutive messages.
     @inline(__always)
     static func sum(_ bytes: UnsafeRawBufferPointer, messageSize: Int, stride: Int) -> UInt64 {
         var total: UInt64 = 0
@@ -87,10 +87,10 @@ enum Payload {
         return sum
     }
 
-    // MARK: - A long one
+    // MARK: - A long message
 
-    // In blocks of several vectors, so that the speed of these loops does not depend on where the compiler has put them:
-    // it did by a factor of two.
+    // These loops use blocks of several vectors, so that their speed does not depend on where the compiler places them.
+    // Without blocks it varied by a factor of two.
 
     private typealias Block = SIMD8<UInt64>
     private static let longMin = 1024

@@ -9,7 +9,7 @@ final class PerfCluster {
         let name: String
         let process: ChildProcess
         var messages: [PerfMessage] = []
-        /// The last lines that are no messages.
+        /// The last lines of output that are not messages.
         var log: [String] = []
 
         var isDone: Bool { messages.last.map { !$0.isRound } ?? false }
@@ -46,8 +46,8 @@ final class PerfCluster {
     /// Returns the members' names, by number.
     static func names(count: Int) -> [String] { (0..<count).map { "m\($0)" } }
 
-    /// Goes through a plan with members, and shows how far they are: the messages of each. They may be silent for as long
-    /// as some rounds take.
+    /// Runs a plan on new members, shows their progress, and returns the messages of each. The members may be silent
+    /// for `silentRoundsMax` rounds, plus ``PerfLimits/answer``.
     static func measure(
         _ count: Int, command: String, arguments: [String], plan: MulticastPlan, silentRoundsMax: Int,
         fabric: PerfFabric
@@ -65,7 +65,7 @@ final class PerfCluster {
         }
     }
 
-    /// The messages of each member, when all have given their last.
+    /// Waits until all members have sent their last message, and returns the messages of each.
     func follow(_ onNews: ([[PerfMessage]]) -> Void) throws -> [[PerfMessage]] {
         defer { end() }
         while !members.allSatisfy(\.isDone) {

@@ -37,7 +37,7 @@ enum PerfLimits {
 }
 
 extension ValidationError {
-    /// Throws a sentence if a time cannot be measured.
+    /// Throws if `seconds` is not a valid length for a measurement.
     static func check(seconds: Double) throws {
         guard seconds > 0, seconds <= PerfLimits.secondsMax else {
             throw ValidationError("--seconds must be more than 0 and at most 86400, not \(seconds).")

@@ -3,9 +3,9 @@ import Lockstep
 import LockstepCertificates
 import LockstepFleet
 
-/// The certificates of the members of a measurement, in a folder that is gone when this is.
+/// The certificates of the members of a measurement, in a folder that is removed when this object is released.
 final class PerfCredentials {
-    /// Has a folder for each member, with its name.
+    /// The folder that has a subfolder for each member, under its name.
     let folder: String
 
     init(_ cluster: String, members: [String]) throws {

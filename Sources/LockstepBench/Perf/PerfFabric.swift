@@ -27,7 +27,7 @@ package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
         }
     }
 
-    /// True if a plain connection is the limit.
+    /// True if the fabric is compared with a plain TCP connection.
     var isStream: Bool { self == .tcp || self == .tls }
 
     /// Returns the fabric for a member on the same host as the others; `credentials` is its TLS certificate folder.

@@ -35,7 +35,7 @@ enum PerfMessage: MemberMessage {
         }
     }
 
-    /// True if the member will say more.
+    /// True if more messages of the member follow.
     var isRound: Bool {
         switch self {
         case .round: true
@@ -47,7 +47,7 @@ enum PerfMessage: MemberMessage {
 
 /// One member's measurements of one round.
 struct RoundFigures: Equatable {
-    /// 0 for the one that warms up.
+    /// The number of the round; 0 for the warm-up.
     var round: UInt64 = 0
     /// Messages of the multicast.
     var sent = Tally()
@@ -139,7 +139,7 @@ struct IdleFigures: Equatable {
     var nanoseconds: UInt64 = 0
     var processorNanoseconds: UInt64 = 0
     var residentBytes: UInt64 = 0
-    /// The part of it that is not mapped from files.
+    /// The resident bytes that are not mapped from files.
     var ownBytes: UInt64 = 0
 }
 

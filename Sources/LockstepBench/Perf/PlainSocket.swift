@@ -54,14 +54,14 @@ struct PlainSocket: ~Copyable {
         }
     }
 
-    /// Says that nothing follows, and waits until the other side has closed.
+    /// Ends the sending side, and waits until the peer has closed.
     func finish() throws {
         try Self.check(shutdown(descriptor, Int32(SHUT_WR)), "shutdown")
         var byte: UInt8 = 0
         while try Self.check(recv(descriptor, &byte, 1, 0), "recv") > 0 {}
     }
 
-    /// Waits until the memory is full, or nothing follows: how many bytes came.
+    /// Waits until `bytes` is full or the stream ends, and returns the number of bytes received.
     func receive(into bytes: UnsafeMutableRawBufferPointer) throws -> Int {
         try Self.check(recv(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_WAITALL)), "recv")
     }

@@ -2,7 +2,7 @@ import Glibc
 
 /// The memory of this process, as the kernel counts it.
 struct ProcessMemory {
-    /// All that is in memory now, code included.
+    /// The resident memory, code included.
     let residentBytes: UInt64
     /// The memory that is not mapped from files: the process's allocations, and the rings that it has touched.
     let ownBytes: UInt64

@@ -9,7 +9,7 @@ import LockstepFabric
 struct RingLimit {
     private let words: BenchmarkWords
     private let messageSize: Int
-    /// The distance between messages: whole words, so that none crosses a cache line.
+    /// The distance between messages: whole words, so that no word crosses a cache line.
     private let stride: Int
     private let start: Int
     /// Messages that the ring holds.

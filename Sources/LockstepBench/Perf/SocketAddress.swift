@@ -2,7 +2,7 @@ import Glibc
 import Lockstep
 import LockstepFleet
 
-/// An address of a network, as the system's calls take it.
+/// A network address, in the form that system calls take.
 struct SocketAddress {
     private let bytes: [UInt8]
 
@@ -70,7 +70,7 @@ extension SocketAddress {
         return anyPort.withDatagramSocket { bind($0, $1, $2) == 0 } ?? false
     }
 
-    /// The address of this host on the way to this one, to which nothing is sent.
+    /// Returns the local address from which this host would reach this address. Nothing is sent.
     func wayFromHere() -> SocketAddress? {
         withDatagramSocket { connect($0, $1, $2) == 0 ? SocketAddress(ofSocket: $0) : nil } ?? nil
     }

@@ -80,7 +80,7 @@ struct TransferMember: AsyncParsableCommand {
 
     private var readyCluster: String { member.cluster + "-ready" }
 
-    /// To hash the state in between would be a pause of its own.
+    /// The group's options, without audits: hashing the state would cause a pause of its own.
     private var options: GroupOptions {
         var options = GroupOptions()
         options.auditInterval = 0

@@ -1,7 +1,7 @@
 import Distributed
 import Lockstep
 
-/// The state that newcomers are given when that is measured.
+/// The state whose transfer to a newcomer is measured.
 @Replicated
 distributed actor TransferPayload {
     private var bytes: [UInt8] = []

@@ -14,7 +14,7 @@ final class FleetShares: FleetActivity {
     private let news: Topic<UInt64>
     private let isOver = Atomic<Bool>(false)
     private let clientsEver = Atomic<UInt64>(0)
-    /// Behind this nothing comes.
+    /// The value that ends the listeners.
     private let lastMessage = Atomic<UInt64>(0)
     /// The time to drain the queue: longer than a silent member keeps its holds.
     private let drainTime: Duration
@@ -31,7 +31,7 @@ final class FleetShares: FleetActivity {
 
     init(_ coordination: Coordination, of node: Node) {
         self.coordination = coordination
-        // An item that is given back is there again at once, however often.
+        // An item that is given back is available again at once, any number of times.
         let retries = RetryPolicy(attemptsMax: .max, pause: .milliseconds(1), pauseMax: .milliseconds(1))
         jobs = coordination.queue("jobs", of: UInt64.self, retries: retries)
         values = coordination.map("values", of: UInt64.self)
@@ -87,7 +87,7 @@ final class FleetShares: FleetActivity {
     }
 
     private func use(_ part: FleetCall.Part, _ client: FleetClient) async throws {
-        // To check a history twice as long takes more than twice the time, so every round has its own things.
+        // Checking a history twice as long takes more than twice the time, so every round has its own primitives.
         let round = UInt64(lockstep_monotonic_ns() / Self.round)
         switch part {
         case .lock: try await hold(part, round, client) { try await $0.lock("\(round)").acquire() }
@@ -216,7 +216,7 @@ final class FleetShares: FleetActivity {
         }
     }
 
-    /// Looks at a value, and may put another in its place.
+    /// Reads a value, and may replace it.
     private func getOrPut(
         _ part: FleetCall.Part, _ name: UInt64, _ key: UInt64, _ client: FleetClient,
         _ get: () async throws -> Versioned<UInt64>?, _ put: (UInt64) async throws -> UInt64,
@@ -252,7 +252,7 @@ final class FleetShares: FleetActivity {
         let call: UInt64
     }
 
-    /// Takes an item, and is done with it or gives it back.
+    /// Takes an item, and finishes it or gives it back.
     private func take(_ client: FleetClient, within time: Duration, mayFail: Bool) async throws {
         let asked = client.begin(FleetCall(part: .queue, action: .take, name: 0))
         do {

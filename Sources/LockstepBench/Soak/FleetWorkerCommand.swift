@@ -32,7 +32,7 @@ package struct FleetWorkerCommand: AsyncParsableCommand {
     package func run() async throws {
         try await FleetWorker(words).run { node in
             let coordination = try await node.coordination()
-            // Each is answered when this member has the state behind it: from then on the others may be killed.
+            // These queries return once this member has the groups' state. From then on the others may be killed.
             _ = try await (coordination.isIdle, coordination.counter("begun").value)
             return FleetShares(coordination, of: node)
         }

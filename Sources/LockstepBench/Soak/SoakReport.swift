@@ -35,7 +35,7 @@ struct SoakReport {
         checked += verdict.checked
     }
 
-    /// Adds a cluster, in which something was wrong if there is a violation.
+    /// Adds a cluster, with its violation if it had one.
     mutating func add(_ counts: SoakCounts, story: [String], violation: String?) {
         clusters += 1
         self.counts = self.counts + counts

@@ -17,7 +17,7 @@ final class SoakRun {
     init(seed: UInt64, members: Int, pollers: Int, sharesMore: Bool, isOverTCP: Bool, usesCanary: Bool) throws {
         (self.members, self.isOverTCP) = (members, isOverTCP)
         random = SeededRandom(seed: seed)
-        // A host that is busy enough may make members look dead that are not.
+        // On a busy host, live members may be suspected.
         fleet = try Fleet(
             Fleet.Setup(
                 members: members, pollers: pollers, tolerated: [FleetWorker.excluded], sharesMore: sharesMore,

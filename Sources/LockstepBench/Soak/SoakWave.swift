@@ -22,13 +22,13 @@ struct SoakWave: Equatable {
     }
 
     private static let eventsMax = 4
-    /// Within this time everything begins, so that much of it happens while a view changes.
+    /// The range of the events' start times, in milliseconds: so short that many fall into a view change.
     private static let spread = 0...40
     /// The lengths of a stop, in milliseconds: below the failure timeout, above it, and long enough for the member to
     /// be replaced.
     private static let (shortStop, longStop, longestStop) = (5...60, 150...500, 500...5000)
 
-    /// Draws for a fleet of so many members, all at work, which shall have about `wanted`.
+    /// Draws a wave for a fleet of `members` working members, whose size should stay near `wanted`.
     ///
     /// - Parameter isOverTCP: True if the members act as on separate hosts. Their connections are cut too, and dead
     ///   members count for the majority, since the others cannot know that they are dead.

@@ -24,7 +24,7 @@ struct ShowCertificateCommand: ParsableCommand {
         if findings.contains(where: { $0.grade == .bad }) { throw ProgramExit.failure }
     }
 
-    /// The certificates of a folder; the path itself if it is none, or has none.
+    /// Returns the certificates in a folder; `path` itself if it is not a folder, or has no certificate.
     private static func certificates(_ path: String) -> [String] {
         let files = ["node.pem", "authority.pem"].map { "\(path)/\($0)" }.filter { CredentialFile($0).exists }
         return files.isEmpty ? [path] : files

@@ -6,7 +6,7 @@ extension ValidationError {
 
     static func check(nodeName name: String) throws { try check(name, of: "--name") }
 
-    /// Throws a sentence if a name is none that a configuration may have, or no folder may have it.
+    /// Throws unless a name is valid both in a configuration and for a folder.
     private static func check(_ name: String, of option: String) throws {
         guard NodeConfiguration.isName(name), ![".", ".."].contains(name) else {
             throw ValidationError(

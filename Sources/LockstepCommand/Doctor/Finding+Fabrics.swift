@@ -4,9 +4,9 @@ import LockstepFleet
 
 /// Checks that two processes of this host can communicate over each fabric that it has.
 extension Finding {
-    /// Takes about a second for each fabric.
+    /// Checks each fabric, in about a second each.
     ///
-    /// - Throws: The exit code if it is interrupted.
+    /// - Throws: `ProgramExit` if the check is interrupted.
     static func ofFabrics() throws -> [Finding] {
         try PerfFabric.allCases.filter(\.isHere).map { fabric in
             do {
@@ -33,7 +33,7 @@ extension Finding {
         #endif
     }
 
-    /// Longer than this an awaited message takes only where processes wait for a core.
+    /// The latency that an awaited message exceeds only if processes wait for a core.
     private static let slowNanoseconds: UInt64 = 5_000_000
 
     static func fabric(_ fabric: PerfFabric, medianNanoseconds latency: UInt64) -> Finding {
@@ -50,7 +50,7 @@ extension Finding {
 }
 
 extension PerfFabric {
-    /// True if this program and this host have it.
+    /// True if this build and this host support the fabric.
     fileprivate var isHere: Bool {
         switch self {
         case .sharedMemory, .tcp: return true

@@ -66,7 +66,7 @@ extension Finding {
         return findings
     }
 
-    /// RoCE sends packets of up to 4096 bytes if they fit the interface's.
+    /// Checks the interface's MTU: RoCE sends packets of up to 4096 bytes if they fit.
     private static func packets(of choice: RDMAChoice, root: String) -> Finding? {
         guard let interface = choice.address.interface,
             let mtu = KernelFile.line("\(root)sys/class/net/\(interface)/mtu").flatMap({ Int($0) })

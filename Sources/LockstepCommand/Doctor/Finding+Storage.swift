@@ -7,7 +7,7 @@ extension Finding {
     /// Checks a data directory or, if it is missing, the directory in which a node would create it.
     static func ofDataDirectory(_ path: String) -> Finding {
         var parts = LocalDisk(path).path.split(separator: "/")
-        // The last slash makes a file fail.
+        // The trailing slash makes the check fail for a file.
         var existing: String { "/" + parts.map { "\($0)/" }.joined() }
         while !parts.isEmpty, lockstep_file_system(existing) == -Int64(ENOENT) { parts.removeLast() }
         guard access(existing, R_OK | W_OK | X_OK) == 0 else {

@@ -30,7 +30,7 @@ struct LogCommand: ParsableCommand {
         return try read()
     }
 
-    /// Opens a directory for reading, beside its node.
+    /// Opens a directory for reading, even while its node runs.
     static func open(_ path: String) throws -> LogStore {
         try retrying(
             { try LogStore.open(LocalDisk(path), .read) },

@@ -68,7 +68,7 @@ extension ExportedUpdate {
         return Value.map(fields.map { (.text($0), $1 ?? .null) }).json
     }
 
-    /// The time as RFC 3339 has it, with nanoseconds.
+    /// The time in the format of RFC 3339, with nanoseconds.
     private var time: String {
         let (seconds, rest) = Int(position.time).quotientAndRemainder(dividingBy: 1_000_000_000)
         return

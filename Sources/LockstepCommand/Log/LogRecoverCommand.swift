@@ -59,7 +59,7 @@ struct LogRecoverCommand: ParsableCommand {
         )
     }
 
-    /// Tells a running cluster.
+    /// Accepts the loss in a running cluster.
     private func recover(_ names: [String], at address: StatusAddress) throws {
         if let progress = JoinProgress(at: address) {
             Terminal.write(progress.text(of: address))

@@ -89,7 +89,7 @@ struct LogVerifyCommand: ParsableCommand {
         return [(.intact, text)]
     }
 
-    /// Compares two logs at the end of their last common term. The entries behind it are void in one of them, or have not arrived.
+    /// Compares two logs at the end of their last common term. Later entries are void in one log, or have not arrived.
     private func compare(_ path: String, _ otherPath: String) throws -> [Line] {
         let stores = try (LogCommand.open(path), LogCommand.open(otherPath))
         return try groups(in: stores.0).compactMap { name -> Line? in

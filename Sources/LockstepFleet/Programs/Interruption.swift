@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// Ctrl-C and its like, noted for a loop that looks at it.
+/// Records Ctrl-C and similar signals, for a loop that polls them.
 package enum Interruption {
     private static let noted = Atomic<Int32>(0)
 
@@ -13,7 +13,7 @@ package enum Interruption {
 
     /// Notes SIGINT, SIGTERM and SIGHUP from now on, instead of ending.
     package static func watch() {
-        // Made here: the handler may not be the first to touch it.
+        // Initialize the variable here: the handler must not be the first to touch it.
         noted.store(0, ordering: .relaxed)
         for number in [SIGINT, SIGTERM, SIGHUP] {
             _ = Glibc.signal(number) { Interruption.noted.store($0, ordering: .relaxed) }

@@ -8,7 +8,7 @@ package enum JSONText {
     case object(KeyValuePairs<String, JSONText>)
     case null
 
-    /// On one line.
+    /// The value as one line of JSON.
     package var line: String {
         switch self {
         case .number(let value, let digits): value.isFinite ? value.fixed(digits) : "null"

@@ -7,7 +7,7 @@ package struct LatencyHistogram {
 
     /// The number of recorded times.
     package private(set) var count: UInt64 = 0
-    /// The longest, exactly.
+    /// The longest recorded time, exactly.
     package private(set) var max: UInt64 = 0
 
     package init() {}
@@ -19,7 +19,7 @@ package struct LatencyHistogram {
         max = Swift.max(max, nanoseconds)
     }
 
-    /// A time that this part of all times does not exceed; 0 if there are none.
+    /// Returns a time that the fraction `part` of all times does not exceed; 0 if there are none.
     package func percentile(_ part: Double) -> UInt64 {
         let wanted = Swift.max(1, UInt64((part * Double(count)).rounded(.up)))
         var seen: UInt64 = 0

@@ -5,14 +5,14 @@ import Lockstep
 package struct MemberArguments {
     private let values: [String: String]
 
-    /// The words behind the name of the command.
+    /// Parses the words after the name of the command.
     package init(_ words: some Collection<String>) {
         let words = Array(words)
         let pairs = stride(from: 0, to: words.count - 1, by: 2).map { (String(words[$0].dropFirst(2)), words[$0 + 1]) }
         values = Dictionary(pairs) { _, last in last }
     }
 
-    /// The words for a member.
+    /// Returns the values as command-line words for a member.
     package static func words(_ values: KeyValuePairs<String, String>) -> [String] {
         values.flatMap { ["--\($0)", $1] }
     }
@@ -28,7 +28,7 @@ package struct MemberArguments {
 
     /// Lets this process end with the one that started it.
     ///
-    /// - Throws: `ProgramExit` if that is gone.
+    /// - Throws: `ProgramExit` if the parent is already gone.
     package func endWithParent() throws {
         guard lockstep_die_with_parent(try number("parent")) == 0 else { throw ProgramExit.failure }
     }
@@ -41,7 +41,7 @@ package struct MemberArguments {
         return value
     }
 
-    /// Addresses with commas between them.
+    /// Returns a value as a list of comma-separated addresses.
     ///
     /// - Throws: `ProgramFailure` if there is no such value.
     package func addresses(_ name: String) throws -> [NodeAddress] {

@@ -20,7 +20,7 @@ extension MemberMessage {
         if fields.isIncomplete { return nil }
     }
 
-    /// The line that says this.
+    /// The message as one line.
     package var line: String {
         let (kind, fields) = content
         return "\(Self.mark) \(kind) " + fields.map { "\($0)=\($1)" }.joined(separator: " ")

@@ -10,7 +10,7 @@ extension BinaryInteger {
         return (self < 0 ? "-" : "") + groups.joined(separator: ",")
     }
 
-    /// A small number as a word, as it stands inside a sentence.
+    /// The number as a word if it is small, for use in a sentence.
     package var spelled: String {
         let words = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"]
         return self >= 0 && self < words.count ? words[Int(self)] : grouped
@@ -53,7 +53,7 @@ extension StringProtocol {
         String(repeating: padding, count: Swift.max(0, width - count)) + self
     }
 
-    /// The text with padding behind it.
+    /// Returns the text, padded on the right.
     package func rightPadded(to width: Int) -> String {
         self + String(repeating: " ", count: Swift.max(0, width - count))
     }

@@ -3,7 +3,7 @@ import Glibc
 
 /// Signals that a program takes note of instead of being ended by them.
 package enum ProgramSignals {
-    /// Each of these signals as it comes, from now on.
+    /// Returns a stream of the signals that arrive from now on.
     package static func sequence(_ signals: Int32...) -> AsyncStream<Int32> {
         AsyncStream { continuation in
             let sources = signals.map { signal in

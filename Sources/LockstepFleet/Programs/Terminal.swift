@@ -2,7 +2,7 @@ import Glibc
 
 /// The destination of a command's output.
 package enum Terminal {
-    /// True if people look at the output, and have not asked for plain text.
+    /// True if the output is a terminal, and the user has not asked for plain text.
     package static var isLive: Bool { isatty(STDOUT_FILENO) == 1 && allowsColor && !isDumb }
 
     /// True if colours are welcome.

@@ -10,7 +10,7 @@ final class CallBook: @unchecked Sendable {
     /// The calls whose callers were told that they had not run.
     private var refused: Set<UInt64> = []
     private var callsEver: UInt64 = 0
-    /// The call at which each process ended that ran a bad one.
+    /// The process that each bad call has ended.
     private var ends: [UInt64: String] = [:]
     /// The last position that a caller was told.
     private(set) var latest = 0
@@ -64,7 +64,7 @@ final class CallBook: @unchecked Sendable {
         for (index, call) in calls.enumerated() { try learn(call, at: index + 1, from: name) }
     }
 
-    /// Requires later queries to see so many calls.
+    /// Requires later queries to see at least `count` calls.
     func noteSeen(_ count: Int) { latest = max(latest, count) }
 
     /// Requires later queries to see all calls that any caller has seen, also by a local query.

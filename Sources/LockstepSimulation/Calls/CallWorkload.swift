@@ -3,7 +3,7 @@ import LockstepProtocol
 
 /// Programs that call a ``Chronicle``, and compare their results.
 final class CallWorkload: Workload {
-    /// The groups, with how many replicas each has at most.
+    /// The replica limit of each group.
     private let sizes: [Int]
     private let books: [CallBook]
     private unowned let world: ClusterWorld
@@ -23,7 +23,7 @@ final class CallWorkload: Workload {
             engine, zip(groups, zip(sizes, books)).map { ($0, $1.0 == .max ? .everyone : .replicas($1.0), $1.1) })
     }
 
-    /// Every node has something to do after the faults.
+    /// Gives every node calls to make after the faults.
     func heal() { for process in world.alive { process.engine.program.call(0, count: 2) } }
 
     var isAtRest: Bool { true }
@@ -107,7 +107,7 @@ final class CallProgram: Program, @unchecked Sendable {
 
     func end() { openCalls = [:] }
 
-    /// The process ends in the middle of a call.
+    /// Crashes the process in the middle of a call.
     private func end(at call: UInt64, _ book: CallBook) {
         guard !engine.hasEnded else { return }
         process.note("ends at call \(call)")
@@ -146,7 +146,7 @@ final class CallProgram: Program, @unchecked Sendable {
         want(group) { [self] in try await call($1) { [handle = $0] in try await handle.fail($0) } }
     }
 
-    /// Asks for all calls that have run, in part another member.
+    /// Queries all calls that have run, sometimes on another member.
     func query(_ group: Int, _ consistency: Consistency) {
         let isLocal = consistency == .local
         let consistency = process.world.rules.contains(.query) ? consistency : .local
@@ -220,6 +220,6 @@ final class CallProgram: Program, @unchecked Sendable {
         return callsEver
     }
 
-    /// A call has ended; false if the node has died, so that its program hears of nothing.
+    /// Notes the end of a call. Returns false if the node has died, so that its program gets no answer.
     private func noteEnd(of call: UInt64) -> Bool { openCalls.removeValue(forKey: call) != nil }
 }

@@ -46,7 +46,7 @@ struct NovelCall: Codable {
 
     init(from decoder: any Decoder) throws {
         number = try decoder.container(keyedBy: CodingKeys.self).decode(UInt64.self, forKey: .number)
-        // Schemas are found with 0, and show no difference.
+        // Schema discovery decodes 0, so both builds have the same schema.
         if number > 0, Self.build == 0 { throw Unknown() }
     }
 }

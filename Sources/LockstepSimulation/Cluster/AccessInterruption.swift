@@ -1,6 +1,6 @@
 import CLockstep
 
-/// Runs something in place of an access of this thread to the memory of a peer.
+/// Runs a closure in place of one of this thread's accesses to the memory of a peer.
 enum AccessInterruption {
     private final class Body {
         let run: () -> Void
@@ -9,9 +9,9 @@ enum AccessInterruption {
     }
 
     /// - Parameters:
-    ///   - accesses: How many accesses come before.
-    ///   - interruption: Runs once, if `body` comes so far.
-    ///   - remaining: Told how many accesses are left if not.
+    ///   - accesses: The number of accesses before the interruption.
+    ///   - interruption: Runs once, if `body` makes enough accesses.
+    ///   - remaining: Receives the number of accesses left, if `interruption` has not run.
     static func run(
         after accesses: UInt32, _ interruption: @escaping () -> Void, in body: () -> Void, remaining: (UInt32) -> Void
     ) {

@@ -18,7 +18,7 @@ final class ClusterEngine: @unchecked Sendable {
     /// The memory of the node as it was when it died in the middle of a turn.
     private var lastMemory: [UInt8]?
     private var memory: Region { process.memory.region }
-    /// After how many accesses to the memory of peers the process is stopped next, and for how long.
+    /// The number of accesses to the memory of peers until the process is next stopped, and the length of the stop.
     private var interruption: (accesses: UInt32, duration: Int64)?
     /// The time for which the process is stopped in the middle of the next update.
     private var updateInterruption: Int64?
@@ -28,7 +28,7 @@ final class ClusterEngine: @unchecked Sendable {
 
     init(_ process: ClusterProcess, _ member: SimulatedMember) { (self.process, self.member) = (process, member) }
 
-    /// A node that has not begun.
+    /// Makes a node that has not begun.
     static func makeMember(_ record: MemberRecord, in world: ClusterWorld) -> SimulatedMember {
         do {
             return try SimulatedMember(
@@ -103,8 +103,7 @@ final class ClusterEngine: @unchecked Sendable {
         process.wake()
     }
 
-    /// The node is out of the cluster: every caller is told.
-    ///
+    /// Tells every caller that the node is out of the cluster.
     func end(_ exclusion: Exclusion) {
         guard fabric != nil else { return }
         if exclusion != .left { process.world.history.noteLeftOut(process.record) }
@@ -113,7 +112,8 @@ final class ClusterEngine: @unchecked Sendable {
         for _ in 0..<100 { turn() }
     }
 
-    /// A view begins that this node is in. Its membership may say so in the middle of a turn of the poller, whose end notes it then.
+    /// Records the groups that this node holds in a view. During a turn of the poller this does nothing: the end of the
+    /// turn records them.
     func noteHoldings(in view: UInt64) {
         guard !isTurning else { return }
         let world = process.world
@@ -141,7 +141,7 @@ final class ClusterEngine: @unchecked Sendable {
 
     // MARK: - Turns
 
-    /// Lets the threads of the node go on for a little; false if all of them rest.
+    /// Runs the node's threads for one turn; false if all of them are idle.
     @discardableResult
     func turn() -> Bool {
         guard let fabric, !hasEnded else { return false }
@@ -200,14 +200,14 @@ final class ClusterEngine: @unchecked Sendable {
     /// Stops the process in the middle of the next update that it runs.
     func interruptUpdate(for duration: Int64) { updateInterruption = duration }
 
-    /// The process runs an update.
+    /// Stops the process in the update that it is running, if ``interruptUpdate(for:)`` has asked for that.
     func noteUpdate() {
         guard let duration = updateInterruption, interruption == nil else { return }
         updateInterruption = nil
         stop(for: duration)
     }
 
-    /// Lets the other nodes go on meanwhile.
+    /// Stops the process in the middle of a turn, and runs the other nodes meanwhile.
     private func stop(for duration: Int64) {
         let (world, clock) = (process.world, process.world.clock)
         interruption = nil
@@ -216,7 +216,7 @@ final class ClusterEngine: @unchecked Sendable {
         guard end > clock.now else { return }
         process.note("is stopped in the middle of a turn until \(end) ns")
         var isOver = false
-        // A process that was stopped before in such a place stands still as long: its turn goes on when this one does.
+        // A process that is already stopped in a turn stays stopped as long: its turn resumes only when this one does.
         world.stoppedInTurn.append(process)
         for process in world.stoppedInTurn { process.pause(until: end) }
         clock.schedule(at: end) { isOver = true }

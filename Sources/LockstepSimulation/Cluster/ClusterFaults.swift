@@ -24,7 +24,7 @@ package struct ClusterFaults: OptionSet, Hashable, Sendable {
     package static let join = ClusterFaults(rawValue: 1 << 8)
     /// Members ask to leave.
     package static let leave = ClusterFaults(rawValue: 1 << 9)
-    /// Channels break, and are there again at once.
+    /// Channels break, and reopen at once.
     package static let reset = ClusterFaults(rawValue: 1 << 10)
 
     /// Nodes get no processor for a while, and the peers that reach them know it.

@@ -6,17 +6,17 @@ import LockstepProtocol
 package struct ClusterHistory {
     private var views: [UInt64: MembershipView] = [:]
     private var decisions: [UInt64: Decision] = [:]
-    /// The members that have stopped because a view is without them, by the number of that view.
+    /// The members that have stopped because a view excludes them, by the number of that view.
     private var exclusions: [UInt64: Set<MemberRecord>] = [:]
     /// The last view in which each member had the state of a group.
     private var holdings: [GroupID: [MemberRecord: UInt64]] = [:]
-    /// The members that live and were left out.
+    /// The members that were excluded while alive.
     private var leftOut: Set<MemberRecord> = []
 
     /// The latest view that any member decided on.
     var latest: MembershipView? { views.values.max { $0.number < $1.number } }
 
-    /// The first view behind one that a member is not in.
+    /// Returns the first view after `number` that does not contain `member`.
     func firstView(after number: UInt64, without member: MemberRecord) -> MembershipView? {
         views.values.filter { $0.number > number && $0.rank(of: member) == nil }.min { $0.number < $1.number }
     }
@@ -50,8 +50,8 @@ package struct ClusterHistory {
         }
     }
 
-    /// A member stops because a view is without it. That view may be known later: the first members that know it may die before they
-    /// install it.
+    /// Notes that a member stops because a view excludes it. That view may be recorded later: the first members that
+    /// know it may die before they install it.
     ///
     /// - Parameter last: The last view that the member knows.
     mutating func note(_ exclusion: Exclusion, of member: MemberRecord, in last: UInt64) throws(Violation) {
@@ -61,7 +61,7 @@ package struct ClusterHistory {
             exclusions[number, default: []].insert(member)
             if let view = views[number] { try check(member, isNotIn: view) }
         case .forgotten(let number):
-            // The node may have become a member of that view without knowing: then a later one is without it.
+            // The node may have become a member of that view without knowing: then a later view excludes it.
             guard views[number] != nil, firstView(after: last, without: member) == nil else { return }
             throw Violation(
                 .exclusion, "Node \(member.peer.index) stops in view \(last), and is a member of all later ones.")
@@ -74,7 +74,7 @@ package struct ClusterHistory {
 
     mutating func noteLeftOut(_ member: MemberRecord) { leftOut.insert(member) }
 
-    /// The members know that the state of a group is lost. None of the last that had it may live.
+    /// Notes that the members consider a group's state lost. Throws if one of its last holders was excluded alive.
     func noteLoss(of group: GroupID) throws(Violation) {
         let last = holdings[group]?.values.max()
         guard let member = holdings[group]?.first(where: { $0.value == last && leftOut.contains($0.key) })?.key else {
@@ -93,7 +93,7 @@ package struct ClusterHistory {
 }
 
 extension MembershipView {
-    /// The places and incarnations of the members, to be read.
+    /// The peer indices and incarnations of the members, as text.
     package var names: String { "\(members.map(\.name))" }
 }
 

@@ -18,7 +18,7 @@ final class ClusterProcess {
     private var mirrors: [UInt64: SimulatedMemory] = [:]
     /// The bytes that the process has pushed: its memory as the others find it if it dies between two pushes.
     private lazy var published = SimulatedMemory(size: memory.size)
-    /// The dead whose memory it has mapped, as they left it.
+    /// The dead incarnations whose memory this process reads as they left it.
     private var buried: Set<UInt64> = []
     var dataChannels: [Int: ClusterChannel] = [:]
     private var inbox: [Inbox] = []
@@ -134,7 +134,7 @@ final class ClusterProcess {
         world.cutOff(self, for: duration)
     }
 
-    /// Ends of its own will, or because it has to come back as another incarnation.
+    /// Ends the process voluntarily, or because it has to come back as another incarnation.
     func stop() {
         guard isAlive else { return }
         engine.end()

@@ -26,7 +26,7 @@ package struct ClusterScenario: Sendable {
         case updates(node: Int, shard: Int, count: Int)
         /// A node wants an update of a shard that ends each process that runs it.
         case badUpdate(node: Int, shard: Int)
-        /// A node asks a shard.
+        /// A node queries a shard.
         case query(node: Int, shard: Int, Consistency)
     }
 
@@ -38,7 +38,7 @@ package struct ClusterScenario: Sendable {
     }
 
     package let nodeCount: Int
-    /// The nodes of the first view are the first.
+    /// The number of nodes in the first view; they have the lowest indices.
     package let founderCount: Int
     /// The limit of members in each shard, taken from the lowest ranks.
     package var shardSizes: [Int]

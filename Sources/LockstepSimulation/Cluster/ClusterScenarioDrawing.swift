@@ -24,7 +24,7 @@ extension ClusterScenario {
         )
         scenario.drawLoad(&random)
         scenario.drawFaults(faults, &random)
-        // A shard of few members relies on clocks not to go on when it was left out.
+        // A shard of few members needs running clocks, so that it does not go on after it was left out.
         scenario.clocksStop = random.oneIn(4) && scenario.shardSizes == [.max]
         scenario.drawQueries(faults, &random)
         scenario.drawReaders(&random)
@@ -33,7 +33,7 @@ extension ClusterScenario {
         if scenario.isCoherent, faults.isSuperset(of: [.pause, .leave]), random.oneIn(2) {
             scenario.drawReuse(&random)
         }
-        // Drawn apart, so that nothing else depends on it.
+        // A copy of the generator, so that no other draw depends on these.
         var other = random
         if !other.oneIn(4) { scenario.shardSizes = [.max] }
         if faults.isSuperset(of: [.crash, .pause]), other.oneIn(scenario.isCoherent ? 2 : 4) {
@@ -57,7 +57,7 @@ extension ClusterScenario {
         scenario.drawLoad(&random)
         scenario.drawFaults(faults, &random)
         scenario.drawQueries(faults, &random)
-        // The end of the cluster finds updates at every stage: answered, on some disks, and on none.
+        // When the cluster ends, updates are at every stage: answered, on some disks, and on none.
         for window in [length, 2_000] {
             for _ in 0..<12 {
                 let node = random.pick(nodes)
@@ -72,8 +72,8 @@ extension ClusterScenario {
         return scenario
     }
 
-    /// A member is stopped while messages are on their way, and goes on after the others have changed their view twice: then
-    /// they use the memory that it still reads.
+    /// Draws a member that is stopped while messages are in flight, and resumes after the others have changed their
+    /// view twice: by then they reuse the memory that it still reads.
     private mutating func drawReuse(_ random: inout SeededRandom) {
         guard founderCount > 2 else { return }
         let nodes = random.shuffled(Array(0..<founderCount))
@@ -85,7 +85,7 @@ extension ClusterScenario {
         for node in nodes[2...] { add(random.pick(5_000...9_000), .updates(node: node, shard: 0, count: 20)) }
     }
 
-    /// Updates that end processes, or in which one is stopped, close to others.
+    /// Draws updates that end a process, or during which a process is stopped, close in time to other updates.
     private mutating func drawBadUpdates(_ random: inout SeededRandom) {
         usesCanary = true
         for _ in 0..<random.pick(1...2) {
@@ -109,7 +109,7 @@ extension ClusterScenario {
         }
     }
 
-    /// One founder votes in any case.
+    /// Draws the nodes that do not vote. At least one founder votes.
     private mutating func drawReaders(_ random: inout SeededRandom) {
         guard random.oneIn(4) else { return }
         let voter = random.pick(0...founderCount - 1)

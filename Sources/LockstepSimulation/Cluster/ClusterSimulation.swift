@@ -15,7 +15,7 @@ package struct ClusterSimulation: Sendable {
     private let isTraced: Bool
     private let makeWorkload: @Sendable (ClusterWorld) -> any Workload
 
-    /// Without some of the rules, to see that the checkers notice.
+    /// Creates a run. `rules` may omit some rules, to see that the checkers notice.
     package init(seed: UInt64, faults: ClusterFaults = .all, rules: Rules = .all, isTraced: Bool = false) {
         self.init(seed: seed, rules: rules, isTraced: isTraced) {
             .draw(&$0, faults: faults)
@@ -67,7 +67,7 @@ package struct ClusterSimulation: Sendable {
         package let trace: [String]
     }
 
-    /// Runs it to the end, or to the first broken promise.
+    /// Runs to the end, or to the first broken promise.
     package func run() -> Result {
         SimulatedProcess.runAlone {
             defer { lockstep_simulate_time(0) }

@@ -7,7 +7,7 @@ import LockstepProtocol
 final class ClusterWorld {
     let scenario: ClusterScenario
     let rules: Rules
-    /// The clocks of the replicas follow it. An event is outside all processes until it enters one.
+    /// The clock that the replicas' clocks follow. An event is outside all processes until it enters one.
     let clock = VirtualClock { time in
         lockstep_simulate_time(ClusterWorld.stamp(time) + 1)
         lockstep_simulate_process(nil)
@@ -66,7 +66,7 @@ final class ClusterWorld {
         workload.dissolve()
         for (_, process) in processes.sorted(by: { $0.key < $1.key }) { process.engine.dissolve() }
         for process in processes.values { process.dissolve() }
-        // The ends of connections leave messages behind.
+        // Closing the connections has scheduled more messages.
         clock.stop()
         (nodes, processes, channels) = ([], [:], [])
     }
@@ -117,12 +117,13 @@ final class ClusterWorld {
         for other in alive where areNeighbours(other, process) { other.tell(.dead(process)) }
     }
 
-    /// True if both are on one host, whose kernel tells of deaths. All are where memory is shared, else every other one.
+    /// True if both are on one host, whose kernel reports deaths. With shared memory all nodes are on one host;
+    /// otherwise the even nodes share one, and the odd nodes another.
     private func areNeighbours(_ one: ClusterProcess, _ other: ClusterProcess) -> Bool {
         scenario.isCoherent || one.index % 2 == other.index % 2
     }
 
-    /// The members of a view of which a process knows that they are dead, and need not count.
+    /// Returns the members of a view that `process` knows to be dead, and need not count.
     func dead(of view: MembershipView, knownTo process: ClusterProcess) -> PeerSet {
         PeerSet(
             view.members.filter { member in
@@ -227,7 +228,7 @@ final class ClusterWorld {
         }
     }
 
-    /// Stops a node, wherever it is. Of whole nodes half are stopped in the middle of a turn.
+    /// Pauses a node. Half of the pauses begin in the middle of a turn.
     private func pause(_ node: Int, for duration: Int64) {
         if let engine = nodes[node]?.engine, random.oneIn(2) {
             engine.interrupt(after: random.pick(0...100), for: duration)
@@ -263,7 +264,7 @@ final class ClusterWorld {
         workload.heal()
     }
 
-    /// A member that was cut off from the majority for long knows it.
+    /// Checks that a member stops serving once it has been cut off from the majority for long.
     private func checkServing() {
         for process in alive where process.isMember {
             guard let view = process.view else { continue }

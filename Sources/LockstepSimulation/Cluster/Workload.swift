@@ -11,7 +11,7 @@ protocol Workload: AnyObject {
     /// Returns the program of a node.
     func makeProgram(on engine: ClusterEngine) -> any Program
 
-    /// No fault happens any more.
+    /// Runs when the faults end.
     func heal()
 
     /// True if everything is done, at the nodes and elsewhere.
@@ -20,7 +20,7 @@ protocol Workload: AnyObject {
     /// A readable description of the unfinished work.
     var summary: String { get }
 
-    /// Looks at everything that was done, at last.
+    /// Checks the whole run at its end.
     ///
     /// - Parameter isAtRest: False if too few nodes are left to go on.
     func finish(isAtRest: Bool) throws

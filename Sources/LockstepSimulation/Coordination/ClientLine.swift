@@ -66,7 +66,7 @@ final class ClientLine {
         world.clock.schedule(after: world.random.pick(10...150)) { [weak self] in self?.arrive(from: end) }
     }
 
-    /// The first that is underway arrives.
+    /// Delivers the oldest message in flight from `end`.
     private func arrive(from end: End) {
         guard let client, !underway[end.rawValue].isEmpty else { return }
         guard client.cutUntil <= world.clock.now else {

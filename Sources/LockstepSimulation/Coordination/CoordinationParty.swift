@@ -18,7 +18,7 @@ final class CoordinationParty: @unchecked Sendable {
         workload.add(self)
     }
 
-    /// Lets `count` users do their errands; false if the process has no part in the cluster any more.
+    /// Runs the errands of `count` users; false if the process is no longer in the cluster.
     func run(users count: Int) async -> Bool {
         let readers = [Task { await readMessages() }, Task { await readLeaders() }]
         defer { readers.forEach { $0.cancel() } }
@@ -65,7 +65,7 @@ final class CoordinationParty: @unchecked Sendable {
         }
     }
 
-    /// Begins to read anew when some was missed.
+    /// Restarts `read` whenever it has missed changes.
     private func readAgain(_ read: () async throws -> Void) async {
         while !hasEnded, !Task.isCancelled {
             try? await read()

@@ -45,7 +45,7 @@ struct CoordinationScenario: Sendable {
     let keyCount: Int
     /// The number of published changes that a replica keeps.
     let changesKept: Int
-    /// The longest pause between two errands; things are held for twice as long.
+    /// The longest pause between two errands; holds last up to twice as long.
     let longestPause: Int
     /// The number of parties at a barrier, and whether all fail when one of them goes.
     let parties: Int
@@ -55,7 +55,7 @@ struct CoordinationScenario: Sendable {
     init(_ random: inout SeededRandom, cluster: ClusterScenario) {
         let timeout = cluster.settings.timeout
         grace = Int64(random.pick([2, 3, 5])) * timeout
-        // A tenth of a second is the least.
+        // A session timeout is at least a tenth of a second.
         sessionTimeout = Int64(random.pick([10_000, 15_000, 30_000]))
         clientCount = random.pick([0, 1, 2, 3])
         usersPerMember = random.pick([1, 1, 2, 3])

@@ -7,7 +7,7 @@ import LockstepProtocol
 package struct CoordinationSimulation {
     private let simulation: ClusterSimulation
 
-    /// - Parameter flaw: Something to make wrong, to see that the checkers notice.
+    /// - Parameter flaw: A defect to inject, to see that the checkers notice.
     package init(seed: UInt64, faults: ClusterFaults = .all, flaw: CoordinationFlaw? = nil, isTraced: Bool = false) {
         simulation = ClusterSimulation(seed: seed, rules: .all, isTraced: isTraced) { random in
             .drawForCoordination(&random, faults: faults)
@@ -16,7 +16,7 @@ package struct CoordinationSimulation {
         }
     }
 
-    /// Runs it to the end, or to the first broken promise.
+    /// Runs to the end, or to the first broken promise.
     package func run() -> ClusterSimulation.Result { simulation.run() }
 }
 

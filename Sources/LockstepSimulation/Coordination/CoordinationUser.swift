@@ -11,7 +11,7 @@ struct CoordinationUser: Sendable {
 
     init(_ party: CoordinationParty, _ number: Int) { (self.party, name) = (party, "\(party.name)/\(number)") }
 
-    /// False if the process has no part in the cluster any more.
+    /// Runs the errands. Returns false if the process is no longer in the cluster.
     func run() async -> Bool {
         do {
             while !workload.isClosing {
@@ -53,7 +53,7 @@ struct CoordinationUser: Sendable {
         }
     }
 
-    /// Does something that may fail. Throws only if everything else would fail as well.
+    /// Runs `body`, which may fail. Throws only if every later call would fail as well.
     private func attempt(_ body: () async throws -> Void) async throws {
         do {
             try await body()
@@ -135,7 +135,7 @@ struct CoordinationUser: Sendable {
         note("has \(hold.key)\(token.map { ", token \($0)" } ?? "")")
         workload.check { try workload.holds.begin(hold, token: token, at: now) }
         defer { hold.endedAt = hold.endedAt ?? now }
-        // Some hold it for longer than others wait for a silent member.
+        // Some holds last longer than the others wait for a silent member.
         let longest = pick(1...6) == 1 ? 40_000 : 2 * workload.scenario.longestPause
         try await workload.sleep(pick(10...(workload.isClosing ? 100 : longest)))
     }

@@ -1,6 +1,6 @@
 import LockstepTesting
 
-/// Something that a user has, or asks for.
+/// A hold that a user has, or has asked for.
 final class CoordinationHold: @unchecked Sendable {
     let key: String
     /// The resource's capacity, and this hold's share of it.
@@ -22,7 +22,7 @@ final class CoordinationHold: @unchecked Sendable {
         (self.key, self.capacity, self.weight, self.party, self.asked) = (key, capacity, weight, party, asked)
     }
 
-    /// True if the user may rely on it now.
+    /// True if the user may rely on the hold now.
     fileprivate var lasts: Bool { endedAt == nil && party.keeps }
 }
 

@@ -12,7 +12,7 @@ final class ItemBook {
 
     var finishedCount: Int { items.values.count { $0.finishedAt != nil } }
 
-    /// A message that is no other.
+    /// Returns a unique message.
     func nextMessage() -> UInt64 {
         itemsEver += 1
         return itemsEver
@@ -27,7 +27,7 @@ final class ItemBook {
 
     func noteOffered(_ item: UInt64) { items[item]?.isOffered = true }
 
-    /// A task has got an item that it has asked for since a time.
+    /// Notes that a task has received an item, for which it asked at `began`.
     func noteTaken(_ number: UInt64, from began: Int64) throws(Violation) {
         guard let item = items[number] else {
             throw Violation(.items, "A task is given item \(number), which was not offered.")
@@ -41,7 +41,7 @@ final class ItemBook {
 
     func noteFinished(_ item: UInt64, at now: Int64) { items[item]?.finishedAt = now }
 
-    /// The queues are empty.
+    /// Checks, once the queues are empty, that no item was lost.
     func finish() throws(Violation) {
         for (number, item) in items.sorted(by: { $0.key < $1.key }) where item.isOffered && !item.isFinishing {
             throw Violation(.items, "Item \(number) of \(item.key) is gone, and no task has done it.")

@@ -56,7 +56,7 @@ final class MeetingBook {
         let last = released.reduce(0) { max($0, $1.began) }
         let first = released.reduce(Int64.max) { min($0, $1.endedAt ?? .max) }
         guard last <= first else { throw Violation(.generations, "\(name) has let a task go before all were there.") }
-        // A task that was let go may have failed before it heard of it, or before its withdrawal had its place in the order.
+        // A released task may have failed before it learned of its release, or before its withdrawal was ordered.
         let others = visits.count { visit in
             visit.generation == nil && visit.began <= first && (visit.hasFailed || visit.party.hasEnded)
         }
@@ -67,10 +67,10 @@ final class MeetingBook {
 
     // MARK: - Double barriers
 
-    /// A task works behind a double barrier from now on: as many have come as belong together.
+    /// Notes that a task begins its work behind a double barrier, and checks that enough parties have arrived.
     func noteWork(_ visit: Visit, _ key: String, at now: Int64) throws(Violation) {
         visit.startedAt = now
-        // The withdrawal of one that has failed may come later.
+        // The withdrawal of a failed task may come later.
         let present = (doubleVisits[key] ?? []).count { $0.hasFailed || ($0.endedAt ?? .max) >= visit.began }
         guard present < parties else { return }
         throw Violation(
@@ -79,8 +79,8 @@ final class MeetingBook {
 
     func noteWorked(_ visit: Visit, at now: Int64) { visit.endedAt = now }
 
-    /// A task has left together with the others: the tasks that were there when it began, and worked before it was
-    /// done.
+    /// Checks that a task leaves only after its partners are done: the tasks that were there when it began, and that
+    /// started work before it was done.
     func noteLeft(_ visit: Visit, _ key: String) throws(Violation) {
         guard let start = visit.startedAt, let end = visit.endedAt else { return }
         let working = (doubleVisits[key] ?? []).filter { other in

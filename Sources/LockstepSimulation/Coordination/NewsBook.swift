@@ -8,7 +8,7 @@ final class NewsBook {
         fileprivate var seen: Set<UInt64> = []
     }
 
-    /// The message behind each one.
+    /// The successor of each message.
     private var next: [UInt64: UInt64] = [:]
     /// The holder of the office in each term.
     private var leaders: [UInt64: String] = [:]

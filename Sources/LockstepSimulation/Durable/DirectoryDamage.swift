@@ -44,7 +44,7 @@ final class DirectoryDamage {
     private let random: SharedRandom
     /// The paths of the directories that were ever damaged.
     private(set) var paths: Set<String> = []
-    /// The latest term at the last damage. That is repaired when a holder set of a later term is established.
+    /// The latest term at the last damage. The damage is repaired once a holder set of a later term is established.
     private var lastTerm: UInt64 = 0
 
     init(_ random: SharedRandom) { self.random = random }

@@ -101,7 +101,7 @@ private final class DurableRun {
     }
 
     private func makeWorld(_ faults: ClusterFaults) -> ClusterWorld {
-        // A majority of blank directories rightly creates a new group, so it is never left to itself.
+        // A majority of blank directories rightly creates a new group, so it never runs without the other nodes.
         let blanks = directories.count { DirectoryContents($0).isBlank }
         let majority = setup.nodeCount / 2 + 1
         let faults = blanks < majority ? faults : []
@@ -118,7 +118,7 @@ private final class DurableRun {
         return world
     }
 
-    /// Runs until all nodes crash: under load, at any time, or at an access to a disk, which is mostly one of the recovery.
+    /// Runs until all nodes crash: under load, at any time, or at a disk access, which is usually part of the recovery.
     private func runUntilCrash(_ world: ClusterWorld) {
         var end = world.scenario.healTime
         if random.oneIn(6) { end = Int64(random.pick(Int(time) + 1...Int(end))) }

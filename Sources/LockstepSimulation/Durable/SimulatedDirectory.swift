@@ -1,6 +1,6 @@
 /// The files of a simulated data directory, as processes read them and as a power failure would leave them.
 package final class SimulatedDirectory {
-    /// So small that a batch of one update has several blocks.
+    /// The size of a block: so small that a batch of one update has several.
     package static let blockBytes = 128
 
     let path: String

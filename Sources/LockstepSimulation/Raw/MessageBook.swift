@@ -1,4 +1,4 @@
-/// The messages of a raw group, as each node has received them; it throws if they were not the same in one order.
+/// The messages of a raw group, as each node has received them; it throws unless all nodes agree on one order.
 ///
 /// `@unchecked Sendable`: one thread steps all of a simulation.
 final class MessageBook: @unchecked Sendable {
@@ -10,7 +10,7 @@ final class MessageBook: @unchecked Sendable {
     }
 
     private var logs: [UInt64: Log] = [:]
-    /// The message behind each one.
+    /// The successor of each message.
     private var next: [UInt64: UInt64] = [:]
     private var sizes: [UInt64: Int] = [:]
     private var messagesEver: UInt64 = 0
@@ -35,7 +35,7 @@ final class MessageBook: @unchecked Sendable {
 
     func hasReceivedAll(of node: UInt64) -> Bool { logs[node]?.own.isEmpty ?? true }
 
-    /// A node receives a message, of which it has read the number before the rest.
+    /// Checks a message that a node receives. `message` is its number, which the node read before the other bytes.
     func note(_ message: UInt64, _ bytes: RawSpan, at node: UInt64, _ name: String) throws(Violation) {
         receivedCount += 1
         let isWhole =

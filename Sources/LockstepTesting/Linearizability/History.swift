@@ -10,7 +10,7 @@ import Synchronization
 public final class History<Model: SequentialModel>: Sendable {
     private let state = Mutex<(now: UInt64, operations: [HistoryOperation<Model.Input, Model.Output>])>((0, []))
 
-    /// Begins with nothing.
+    /// Makes an empty history.
     public init() {}
 
     /// The operations recorded so far.

@@ -21,9 +21,9 @@ public struct ItemModel: SequentialModel {
         case add
         /// Returns when the client is given the item.
         case take(Int)
-        /// The client that has it is done with it.
+        /// The client that holds the item finishes it.
         case finish(Int)
-        /// The client that has it gives it back.
+        /// The client that holds the item gives it back.
         case giveBack(Int)
         /// The queue is seen to be empty while no client holds any of its items.
         case miss

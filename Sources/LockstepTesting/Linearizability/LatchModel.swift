@@ -2,16 +2,16 @@
 public struct LatchModel: SequentialModel {
     /// An operation on the latch.
     public enum Input: Hashable, Sendable {
-        /// Returns how often it has to be counted yet.
+        /// Returns the remaining count.
         case countDown
-        /// Returns, whatever, when it is open.
+        /// Returns once the latch is open, with any value.
         case wait
     }
 
     /// The latch's initial count.
     public let initial: Int
 
-    /// Makes the model of a latch that has to be counted down so often.
+    /// Makes the model of a latch that opens after `count` countdowns.
     public init(count: Int) { initial = count }
 
     /// Refuses a count other than the previous one minus one, and a wait that returns before the latch is open.

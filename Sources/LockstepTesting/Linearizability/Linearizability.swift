@@ -7,7 +7,7 @@
 /// other, such as the keys of a map, are looked at one by one, since the time grows quickly with the number of
 /// operations that overlap.
 ///
-/// - Parameter part: Says which part of the thing an operation touches.
+/// - Parameter part: Returns the part of the object that an operation touches.
 /// - Throws: ``LinearizabilityError`` if there is no such order.
 public func checkLinearizability<Model: SequentialModel, Part: Hashable>(
     of operations: [HistoryOperation<Model.Input, Model.Output>], against model: Model,
@@ -49,7 +49,7 @@ public struct LinearizabilityError: Error, CustomStringConvertible {
 private struct LinearizationSearch<Model: SequentialModel> {
     private let model: Model
     private let operations: [HistoryOperation<Model.Input, Model.Output>]
-    /// Beginnings are the operations' indices, ends are behind them; the head of the list comes last.
+    /// A beginning has its operation's index; the ends follow all beginnings, and the head of the list comes last.
     private var next: [Int]
     private var previous: [Int]
     private let head: Int
@@ -98,7 +98,7 @@ private struct LinearizationSearch<Model: SequentialModel> {
     /// True if there is an order of all operations that have ended, and of some of the others.
     mutating func run() -> Bool {
         var event = next[head]
-        // Behind the last end nothing has to have a place any more.
+        // Operations that remain after the last end need not be placed.
         while event != head {
             if event < operations.count {
                 event = place(event) ? next[head] : next[event]
@@ -111,7 +111,7 @@ private struct LinearizationSearch<Model: SequentialModel> {
         return true
     }
 
-    /// Gives an operation the next place; false if that cannot be, or was tried before.
+    /// Gives an operation the next place; false if that is impossible, or was tried before.
     private mutating func place(_ operation: Int) -> Bool {
         let (input, output) = (operations[operation].input, operations[operation].output)
         if let twin = twins[operation], !hasPlace(twin) { return false }

@@ -8,7 +8,7 @@ public struct LockModel: SequentialModel {
     public enum Input: Hashable, Sendable {
         /// Returns when the client has the lock.
         case acquire(Int)
-        /// Does nothing if the client has not got the lock.
+        /// Does nothing unless the client holds the lock.
         case release(Int)
     }
 

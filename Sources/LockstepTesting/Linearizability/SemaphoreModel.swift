@@ -5,7 +5,7 @@ public struct SemaphoreModel: SequentialModel {
     public enum Input: Hashable, Sendable {
         /// Returns when the client has the given number of permits.
         case acquire(Int, permits: Int)
-        /// Gives back all that the client has.
+        /// Releases all of the client's permits.
         case release(Int)
     }
 
@@ -22,8 +22,8 @@ public struct SemaphoreModel: SequentialModel {
     /// Makes the model of the given number of permits.
     public init(permits: Int) { self.permits = permits }
 
-    /// Refuses permits that are not there, and a token that is smaller than one before. One with all permits has a token
-    /// of its own.
+    /// Refuses more permits than are free, and a token that is smaller than an earlier one. A client that takes all
+    /// permits must get a new token.
     public func step(_ state: State, _ input: Input, _ output: UInt64?) -> State? {
         var state = state
         switch input {

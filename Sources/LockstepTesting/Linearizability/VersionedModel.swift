@@ -8,8 +8,8 @@ public struct VersionedModel: SequentialModel {
     public enum Input: Hashable, Sendable {
         /// Returns the value and its version.
         case get(String)
-        /// Puts a value, told by a number that no other has and that is not 0. If it shall replace a version and there is
-        /// another one, nothing is put; nil replaces any.
+        /// Puts a value, identified by a unique number other than 0. Nothing is put if the current version differs from
+        /// `replacing`; nil replaces any version.
         case put(String, UInt64, replacing: UInt64?)
 
         /// The key of the value.
@@ -38,7 +38,7 @@ public struct VersionedModel: SequentialModel {
         var version: UInt64? = 0
     }
 
-    /// There is no value.
+    /// The initial state: the key has no value.
     public let initial = State()
 
     /// Makes the model.

@@ -1,10 +1,10 @@
 import Glibc
 
 extension ChildProcess {
-    /// Waits, with the thread, until one of the processes writes something or ends its output.
+    /// Blocks the thread until one of the processes writes something or ends its output.
     ///
-    /// The call also returns when the time is over, or when a signal comes in. Processes at the end of their output are
-    /// not waited for; where all are, it sleeps.
+    /// The call also returns after `limit`, or when a signal arrives. Processes at the end of their output are not
+    /// waited for; if all are at their end, the call sleeps.
     public static func wait(for processes: [ChildProcess], upTo limit: Duration) {
         var watched = processes.filter { !$0.isAtEnd }
             .map { pollfd(fd: $0.output, events: Int16(POLLIN), revents: 0) }
@@ -29,7 +29,7 @@ extension ChildProcess {
         return found
     }
 
-    /// Waits until the process has ended, and says how.
+    /// Waits until the process has ended, and returns its status.
     public func exitStatus(within limit: Duration) async throws -> ProcessStatus {
         guard let status = try await Self.look(within: limit, for: { self.status }) else {
             throw ProcessError("Process \(id) did not end within \(limit).")
@@ -37,7 +37,7 @@ extension ChildProcess {
         return status
     }
 
-    /// Waits until the process has ended, and gives all its lines that were not read before.
+    /// Waits until the process has ended, and returns its status and its unread lines.
     public func finish(within limit: Duration) async throws -> (status: ProcessStatus, lines: [String]) {
         var lines: [String] = []
         let status = try await Self.look(within: limit) {
@@ -60,7 +60,7 @@ extension ChildProcess {
         for process in processes { process.waitForExit() }
     }
 
-    /// Looks every few milliseconds, so that no thread is held while nothing comes.
+    /// Polls every few milliseconds, so that no thread is blocked while waiting.
     private static func look<Found>(
         within limit: Duration,
         for something: () throws -> Found?

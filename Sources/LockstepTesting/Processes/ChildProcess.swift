@@ -20,7 +20,7 @@ public final class ChildProcess: Sendable {
         var status: ProcessStatus?
     }
 
-    /// The number of the process.
+    /// The process ID.
     public let id: pid_t
     let output: Int32
     private let state = Mutex(State())
@@ -38,7 +38,7 @@ public final class ChildProcess: Sendable {
 
     // MARK: - Output
 
-    /// The lines that have come since the last time, without waiting.
+    /// Returns the lines that have arrived since the last call, without waiting.
     public func newLines() -> [String] {
         state.withLock { state in
             read(into: &state)
@@ -47,7 +47,7 @@ public final class ChildProcess: Sendable {
         }
     }
 
-    /// The next line if it is there, without waiting.
+    /// Returns the next line without waiting; nil if none has arrived.
     func nextLine() -> String? {
         state.withLock { state in
             if state.unread.isEmpty { read(into: &state) }
@@ -78,7 +78,7 @@ public final class ChildProcess: Sendable {
     /// Asks the process to end.
     public func terminate() { signal(SIGTERM) }
 
-    /// Ends the process, whatever it does.
+    /// Kills the process with SIGKILL.
     public func kill() { signal(SIGKILL) }
 
     /// Stops the process until ``resume()``.
@@ -90,7 +90,7 @@ public final class ChildProcess: Sendable {
     /// Sends a signal, unless the process has ended.
     public func signal(_ number: Int32) {
         state.withLock { state in
-            // A process that has been reaped may have left its number to another.
+            // The ID of a reaped process may have been reused.
             if state.status == nil { _ = Glibc.kill(id, number) }
         }
     }
@@ -105,7 +105,7 @@ public final class ChildProcess: Sendable {
         }
     }
 
-    /// Waits, with the thread, until the process has ended.
+    /// Blocks the thread until the process has ended.
     @discardableResult
     public func waitForExit() -> ProcessStatus {
         state.withLock { state in

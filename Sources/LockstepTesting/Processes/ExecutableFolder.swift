@@ -4,7 +4,7 @@ import Glibc
 public enum ExecutableFolder {
     /// The path of the running program.
     ///
-    /// In the tests of a package that is the test bundle, or the tool that has loaded it from there.
+    /// In a package's tests, the running program is the test bundle, or the tool that has loaded it from there.
     public static var runningProgram: String {
         var buffer = [UInt8](repeating: 0, count: Int(PATH_MAX))
         let count = readlink("/proc/self/exe", &buffer, buffer.count)

@@ -1,11 +1,11 @@
-/// Makes lines of bytes that come in pieces.
+/// Splits bytes that arrive in pieces into lines.
 struct LineSplitter: Sendable {
     /// A longer line is broken, so that a process without line ends cannot fill the memory.
     static let lengthMax = 65_536
 
     private var rest: [UInt8] = []
 
-    /// Takes the next bytes and gives the lines that they complete.
+    /// Adds the next bytes, and returns the lines that they complete.
     mutating func add(_ bytes: some Sequence<UInt8>) -> [String] {
         var lines: [String] = []
         for byte in bytes {
@@ -19,7 +19,7 @@ struct LineSplitter: Sendable {
         return lines
     }
 
-    /// Gives the last line, if it had no end.
+    /// Returns the last line, if it had no line end.
     mutating func finish() -> [String] { rest.isEmpty ? [] : [takeRest()] }
 
     private mutating func takeRest() -> String {

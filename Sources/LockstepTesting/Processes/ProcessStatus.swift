@@ -4,15 +4,15 @@ import Glibc
 public enum ProcessStatus: Sendable, Hashable {
     /// The process exited with this code.
     case code(Int32)
-    /// This signal ended it.
+    /// The process was ended by this signal.
     case signal(Int32)
 
-    /// Reads a status as shells write it: above 128, the signal is the rest.
+    /// Decodes a status as shells report it: a value above 128 is 128 plus the signal.
     init(shell status: Int32) {
         self = status > 128 ? .signal(status - 128) : .code(status)
     }
 
-    /// True if the process ended by itself and well.
+    /// True if the process exited with code 0.
     public var isSuccess: Bool { self == .code(0) }
 }
 

@@ -18,7 +18,7 @@ final class Spawner: Sendable {
     /// A started process and the end of a pipe that reads its output.
     typealias Started = (id: pid_t, output: Int32)
 
-    /// Held by the one caller whose request is in work.
+    /// The lock that a caller holds while its request is served.
     private let turn = Mutex(())
     private let request = Mutex<Request?>(nil)
     private let answer = Mutex<Result<Started, ProcessError>?>(nil)
@@ -66,7 +66,7 @@ final class Spawner: Sendable {
 
     private static func start(_ request: Request) throws(ProcessError) -> Started {
         let (output, input) = try makePipe()
-        // Held here it would keep the output from ending with the child.
+        // If this process kept the write end open, the output would not end with the child.
         defer { close(input) }
         var words = ([request.path] + request.arguments).map { strdup($0) } + [nil]
         defer { words.forEach { free($0) } }

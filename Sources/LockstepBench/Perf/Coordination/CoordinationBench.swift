@@ -77,7 +77,7 @@ struct CoordinationBench {
         return (Percentiles(turn), Percentiles(wholeTurn))
     }
 
-    /// This process's part of the clients, with the locks that they hold.
+    /// Connects this process's share of the clients, and lets them take their locks.
     private func holdMany() async throws -> [Client] {
         let (step, clients) = (members * Self.beginningMax, clients)
         return try await withThrowingTaskGroup(of: [Client].self) { group in
@@ -92,7 +92,7 @@ struct CoordinationBench {
         }
     }
 
-    /// A client of this member that has taken its part of the locks.
+    /// Returns a client of this member that has taken its share of the locks.
     private func hold(_ number: Int) async throws -> Client {
         var configuration = ClientConfiguration(cluster: node.configuration.cluster)
         configuration.key = node.configuration.key
@@ -111,7 +111,7 @@ struct CoordinationBench {
         try await takeTurns { try await lock.acquire() }
     }
 
-    /// Every member takes and gives back one thing, again and again.
+    /// Acquires and releases one hold repeatedly, in contention with all other members.
     private mutating func takeTurns(_ acquire: () async throws -> Hold) async throws {
         let (start, deadline) = (lockstep_monotonic_ns(), deadline)
         var last = FencingToken(value: 0)
@@ -146,7 +146,7 @@ struct CoordinationBench {
         if figures.rank == 0 {
             _ = try await election.campaign(as: name)
             try await meet("elected")
-            // The others come behind it before it dies.
+            // Let the other candidates queue up before this leader dies.
             try await Task.sleep(for: .milliseconds(100))
         } else {
             try await meet("elected")

@@ -3,11 +3,11 @@ import LockstepFleet
 /// One member's measurements of a coordination primitive.
 struct CoordinationFigures: Equatable {
     var rank: UInt64 = 0
-    /// The times until a turn came; of a barrier, until it let go.
+    /// The times to acquire a hold; for a barrier, the times until it released the member.
     var turn = Percentiles()
-    /// The times until a turn was given back as well.
+    /// The times to acquire a hold and release it.
     var wholeTurn = Percentiles()
-    /// As `turn`, while others hold many locks.
+    /// The times to acquire a hold while others hold many locks.
     var crowded = Percentiles()
     /// The number of consecutive turns, and their total time.
     var turns: UInt64 = 0

@@ -12,7 +12,7 @@ enum Primitive: String, ExpressibleByArgument, CaseIterable {
     case handover
     /// A barrier of all members.
     case barrier
-    /// An office: from one that resigns to the next, and from one that is killed.
+    /// An election: the handover from a leader that resigns, and from one that is killed.
     case election
 }
 

@@ -37,7 +37,7 @@ struct CoordinationReport {
 }
 
 extension CoordinationReport {
-    /// One object, with everything that was measured.
+    /// All measurements as one JSON object.
     var json: JSONText {
         .object([
             "primitive": .text(primitive.rawValue), "caller": .text(caller.rawValue), "figures": figures,
@@ -64,7 +64,7 @@ extension CoordinationReport {
         }
     }
 
-    /// A table for people.
+    /// The report as a readable table.
     var text: String {
         let rows: [(String, String)] =
             switch primitive {

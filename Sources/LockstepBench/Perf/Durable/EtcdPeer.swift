@@ -81,6 +81,6 @@ struct EtcdPeer: PeerSystem {
         output += body
     }
 
-    /// Returns fewer than 127 bytes behind their number.
+    /// Returns the bytes, which must be fewer than 127, prefixed with their count.
     private static func counted(_ bytes: some Collection<UInt8>) -> [UInt8] { [UInt8(bytes.count)] + bytes }
 }

@@ -14,7 +14,7 @@ private final class PerfNotes: Sendable {
 
 /// A member of a measurement that was started by hand.
 struct HostMember {
-    /// All but the size of its memory.
+    /// The node's configuration, except for the size of its region.
     let configuration: NodeConfiguration
 
     /// Joins the other members and measures with them. Returns the reports of all in rank order, on the first member
@@ -32,7 +32,7 @@ struct HostMember {
         progress.show("Measuring")
         let found: PerfFindings
         do {
-            // A part in which a member is missed never ends: then it is left as it is, and the process ends.
+            // A part that lacks a member never ends, so it is abandoned and the process ends.
             found = try await firstToEnd([
                 { try await measure(plan.joined(separator: " "), with: node, body) },
                 { throw try await LostMember.first(of: node, failureTimeout: configuration.failureTimeout) },
@@ -81,11 +81,11 @@ private func firstToEnd<Value: Sendable>(_ bodies: [@Sendable () async throws ->
     throw CancellationError()
 }
 
-/// A member is lost, without which nothing can be measured.
+/// Detects the loss of a member, without which nothing can be measured.
 enum LostMember {
     private static let outOfTouchMin = Duration.seconds(5)
 
-    /// Waits until one is lost, and says so.
+    /// Waits until a member is lost, and returns the failure that describes the loss.
     static func first(of node: Node, failureTimeout: Duration) async throws -> ProgramFailure {
         let watch = Task {
             for await view in node.membership.views {
@@ -95,7 +95,7 @@ enum LostMember {
             }
             return ProgramFailure("This member is no longer in the cluster. Start all members again.")
         }
-        // Where half of the members are lost there is no view without them.
+        // If half of the members are lost, no new view reports the loss.
         let alarm = Task {
             while node.timeSinceLeaseExpired < max(outOfTouchMin, failureTimeout * 5) {
                 try await Task.sleep(for: .milliseconds(200))

@@ -47,7 +47,7 @@ struct HostOptions: ParsableArguments {
     @Option(help: "For how many milliseconds a member may be silent.")
     var failureTimeout = 1000
 
-    /// The fabric that is measured, if none is asked for.
+    /// Returns the fabric to measure: `fabric`, or the default if that is nil.
     func choose(_ fabric: PerfFabric?) -> PerfFabric { fabric ?? (cluster == nil ? .sharedMemory : .tls) }
 
     /// Throws if the options are inconsistent.

@@ -27,7 +27,7 @@ extension PerfGathering {
     /// The members that have agreed on a measurement plan.
     struct Members: Sendable {
         fileprivate let handle: PerfGathering.Handle
-        /// Their names, by rank.
+        /// The members' names, by rank.
         let members: [String]
         fileprivate let own: String
 
@@ -46,7 +46,7 @@ extension PerfGathering {
 
     /// Waits until all members have submitted their plan.
     ///
-    /// - Throws: A ``PerfDisagreement`` if that is not the same.
+    /// - Throws: A ``PerfDisagreement`` if the plans differ.
     static func agree(on plan: String, of node: Node, members count: Int) async throws -> Members {
         let view = node.membership.view
         let names = view.members.map(\.name)

@@ -28,7 +28,7 @@ struct FabricReport {
 
     // MARK: - Figures
 
-    /// Half of the time there and back, if both look all the time, and if both sleep.
+    /// The one-way latencies, as half of a round trip: when both members poll, and when both sleep.
     var looking: Percentiles { writer.looking }
     var sleeping: Percentiles { writer.sleeping }
 
@@ -50,7 +50,7 @@ struct FabricReport {
 
     // MARK: - Output
 
-    /// One object, with everything that was measured.
+    /// All measurements as one JSON object.
     var json: JSONText {
         .object([
             "fabric": .text(setup.fabric.rawValue),
@@ -71,7 +71,7 @@ struct FabricReport {
         ])
     }
 
-    /// A table for people.
+    /// The report as a readable table.
     var text: String {
         let heading =
             "Writes from one member to another: \(setup.size.grouped) bytes back and forth, and \(setup.slots.grouped) of "

@@ -14,7 +14,7 @@ struct WriteBandwidth {
     private let peer: Peer
     private let other: PeerSet
 
-    /// - Parameter start: Where the places begin, in the region of each member.
+    /// - Parameter start: The offset of the first slot, in the region of each member.
     init(_ words: BenchmarkWords, _ setup: WriteSetup, at start: Int) {
         (self.words, self.setup, self.start) = (words, setup, start)
         (slots, batch) = (UInt64(setup.slots), UInt64(setup.batch))
@@ -29,7 +29,7 @@ struct WriteBandwidth {
         return (tally, UInt64(lockstep_monotonic_ns() - start))
     }
 
-    // MARK: - The one that writes
+    // MARK: - The writer
 
     private func write(until deadline: Int64, _ part: UInt64) -> Tally {
         let (consumed, mirror) = (words.memory.offset(of: .consumed), words.fabric.mirror(of: peer))
@@ -63,7 +63,7 @@ struct WriteBandwidth {
         return Payload.fill(bytes, messageSize: bytes.count, stride: bytes.count, firstNumber: number)
     }
 
-    // MARK: - The one that is written to
+    // MARK: - The reader
 
     private func read(_ part: UInt64) -> Tally {
         let (writtenWord, endedWord) = (words.memory.offset(of: .written), words.memory.offset(of: .ended))
@@ -96,7 +96,7 @@ struct WriteBandwidth {
         return Payload.sum(bytes, messageSize: bytes.count, stride: bytes.count)
     }
 
-    /// The place of a write, counted from 1.
+    /// Returns the byte range of a write. Writes are numbered from 1.
     private func slot(_ number: UInt64) -> Range<Int> {
         let lower = start + Int(number % slots) * setup.bulkSize
         return lower..<lower + setup.bulkSize

@@ -13,7 +13,7 @@ struct WriteBench {
     private var sleeping = LatencyHistogram()
     private var figures = WritesFigures()
 
-    /// Takes the memory.
+    /// Allocates the memory for the writes.
     init(_ node: Node, _ setup: WriteSetup) async throws {
         (self.node, self.setup) = (node, setup)
         memory = try await BenchmarkMemory(node)

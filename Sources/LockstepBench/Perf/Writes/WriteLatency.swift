@@ -2,12 +2,11 @@ import CLockstep
 import LockstepFabric
 import LockstepFleet
 
-/// Measures how soon a write of the first member is seen by the second: one goes back and forth, and takes half of that
-/// time.
+/// Measures how soon the second member sees a write of the first: half of the time of a round trip.
 struct WriteLatency {
     /// The way a member waits for the other member's write.
     enum Waiting {
-        /// Looks all the time, as perftest does.
+        /// Polls continuously, as perftest does.
         case looking
         /// Sleeps, and is woken by the write.
         case sleeping
@@ -79,7 +78,7 @@ struct WriteLatency {
         }
     }
 
-    /// True if all of a write has arrived. Words of one push have no order, but the last is seldom the first.
+    /// True if all of a write has arrived. Words of one push have no order, but the last one seldom arrives first.
     private func has(_ number: UInt64) -> Bool {
         stride(from: place.upperBound - 8, through: place.lowerBound, by: -8).allSatisfy {
             mirror.loadAcquiring($0) == number

@@ -11,7 +11,7 @@ struct WriteSetup: Equatable {
     static let members = 2
     static let (sizeMax, bulkSizeMax) = (4096, 4 << 20)
     private static let (ringBytesMax, slotsMax) = (8 << 20, 128)
-    /// Longer parts would say nothing new, and the poller may not be at one thing for too long.
+    /// The limit on the length of a part, in seconds. A longer part adds nothing, and would occupy the poller too long.
     private static let partMax = 1.0
 
     /// The setup as a member's command-line arguments.
@@ -21,12 +21,12 @@ struct WriteSetup: Equatable {
         ]
     }
 
-    /// Writes that may be on their way, each to a place of its own.
+    /// The number of writes that may be in flight, each to its own slot.
     var slots: Int { max(2, min(Self.slotsMax, Self.ringBytesMax / bulkSize)) }
 
     var ringBytes: Int { slots * bulkSize }
 
-    /// Writes that one counter vouches for.
+    /// The number of writes that one update of the counter publishes.
     var batch: Int { max(1, slots / 8) }
 
     var regionBytes: Int { fabric.regionBytes(atLeast: ringBytes + 1 << 21) }

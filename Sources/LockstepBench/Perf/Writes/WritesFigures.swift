@@ -3,7 +3,7 @@ import LockstepFleet
 /// The write measurements of one of the two members.
 struct WritesFigures: Equatable {
     var rank: UInt64 = 0
-    /// Half of the times that a write took there and back; nothing at the second member.
+    /// The one-way latencies, as half of a round trip; empty at the second member.
     var looking = Percentiles()
     var sleeping = Percentiles()
     /// The large writes that the first member has made, or the second has seen.

@@ -12,7 +12,7 @@ final class DurableSoakRun {
     private let small: SmallFileSystem?
     private let names: [String]
     private var random: SeededRandom
-    /// The kinds of damage that come before any is repeated.
+    /// The kinds of damage that remain to be applied before any is repeated.
     private var damages: [DirectoryDamage] = []
 
     /// The ledger and its parent keep a record of every process, so a cluster cannot go on forever.

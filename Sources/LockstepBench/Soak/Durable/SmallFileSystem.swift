@@ -13,7 +13,7 @@ struct SmallFileSystem {
 
     /// Mounts the file system, and makes `path` a link to it.
     ///
-    /// - Throws: `ProgramFailure` with the system's words if this user may not mount one.
+    /// - Throws: `ProgramFailure` with the system's error message if this user may not mount a file system.
     init(at path: String) throws {
         let point = "\(path)-mount"
         let script = """
