@@ -38,7 +38,7 @@ struct ChildProcessTests {
     }
 
     @Test("Waiting for a line that never comes throws an error with the child's output")
-    func saysWhatCameInsteadOfTheExpectedLine() async throws {
+    func missingLineErrorHasTheOutput() async throws {
         let child = try shell("echo something else")
         let error = try await #require(throws: ProcessError.self) {
             try await child.line(within: patience) { $0 == "ready" }
@@ -57,7 +57,7 @@ struct ChildProcessTests {
     }
 
     @Test("A child that ignores SIGTERM is killed after the grace period")
-    func endsEvenWhatIgnoresTheRequest() async throws {
+    func childThatIgnoresSIGTERMIsKilled() async throws {
         let stubborn = try shell("trap '' TERM; echo ready; while :; do sleep 1000; done")
         let willing = try shell("echo ready; exec sleep 1000")
         for child in [stubborn, willing] { _ = try await child.line(within: patience) }

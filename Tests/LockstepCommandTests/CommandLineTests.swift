@@ -20,7 +20,7 @@ struct CommandLineTests {
             ["--members", "0"], ["--members", "65"], ["--seconds", "0"], ["--callers", "0"],
             ["--callers", "1025"],
         ])
-    func refusesWhatIsOutOfRange(arguments: [String]) async throws {
+    func demoRejectsOptionOutOfRange(arguments: [String]) async throws {
         let run = try await CommandRun("demo", arguments[0], arguments[1])
         #expect(run.status == .code(64))
         #expect(run.text.contains("\(arguments[0]) must be from 1 to "), "\(run.text)")
@@ -28,13 +28,13 @@ struct CommandLineTests {
     }
 
     @Test("An unknown option or command exits with code 64")
-    func refusesWhatItDoesNotKnow() async throws {
+    func unknownOptionExitsWith64() async throws {
         #expect(try await CommandRun("demo", "--speed", "9").status == .code(64))
         #expect(try await CommandRun("dance").status == .code(64))
     }
 
     @Test("The doctor reports on the host and fails only for a bad finding")
-    func theDoctorNamesWhatItHasLookedAt() async throws {
+    func doctorReportsOnTheHost() async throws {
         let run = try await CommandRun("doctor")
         for word in ["kernel", "core", "NUMA", "RDMA", "over shared memory, each within", "over TCP"] {
             // A host without a library is told so by its name.

@@ -73,7 +73,7 @@ struct ComparisonTests {
     }
 
     @Test("Replicas that differ are listed one by one")
-    func namesWhatDiffers() {
+    func differingReplicasAreListed() {
         let comparison = results([(10, 1), (10, 2)])
         #expect(!comparison.isEqual)
         #expect(comparison.sentences(outOf: 2).last == "    bravo: 10 updates, hash 0000000000000002")

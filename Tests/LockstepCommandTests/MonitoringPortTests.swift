@@ -75,7 +75,7 @@ struct MonitoringPortTests {
         }
     }
 
-    @Test("The doctor names the member that a group waits for, and ends with 1")
+    @Test("The doctor names the member that a group waits for, and exits with code 1")
     func doctor() async throws {
         try await withCluster(of: 2) { nodes in
             _ = try await nodes[0].host("counter") { CallCounter(actorSystem: $0) }

@@ -66,7 +66,7 @@ final class RecoverProcessTests: Sendable {
         }
     }
 
-    @Test("Recovery changes nothing without --accept-loss, and with it a stopped node starts alone")
+    @Test("`recover` changes nothing without --accept-loss; with it, a stopped node can start alone")
     func stopped() async throws {
         let manifest = URL(filePath: "\(root)/a/manifest-a")
         let before = try Data(contentsOf: manifest)
@@ -94,7 +94,7 @@ final class RecoverProcessTests: Sendable {
         }
     }
 
-    @Test("A joining node is in the status, and has to be stopped before a loss is accepted")
+    @Test("A joining node appears in the status, and must be stopped before a loss is accepted")
     func joining() async throws {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await self.withSurvivor(expecting: 2) { _ in Issue.record("it has joined alone") } }

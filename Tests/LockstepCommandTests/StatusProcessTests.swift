@@ -18,7 +18,7 @@ struct StatusProcessTests {
     }
 
     @Test("The status command shows running members and groups as text and as JSON")
-    func saysWhatTheNodesOfAClusterSay() async throws {
+    func statusShowsMembersAndGroups() async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain", "--members", "2"])
         let cluster = try await cluster(of: demo)
         _ = try await demo.line(within: patience) { $0.contains("updates ") }
@@ -48,7 +48,7 @@ struct StatusProcessTests {
     }
 
     @Test("The status command explains why a stopped member was removed")
-    func saysWhoWasStopped() async throws {
+    func statusExplainsARemoval() async throws {
         let demo = try CommandRun.start(["demo", "--seconds", "1000", "--plain"])
         let cluster = try await cluster(of: demo)
         let line = try await demo.line(within: patience) { $0.hasPrefix("Processes: ") }

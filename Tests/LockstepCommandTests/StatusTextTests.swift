@@ -14,12 +14,12 @@ struct StatusTextTests {
             transfer: nil, level: 1, updates: 0, stateHash: 0, timers: 0, outbox: 0,
             slow: [.init(name: "b", positions: 1, duration: .microseconds(36_184))], divergence: nil, storage: nil))
 
-    @Test("A group is not called active on a member that still waits for its state")
+    @Test("The status text shows a group as restoring on a member that waits for its state")
     func restoring() {
         #expect(group.text(on: "a").contains("Journal, active"))
         #expect(group.text(on: "b").contains("Journal, restoring"))
     }
 
-    @Test("A lag is given in milliseconds")
+    @Test("The status text gives a member's lag in milliseconds")
     func lag() { #expect(group.text(on: "a").contains("b has been behind the others for 36 ms")) }
 }

@@ -65,7 +65,7 @@ struct BarrierTests {
     }
 
     @Test("A barrier set to forget departures stays usable after a cancelled wait")
-    func mayForgetWhoGoes() async throws {
+    func barrierCanForgetDepartures() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let barriers = try coordinations.map { try $0.barrier("step", parties: 2, departure: .isForgotten) }
             let waiting = Task { try await barriers[0].wait() }
@@ -120,7 +120,7 @@ struct BarrierTests {
     }
 
     @Test("A double barrier does not wait for a member that dies inside it")
-    func endWithoutWhoDies() async throws {
+    func doubleBarrierSkipsDeadMember() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let inside = try coordinations[0].countdownLatch("inside", count: 3)
             let tasks = try coordinations.enumerated().map { place, coordination in

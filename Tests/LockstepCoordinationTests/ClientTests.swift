@@ -59,7 +59,7 @@ struct ClientTests {
     }
 
     @Test("Dropping a client's coordination releases its lock")
-    func isFreeWhenNobodyHasItAnyMore() async throws {
+    func droppedCoordinationReleasesItsLock() async throws {
         try await withCoordinations(of: 1) { members, nodes in
             let client = try await connect(to: nodes[0])
             func acquire() async throws { _ = try await client.coordination().lock("x").acquire() }
@@ -147,7 +147,7 @@ struct ClientTests {
     }
 
     @Test("A client gets the errors for a conflict, a timeout and a reentrant lock")
-    func saysWhatIsWrong() async throws {
+    func clientGetsCoordinationErrors() async throws {
         try await withMembersAndClients { members, _, clients in
             let hold = try await members[0].semaphore("s", permits: 2).acquire()
             let other = try clients[0].coordination.semaphore("s", permits: 3)

@@ -36,7 +36,7 @@ struct CoordinationSimulationTests {
         #expect(CoordinationSimulation(seed: seed).run().violation == nil)
     }
 
-    @Test("The same seed gives the same coordination trace", arguments: [1, 14] as [UInt64])
+    @Test("A coordination simulation's trace is reproducible from its seed", arguments: [1, 14] as [UInt64])
     func tracesRepeat(seed: UInt64) {
         let first = CoordinationSimulation(seed: seed, isTraced: true).run()
         #expect(first.trace == CoordinationSimulation(seed: seed, isTraced: true).run().trace)

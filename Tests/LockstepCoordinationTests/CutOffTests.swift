@@ -26,7 +26,7 @@ struct CutOffTests {
 
     /// A stopped process does not see its lease expire, and finishes its closure when it resumes.
     @Test("A closure that returns after its hold expired throws `lost`")
-    func isNotBelievedToHaveKeptItIfNobodyCouldWatch() async throws {
+    func expiredHoldThrowsLost() async throws {
         let time = Shared(Duration.zero)
         let scopes = Scopes(patience: .seconds(3600)) { time.withLock { $0 } }
         let ticket = Ticket(client: 1, number: 1)

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Durable coordination", .timeLimit(.minutes(2)))
 struct DurableCoordinationTests {
-    @Test("After a crash of all members values and items are there, locks come free, and tokens grow")
+    @Test("After all members crash, values and items survive, locks are released, and tokens keep growing")
     func allCrash() async throws {
         let cluster = "test-\(UInt64.random(in: .min ... .max))"
         let root = "\(FileManager.default.temporaryDirectory.path)/lockstep-\(cluster)"

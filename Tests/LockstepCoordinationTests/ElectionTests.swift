@@ -7,7 +7,7 @@ import Testing
 @Suite("Elections", .timeLimit(.minutes(2)))
 struct ElectionTests {
     @Test("Candidates lead one after another, with growing terms")
-    func haveOneLeaderATermThatEverybodySees() async throws {
+    func candidatesLeadWithGrowingTerms() async throws {
         try await withCoordinations(of: 3) { coordinations, _ in
             let elections = coordinations.map { $0.election("scheduler") }
             var leaders = elections[2].leaders.makeAsyncIterator()

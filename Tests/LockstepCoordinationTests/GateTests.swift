@@ -46,7 +46,7 @@ struct GateTests {
     }
 
     @Test("A late reader does not overtake a waiting writer")
-    func letNobodyOvertake() async throws {
+    func lateReaderDoesNotOvertakeWriter() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let lock = coordinations[0].readWriteLock("x")
             let order = Shared<[String]>([])

@@ -121,7 +121,7 @@ struct LockTests {
     }
 
     @Test("A cancelled waiter leaves the lock's queue")
-    func leaveNothingOfWhoIsCancelled() async throws {
+    func cancelledWaiterLeavesTheQueue() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let hold = try await coordinations[0].lock("x").acquire()
             let waiting = Task { try await coordinations[1].lock("x").acquire() }

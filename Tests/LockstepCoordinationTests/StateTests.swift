@@ -40,7 +40,7 @@ struct StateTests {
     }
 
     @Test("A gate removes all holds and waits of one owner")
-    func gatesForgetWhoWaitsAndWhoIsIn() {
+    func gateRemovesHoldsAndWaitsOfAnOwner() {
         var gate = gate(2, [2, 1, 2, 1])
         _ = gate.admit(token: 1)
         var isFound = gate.remove(party(2).ticket)
@@ -53,7 +53,7 @@ struct StateTests {
     }
 
     @Test("A departure breaks a barrier or is forgotten, as configured")
-    func barriersBreakOnlyForWhoIsLeft() {
+    func departureBreaksBarrierOrIsForgotten() {
         for breaks in [true, false] {
             var gathering = Gathering(parties: 3, breaks: breaks)
             gathering.add(party(1))
@@ -82,7 +82,7 @@ struct StateTests {
     }
 
     @Test("A latch releases the waiters whose count is reached")
-    func latchesLetGoWhoWaitedForAsMuchAsThereIs() {
+    func latchReleasesWaitersAtTheirCount() {
         var latch = Latch()
         #expect(latch.isUnused)
         latch.wait(for: 3, party(1))
@@ -115,7 +115,7 @@ struct StateTests {
     }
 
     @Test("An item is dead after its last failed attempt, and its caller is told")
-    func queuesGiveUpWhatEndsItsConsumers() {
+    func itemIsDeadAfterItsLastAttempt() {
         var queue = ItemQueue()
         var item = ItemQueue.Item(number: 1, bytes: [])
         (item.retries.attemptsMax, item.caller) = (2, party(9))

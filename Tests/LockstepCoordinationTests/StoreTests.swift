@@ -136,7 +136,7 @@ struct WorkQueueTests {
     private struct Failure: Error {}
 
     @Test("An item that fails every attempt stays dead until it is retried")
-    func giveAgainWhatWasNotDone() async throws {
+    func failedItemStaysDeadUntilRetried() async throws {
         try await withCoordinations(of: 1) { coordinations, _ in
             let queue = coordinations[0].queue(
                 "jobs", of: String.self, retries: RetryPolicy(attemptsMax: 2, pause: .milliseconds(1)))
@@ -180,7 +180,7 @@ struct WorkQueueTests {
     }
 
     @Test("`perform` returns the worker's result or reports its failure")
-    func giveTheResultToWhoWaitsForIt() async throws {
+    func performReturnsTheWorkersResult() async throws {
         try await withCoordinations(of: 2) { coordinations, _ in
             let queues = coordinations.map {
                 $0.queue("jobs", of: Int.self, retries: RetryPolicy(attemptsMax: 1, pause: .zero))
@@ -199,7 +199,7 @@ struct WorkQueueTests {
     }
 
     @Test("A dead consumer's item goes to another consumer")
-    func giveAgainWhatTheDeadHad() async throws {
+    func deadConsumersItemIsReassigned() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let queues = coordinations.map { $0.queue("jobs", of: String.self) }
             let latch = try coordinations[2].countdownLatch("taken", count: 1)
@@ -222,7 +222,7 @@ struct WorkQueueTests {
 
     /// An item that will go to another consumer is not done, though the closure has returned.
     @Test("A consumer whose node leaves gets `lost`, even if its closure returns")
-    func sayThatAnItemIsNotDoneOnWhoIsOut() async throws {
+    func consumerOnLeavingNodeGetsLost() async throws {
         try await withCoordinations(of: 3) { coordinations, nodes in
             let queues = coordinations.map { $0.queue("jobs", of: String.self) }
             try await queues[0].add("job")
@@ -251,7 +251,7 @@ struct ShareTests {
     }
 
     @Test("Items spread over all members, and only a departed member's items move")
-    func areOfEverybodyAndStable() {
+    func itemsSpreadAndRarelyMove() {
         let before = owners(among: ["a", "b", "c"])
         let after = owners(among: ["a", "c"])
         #expect(before.count == items.count && after.count == items.count)

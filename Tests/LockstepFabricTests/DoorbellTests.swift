@@ -104,7 +104,7 @@ struct DoorbellTests {
         #expect(taken() == [1])
     }
 
-    @Test("A doorbell considers no wake-up for a peer that is awake or not addressed")
+    @Test("A doorbell does not try to wake a peer that is awake or not addressed")
     func asksOnlyForSleepers() {
         let before = wakeWord
         ringer.notify(toTaker, of: 1) {

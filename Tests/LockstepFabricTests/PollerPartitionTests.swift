@@ -7,7 +7,9 @@ import Testing
 struct PollerPartitionTests {
     static let counts = [(1, 1), (2, 2), (1, 2), (4, 1), (2, 8)]
 
-    @Test("Each partition has one thread at each end", arguments: FabricKind.allCases, counts)
+    @Test(
+        "A partition's doorbell reaches the poller that owns it, for any mix of poller counts",
+        arguments: FabricKind.allCases, counts)
     func threads(kind: FabricKind, counts: (Int, Int)) async throws {
         let pair = try Pair(name: "partitions", kind, pollers: [counts.0, counts.1])
         let offsets = try (0..<PollerPartition.count).map { _ in try pair.regions.map { try $0.allocate(8) }[0] }

@@ -6,7 +6,7 @@ import Testing
 @Suite("Shared memory blocks")
 struct SharedMemoryBlockTests {
     @Test("A mapped block shows the bytes that its creator writes", arguments: [1, 4095, 4096, 1_000_003])
-    func hasWhatItsMakerWrites(_ count: Int) throws {
+    func blockShowsItsCreatorsWrites(_ count: Int) throws {
         let made = try SharedMemoryBlock(name: "block", size: count)
         let taken = try SharedMemoryBlock(mapping: try #require(made.descriptor), size: made.size)
         #expect(taken.withBytes(0..<count) { $0.allSatisfy { $0 == 0 } })

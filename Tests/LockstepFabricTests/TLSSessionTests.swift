@@ -22,7 +22,7 @@
             return String(buffer: bytes)
         }
 
-        @Test("The rest of a record that did not fit the socket leaves before the next record")
+        @Test("The rest of a partly written TLS record is sent before the next record")
         func keepsTheRestOfARecord() throws {
             var wire = ByteBuffer()
             #expect(!send("first", to: &wire, room: 7))
@@ -40,7 +40,7 @@
             #expect(received(wire) == "first, second")
         }
 
-        @Test("Text is not readable on the wire, and a changed bit ends the session")
+        @Test("A TLS session hides its plaintext, and a flipped bit ends the session")
         func protectsText() {
             var wire = ByteBuffer()
             #expect(send("a secret", to: &wire))
@@ -51,7 +51,7 @@
             #expect(!server.isOpen)
         }
 
-        @Test("Text that comes with the peer's close is still received")
+        @Test("Data that arrives together with the peer's TLS close is still received")
         func receivesLastText() throws {
             var wire = ByteBuffer()
             #expect(send("last", to: &wire))

@@ -39,7 +39,7 @@ struct LeftOutTests {
     }
 
     @Test("A message in delivery stays intact when the next view reuses the ring")
-    func keepsWhatItHasTaken() throws {
+    func messageInDeliveryStaysIntact() throws {
         let shard = TestShard(rings: [1024, 1024])
         _ = shard[0].post(7, size: 200)
         for _ in 0..<3 {

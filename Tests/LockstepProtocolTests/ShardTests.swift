@@ -237,7 +237,7 @@ struct ShardTests {
         #expect(shard[1].completesStability() && shard[2].completesStability())
     }
 
-    @Test("A member wakes the others for an awaited null and for a large release")
+    @Test("A member wakes the others when its null fills a round or it releases much ring space")
     func news() throws {
         let shard = TestShard(rings: [1024, 1024], nullWindow: 0)
         #expect(shard[0].post(1, size: 240))
@@ -253,7 +253,7 @@ struct ShardTests {
     }
 
     @Test("A shard without senders stays idle")
-    func nobodySends() throws {
+    func shardWithoutSendersStaysIdle() throws {
         let shard = TestShard(rings: [0, 0])
         try shard.settle()
         #expect(shard[0].core.stable == 0 && shard[1].core.stable == 0)

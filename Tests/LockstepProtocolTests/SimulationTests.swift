@@ -42,7 +42,7 @@ struct SimulationTests {
         #expect(properties.allSatisfy { $0 == .completeness })
     }
 
-    @Test("The same seed gives the same multicast trace", arguments: [1, 7, 4_711] as [UInt64])
+    @Test("A multicast simulation's trace is reproducible from its seed", arguments: [1, 7, 4_711] as [UInt64])
     func tracesRepeat(seed: UInt64) {
         let first = Simulation(seed: seed, isTraced: true).run()
         let second = Simulation(seed: seed, isTraced: true).run()

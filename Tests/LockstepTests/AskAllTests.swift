@@ -98,7 +98,7 @@ struct AskAllTests {
     }
 
     @Test("A call to all members returns each member's error")
-    func tellsWhatEachThrows() async throws {
+    func callReturnsEachMembersError() async throws {
         try await withOracles { _, oracles in
             for answer in try await oracles[1].all.refuse("closed on Sundays") {
                 let error = #expect(throws: LockstepError.self) { try answer.value }
@@ -123,7 +123,7 @@ struct AskAllTests {
     }
 
     @Test("A call to all members does not wait for a member that does not send")
-    func doesNotWaitForThoseWhoDoNotSend() async throws {
+    func callDoesNotWaitForNonSenders() async throws {
         let silent: @Sendable (Int) -> GroupOptions = { place in
             var options = GroupOptions()
             options.sends = place != 1
@@ -158,7 +158,7 @@ struct AskAllTests {
     }
 
     @Test("A member that misses the deadline is reported as `noAnswer`")
-    func doesWithoutThoseWhoAreLate() async throws {
+    func lateMemberGivesNoAnswer() async throws {
         let options: @Sendable (Int) -> GroupOptions = { _ in onDedicatedThread() }
         try await withOracles(callTimeout: .seconds(1), options: options) { _, oracles in
             var answers: [Answer<Int>]
@@ -173,7 +173,7 @@ struct AskAllTests {
     }
 
     @Test("A member that leaves during the call is reported as `noAnswer`")
-    func doesWithoutThoseWhoAreGone() async throws {
+    func departedMemberGivesNoAnswer() async throws {
         let options: @Sendable (Int) -> GroupOptions = { _ in onDedicatedThread() }
         try await withOracles(options: options) { nodes, oracles in
             let asked = Task { try await oracles[0].all.wait(at: #function) }

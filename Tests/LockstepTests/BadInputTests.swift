@@ -107,7 +107,7 @@ struct BadInputTests {
     }
 
     @Test("A join timeout names the nodes that arrived")
-    func waitingInVainNamesWhoCame() async throws {
+    func joinTimeoutNamesArrivedNodes() async throws {
         var configuration = NodeConfiguration(
             cluster: "test-\(UInt64.random(in: .min ... .max))", name: "lonely", expecting: 2
         )
@@ -134,7 +134,7 @@ struct BadInputTests {
     }
 
     @Test("Resolving a missing group or a group of another type throws an error")
-    func aGroupThatNobodyHostsIsAnError() async throws {
+    func missingOrMistypedGroupThrows() async throws {
         try await withCluster(of: 1) { nodes in
             let missing = await code { _ = try Ledger.resolve(id: "ledger", using: nodes[0].actorSystem) }
             #expect(missing == .groupNotHosted)

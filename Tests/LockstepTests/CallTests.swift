@@ -131,7 +131,7 @@ struct CallTests {
     }
 
     @Test("Every task that awaits a call gets its outcome")
-    func hasItsOutcomeForAllWhoWait() async throws {
+    func everyWaitingTaskGetsTheOutcome() async throws {
         try await withLedgers { nodes, ledgers in
             let number = ActorSchema.number(of: "withdraw(_:from:)")
             let (call, waiting) = try await whileBlocked(nodes[1]) {
@@ -213,7 +213,7 @@ struct ReplySlotTests {
     }
 
     @Test("A reply slot returns the value that was stored")
-    func givesBackWhatWasPutIn() {
+    func slotReturnsTheStoredValue() {
         expectBack(7)
         expectBack("a string that is longer than what fits in place")
         expectBack([1, 2, 3])
@@ -234,7 +234,7 @@ struct ReplySlotTests {
     }
 
     @Test("A reply slot releases a value that was never taken")
-    func endsWhatNobodyTook() {
+    func slotReleasesAnUntakenValue() {
         final class Witness {}
         weak var witness: Witness?
         do {

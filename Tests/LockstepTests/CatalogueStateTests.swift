@@ -49,7 +49,7 @@ struct CatalogueStateTests {
     }
 
     @Test("A group continues without members that are gone")
-    func itGoesOnWithoutThoseWhoAreGone() {
+    func groupContinuesWithoutDepartedMembers() {
         let first = view(1, "abc", as: "c")
         var state = hosted(in: first)
         let second = view(2, "ac", as: "c")
@@ -72,7 +72,7 @@ struct CatalogueStateTests {
     }
 
     @Test("A late member becomes a replica in the next view and needs the state")
-    func whoComesLaterIsAReplicaFromTheNextViewOnAndHasToBeGivenTheState() {
+    func lateMemberBecomesAReplicaInTheNextView() {
         let first = view(1, "ab", as: "a")
         var state = hosted(in: first)
         let second = view(2, "abc", as: "c")
@@ -96,7 +96,7 @@ struct CatalogueStateTests {
     }
 
     @Test("A group whose state no member has is lost and does not restart")
-    func aStateThatNobodyHasAnyMoreIsLostAndDoesNotBeginAnew() {
+    func lostGroupDoesNotRestart() {
         let first = view(1, "ab", as: "b")
         var state = hosted(in: first)
         let second = view(2, "abc", as: "c")
@@ -154,7 +154,7 @@ struct CatalogueStateTests {
     }
 
     @Test("Members that were receiving the state are asked before it is declared lost")
-    func whoWasBeingGivenTheStateIsAskedBeforeItIsLost() {
+    func receivingMembersAreAskedBeforeALoss() {
         var (state, view) = searched()
         #expect(!state.isLost("g"))
         #expect(state.asksForState(of: "g", in: view))
@@ -187,7 +187,7 @@ struct CatalogueStateTests {
     }
 
     @Test("A state is lost once every member reports that it has no copy")
-    func theStateIsLostOnceNobodyHasIt() {
+    func stateIsLostWithoutAnyCopy() {
         var (state, view) = searched()
         for member in view.members { state.noteUnrestored("g", on: member) }
         #expect(state.isLost("g"))
@@ -228,7 +228,7 @@ struct CatalogueStateTests {
     }
 
     @Test("A member of an older release gets the state from a replica that it can read")
-    func whoCannotReadTheStateOfANewerReleaseIsGivenThatOfAnOlderOne() {
+    func olderReleaseGetsAReadableState() {
         let first = view(1, "ab", as: "a")
         var state = CatalogueState()
         for (member, level) in zip(first.members, [2, 1]) {

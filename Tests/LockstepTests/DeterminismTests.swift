@@ -27,14 +27,14 @@ distributed actor Memory {
 @Suite("The determinism check", .timeLimit(.minutes(1)))
 struct DeterminismTests {
     @Test("The determinism check accepts an actor that depends only on its state")
-    func isContentWithWhatDependsOnTheStateAlone() async throws {
+    func deterministicActorIsAccepted() async throws {
         try await checkDeterminism(of: { Memory(actorSystem: $0) }) { memory in
             for value in 0..<100 { _ = try await memory.add(value, to: "name \(value % 5)") }
         }
     }
 
     @Test("The determinism check detects a dependency on data outside the snapshot")
-    func findsWhatASnapshotDoesNotHold() async throws {
+    func dataOutsideTheSnapshotIsDetected() async throws {
         let error = await #expect(throws: DeterminismError.self) {
             try await checkDeterminism(of: { Memory(actorSystem: $0) }) { memory in
                 for value in 0..<50 {
@@ -47,7 +47,7 @@ struct DeterminismTests {
     }
 
     @Test("The determinism check rethrows its closure's error")
-    func passesOnWhatTheHistoryThrows() async throws {
+    func checkRethrowsItsClosuresError() async throws {
         await #expect(throws: CancellationError.self) {
             try await checkDeterminism(of: { Memory(actorSystem: $0) }) { _ in throw CancellationError() }
         }

@@ -63,7 +63,7 @@ private enum Wrong {
 @Suite("Members with different releases of an actor", .timeLimit(.minutes(1)))
 struct EvolutionTests {
     @Test("An update that one member lacks throws `methodUnavailable`")
-    func callWhatAllHave() async throws {
+    func updateThatAMemberLacksIsUnavailable() async throws {
         try await withCluster(of: 2) { nodes in
             let first = try await nodes[0].host("shop") { First.Shop(actorSystem: $0) }
             let second = try await nodes[1].host("shop") { Second.Shop(actorSystem: $0) }
@@ -126,7 +126,7 @@ struct EvolutionTests {
     }
 
     @Test("A schema mismatch names the argument, the types and the members")
-    func areToldInWordsWhatDoesNotGoTogether() async throws {
+    func mismatchNamesArgumentTypesAndMembers() async throws {
         try await withCluster(of: 2) { nodes in
             _ = try await nodes[0].host("shop") { First.Shop(actorSystem: $0) }
             let error = await #expect(throws: LockstepError.self) {

@@ -12,7 +12,7 @@ struct ExitCodeTests {
             (.invalidConfiguration, 78), (.nameTaken, 78), (.incompatible, 78), (.schemaMismatch, 78),
             (.unsupportedHost, 69), (.stateLost, 65), (.corruptMemory, 70), (.queryChangedState, 70),
         ])
-    func tellsASupervisorWhatToDo(code: LockstepError.Code, exitCode: Int32) {
+    func errorMapsToItsExitCode(code: LockstepError.Code, exitCode: Int32) {
         #expect(LockstepError(code, "").exitCode == exitCode)
     }
 }

@@ -8,7 +8,7 @@ struct FullRingTests {
     private static let room = 9
 
     @Test("A full ring loses no message of a waiting task")
-    func losesNobodyWhoWaits() async throws {
+    func fullRingLosesNoMessage() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             let finished = Count()
             let tasks = try await whileBlocked(nodes[1]) {
@@ -31,7 +31,7 @@ struct FullRingTests {
     }
 
     @Test("A full ring serves waiting tasks in arrival order")
-    func servesThoseWhoWaitInTheOrderInWhichTheyCame() async throws {
+    func fullRingServesTasksInArrivalOrder() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             let tasks = try await whileBlocked(nodes[1]) {
                 // On one executor, tasks begin in the order in which they are made.
@@ -49,7 +49,7 @@ struct FullRingTests {
     }
 
     @Test("One member's full ring does not block other senders")
-    func doesNotHoldBackWhatOthersSend() async throws {
+    func fullRingDoesNotBlockOtherSenders() async throws {
         try await withTapes(of: 3, ringBytes: 4096) { nodes, tapes in
             try await fill(tapes[0], whileBlocking: nodes[2]) {
                 try await tapes[1].post(number: 100, byteCount: 400)
@@ -113,7 +113,7 @@ struct FullRingTests {
     }
 
     @Test("Tasks that wait for ring space fail when the node leaves")
-    func failsThoseWhoWaitWhenTheNodeLeaves() async throws {
+    func waitingTasksFailWhenTheNodeLeaves() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             try await fill(tapes[0], whileBlocking: nodes[1]) {
                 let waiting = (0..<10).map { number in
@@ -129,7 +129,7 @@ struct FullRingTests {
     }
 
     @Test("A task that waits for ring space fails at its deadline")
-    func failsThoseWhoWaitAtTheirDeadline() async throws {
+    func waitingTaskFailsAtItsDeadline() async throws {
         let configure = { @Sendable (configuration: inout NodeConfiguration) in
             configuration.ringBytes = 4096
             configuration.callTimeout = .milliseconds(300)
@@ -162,7 +162,7 @@ struct FullRingTests {
     // MARK: - Slow members
 
     @Test("A group's status names the slow member")
-    func itsStatusNamesWhoIsSlow() async throws {
+    func statusNamesTheSlowMember() async throws {
         try await withTapes(of: 3, ringBytes: 4096) { nodes, tapes in
             try await fill(tapes[0], whileBlocking: nodes[2]) {
                 var slow = try await tapes[0].status().slow

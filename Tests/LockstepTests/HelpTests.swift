@@ -34,7 +34,7 @@ struct HelpTests {
 
     /// An awaited call bypasses the queue, but overtakes neither its task's queued calls nor other tasks' queries.
     @Test("An awaited call does not overtake its task's pipelined calls", arguments: [true, false])
-    func keepsItsOrderWithWhatItOnlyBegan(isOnPoller: Bool) async throws {
+    func awaitedCallDoesNotOvertakePipelinedCalls(isOnPoller: Bool) async throws {
         let rounds = 200
         try await withCluster(of: 2) { nodes in
             let ledger = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }[0]

@@ -95,7 +95,7 @@ struct LevelTests {
     }
 
     @Test("A group rejects a member of a lower level")
-    func takesNobodyOfALowerLevelAnyMore() async throws {
+    func groupRejectsALowerLevel() async throws {
         let nodes = try await cluster.found()
         let shops = try await hostEverywhere("shop", on: nodes) { Second.Shop(actorSystem: $0) }
         try await shops[0].receive(dozens: 1)

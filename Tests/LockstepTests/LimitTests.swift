@@ -35,7 +35,7 @@ struct LimitTests {
         }
     }
 
-    @Test("The lowest memory limit of the control groups counts")
+    @Test("The lowest memory limit among a process's cgroups applies")
     func readsTheControlGroup() {
         var files = [
             "/sys/fs/cgroup/a/b/memory.max": "max\n", "/sys/fs/cgroup/a/memory.max": "500\n",

@@ -15,7 +15,7 @@ struct MonitoringTests {
         }
     }
 
-    @Test("A node reports the fill of its connections to other hosts")
+    @Test("A node reports how much of its connections to other hosts is in use")
     func connections() async throws {
         let nodes = try await TestCluster(size: 3, seeds: NodeAddress.free(2)).found()
         let report = try await report(of: nodes[0]) { $0.resources.contains { $0.kind == .linkUnsent } }
@@ -23,7 +23,7 @@ struct MonitoringTests {
         await leave(nodes)
     }
 
-    @Test("The labels of docs/limits.md are those of the metrics, and no row of its tables lacks its last column")
+    @Test("docs/limits.md lists exactly the metrics' resource labels, and no row has an empty last column")
     func documentedLimits() throws {
         let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../docs/limits.md")
         let text = try String(contentsOf: file, encoding: .utf8)
@@ -85,7 +85,9 @@ struct MonitoringTests {
         }
     }
 
-    @Test("A joining node is live, and shows strangers its metrics only if they are allowed", arguments: [false, true])
+    @Test(
+        "A joining node reports live but not ready, and serves metrics to other hosts only if allowed",
+        arguments: [false, true])
     func strangers(areAllowed: Bool) async {
         var configuration = NodeConfiguration(cluster: "shop", name: "a", expecting: 3)
         configuration.monitoring = Monitoring(listen: "0.0.0.0:0", allowsStrangers: areAllowed)
@@ -98,7 +100,7 @@ struct MonitoringTests {
         }
     }
 
-    @Test("A durable group with quotes in its name has its calls, latencies and log in both formats")
+    @Test("Prometheus text and JSON both report a durable group with quotes in its name")
     func formats() async throws {
         try await DurableCluster.with { cluster in
             let (node, name) = (try await cluster.start("a")[0], "a\"b\\\n")
@@ -121,7 +123,7 @@ struct MonitoringTests {
         }
     }
 
-    @Test("The metrics are lines of the Prometheus format, without the values that a group lacks")
+    @Test("Metrics are printed in the Prometheus format, omitting values that a group lacks")
     func prometheusLines() {
         var report = NodeReport(cluster: "shop", node: "a", throttledSeconds: 0.25, clockStepSeconds: -30)
         report.groups = ["ä", "b"].map { GroupReport(name: $0, poller: 0) }
@@ -154,7 +156,7 @@ struct MonitoringTests {
         #expect(!text.contains("lockstep_log_"))
     }
 
-    @Test("The groups behind the first hundred share one histogram, and keep their own counters")
+    @Test("Groups beyond the first hundred share one histogram and keep their own counters")
     func histogramsAreLimited() {
         var report = NodeReport(cluster: "shop", node: "a")
         report.groups = (0..<103).map { GroupReport(name: "g\($0)", poller: 0) }
@@ -172,7 +174,7 @@ struct MonitoringTests {
         #expect(lines.contains(#"lockstep_updates_total{group="g102"} 0"#))
     }
 
-    @Test("Among many groups at rest, the next reading shows an update, a query and a member that has left")
+    @Test("A report on many idle groups shows a new update, a new query and a member's departure")
     func manyGroups() async throws {
         try await withCluster(of: 3, configure: { $0.ringBytes = 1 << 14 }) { nodes in
             var diaries: [Diary.Handle] = []
@@ -236,7 +238,7 @@ struct MonitoringTests {
         #expect(bytes == Array(String(repeating: "\(Int.min) ", count: 8).utf8))
     }
 
-    @Test("A member with a stuck poller says so, and the other member names it")
+    @Test("A member with a stuck poller reports not ready, and the other member names it")
     func stuckPoller() async throws {
         try await withCluster(of: 2, configure: { $0.stallTimeout = .seconds(60) }) { nodes in
             let diaries = try await hostEverywhere("diary", on: nodes) { Diary(actorSystem: $0) }
@@ -275,7 +277,7 @@ struct MonitoringTests {
         }
     }
 
-    @Test("A slow disk, a full disk, a quota and a step of the clock are each a problem")
+    @Test("The diagnosis reports a slow disk, a full disk, processor throttling and a clock step")
     func diagnosis() throws {
         var before = NodeReport(cluster: "shop", node: "a")
         before.disk = .init(path: "/data", writtenBytes: 0, writes: .init(count: 1000, seconds: 1))

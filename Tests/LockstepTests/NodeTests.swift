@@ -31,7 +31,7 @@ struct NodeTests {
     }
 
     @Test("A waiting call fails when its node leaves")
-    func failsWhatIsOnItsWayWhenItLeaves() async throws {
+    func waitingCallFailsWhenItsNodeLeaves() async throws {
         try await withCluster(of: 2) { nodes in
             let ledger = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
             let waiting = Task { await code { _ = try await ledger.deposit(1, to: "x") } }
@@ -81,7 +81,7 @@ struct NodeTests {
     }
 
     @Test("A node stays a member when only its group handles are kept")
-    func staysAMemberWhenNobodyHoldsIt() async throws {
+    func groupHandlesKeepTheNodeAMember() async throws {
         let cluster = "test-\(UInt64.random(in: .min ... .max))"
         let join = { @Sendable (name: String) in
             let node = try await Node.join(NodeConfiguration(cluster: cluster, name: name, expecting: 2))

@@ -114,7 +114,7 @@ struct OneMemberTests {
     }
 
     @Test("A query to one member honours its consistency", arguments: [Consistency.linearizable, .leased, .local])
-    func queriesSeeWhatTheyHaveTo(_ consistency: Consistency) async throws {
+    func queryHonoursItsConsistency(_ consistency: Consistency) async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(options: options) { _, clerks in
             let members = clerks[0].group.members
@@ -157,7 +157,7 @@ struct OneMemberTests {
     }
 
     @Test("A call to one member reports the method's error")
-    func tellWhatTheMethodThrows() async throws {
+    func callReportsTheMethodsError() async throws {
         try await withClerks { _, clerks in
             for member in clerks[0].group.members {
                 let error = await #expect(throws: LockstepError.self) {
@@ -169,7 +169,7 @@ struct OneMemberTests {
     }
 
     @Test("A call to a departed member throws `notReplica`")
-    func doNotRunAtThoseWhoAreGone() async throws {
+    func callToDepartedMemberThrows() async throws {
         try await withClerks { nodes, clerks in
             let gone = try member(2, of: clerks[0])
             _ = try await clerks[0].on(gone).note("here")
@@ -203,7 +203,7 @@ struct OneMemberTests {
     }
 
     @Test("A late direct call throws `outcomeUnknown`, and a late query `noAnswer`")
-    func tellWhatIsUnknownAtTheDeadline() async throws {
+    func lateCallsThrowAtTheDeadline() async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(callTimeout: .seconds(1), options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
@@ -216,7 +216,7 @@ struct OneMemberTests {
     }
 
     @Test("At most 32 unanswered calls are sent to one member")
-    func areHeldBackWhereNobodyAnswers() async throws {
+    func unansweredCallsAreLimited() async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(callTimeout: .seconds(1), options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
@@ -250,7 +250,7 @@ struct OneMemberTests {
     }
 
     @Test("A direct call that is cancelled before it is sent does not run")
-    func withdrawWhatIsCancelledInTime() async throws {
+    func cancelledUnsentCallDoesNotRun() async throws {
         let options: @Sendable (Int) -> GroupOptions = { $0 == 1 ? onDedicatedThread() : GroupOptions() }
         try await withClerks(options: options) { _, clerks in
             let late = try member(1, of: clerks[0])
@@ -273,7 +273,7 @@ struct OneMemberTests {
     }
 
     @Test("A call to one member fails if its arguments or result are too large")
-    func refuseWhatIsTooLarge() async throws {
+    func oversizedCallFails() async throws {
         try await withClerks { _, clerks in
             for member in clerks[0].group.members.prefix(2) {
                 let direct = clerks[0].on(member)
@@ -312,7 +312,7 @@ struct OneMemberTests {
 
     #if DEBUG
         @Test("A direct method that changes replicated state throws in a debug build")
-        func mayNotChangeWhatIsReplicated() async throws {
+        func directMethodCannotChangeReplicatedState() async throws {
             try await withClerks { _, clerks in
                 for member in clerks[0].group.members {
                     let error = await #expect(throws: LockstepError.self) { try await clerks[0].on(member).spoil() }

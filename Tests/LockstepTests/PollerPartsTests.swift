@@ -8,7 +8,7 @@ struct LagWatchTests {
     private typealias Step = (received: [UInt64], now: Int64, lags: [[Int64]])
 
     @Test("The lag watch reports which members lag, how far and for how long")
-    func knowsWhoIsBehindAndSinceWhen() {
+    func lagWatchReportsLaggingMembers() {
         let steps: [Step] = [
             ([0, 0, 0], 10, []),
             // One is ahead.
@@ -40,7 +40,7 @@ struct LagWatchTests {
     }
 
     @Test("The lag watch reports nothing without data or with one member")
-    func findsNobodyWhereNothingIsKnown() {
+    func lagWatchIsEmptyWithoutData() {
         #expect(LagWatch().lags(at: 5).isEmpty)
         var watch = LagWatch()
         watch.note([7], at: 1)
@@ -70,7 +70,7 @@ struct ShardSetTests {
     }
 
     @Test("A removed shard can be inserted again")
-    func forgetsWhatIsTakenOut() {
+    func removedShardCanBeInsertedAgain() {
         var set = ShardSet()
         set.grow(to: 4)
         for shard in 0..<4 { set.insert(shard) }

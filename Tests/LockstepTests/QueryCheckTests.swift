@@ -68,7 +68,7 @@ import Testing
         }
 
         @Test("A query may change local properties")
-        func isNoneThatChangesWhatIsLocal() async throws {
+        func queryMayChangeLocalProperties() async throws {
             try await withCluster(of: 1) { nodes in
                 let meddler = try await nodes[0].host("meddler") { Meddler(actorSystem: $0) }
                 try await meddler.set(7)
@@ -76,7 +76,7 @@ import Testing
             }
         }
 
-        @Test("A query is checked on its first 64 calls, then for a hundredth of the time")
+        @Test("A query is checked for state changes on its first 64 calls, then for 1% of the time")
         func isLookedForLessOftenWhereItIsAskedOften() {
             var check = QueryCheck()
             let due = (Int64(0)..<400).filter { time in

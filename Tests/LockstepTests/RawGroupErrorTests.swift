@@ -105,7 +105,7 @@ struct RawGroupErrorTests {
     }
 
     @Test("A raw group throws `notMember` after its node has left")
-    func whatComesAfterTheEndIsRefused() async throws {
+    func groupThrowsAfterItsNodeLeft() async throws {
         try await withTapes(of: 2) { nodes, tapes in
             await nodes[0].leave()
             #expect(await code { try await tapes[0].post(number: 1) } == .notMember)

@@ -208,7 +208,7 @@ struct RawGroupTests {
     // MARK: - In the order of each sender
 
     @Test("Delivery in sender order does not wait for a slow member")
-    func withoutATotalOrderNobodyWaitsForASlowMember() async throws {
+    func senderOrderDoesNotWaitForASlowMember() async throws {
         try await withTapes(order: .senders) { nodes, tapes in
             let stable = Count()
             let sending = try await whileBlocked(nodes[2]) {

@@ -36,7 +36,7 @@ struct StatusTests {
     }
 
     @Test("A node reports the same status in its process and over its socket")
-    func isWhatTheNodeSaysToProgramsAndToOthers() async throws {
+    func statusIsTheSameOverTheSocket() async throws {
         try await withCluster(of: 2) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
             _ = try await nodes[0].host("alone") { Slow(actorSystem: $0) }
@@ -61,7 +61,7 @@ struct StatusTests {
     }
 
     @Test("The status socket answers despite noisy and silent connections")
-    func isToldInSpiteOfWhoTalksAndWhoIsSilent() async throws {
+    func socketAnswersDespiteOtherConnections() async throws {
         try await withCluster(of: 1) { nodes in
             let address = try await address(of: nodes[0])
             var clients: [LocalSocket] = []
@@ -132,7 +132,7 @@ struct StatusTests {
     }
 
     @Test("The state hash in a status depends only on stored properties")
-    func hashesWhatIsStored() async throws {
+    func hashDependsOnlyOnStoredProperties() async throws {
         try await withCluster(of: 2) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
             _ = try await ledgers[0].deposit(1, to: "x")

@@ -64,7 +64,7 @@
         }
 
         @Test("The certificate command rejects a missing or foreign authority, a bad name and a bad term")
-        func refusesWhatDoesNotFit() async throws {
+        func badAuthorityNameOrTermIsRejected() async throws {
             let without = try await makeNodes()
             #expect(without.status == .code(1) && without.text.contains("There is no authority in \(authority)"))
             _ = try await makeAuthority()
@@ -80,7 +80,7 @@
         }
 
         @Test("A missing, expired or not yet valid certificate is reported")
-        func findsWhatCannotBeUsed() async throws {
+        func unusableCertificateIsReported() async throws {
             let nothing = try await CommandRun("certificate", "show", "\(folder.path)/nothing")
             #expect(
                 nothing.status == .code(1) && nothing.text.contains("bad   \(folder.path)/nothing cannot be opened"))

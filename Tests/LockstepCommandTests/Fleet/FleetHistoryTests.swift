@@ -83,7 +83,7 @@ struct FleetHistoryTests {
     }
 
     @Test("A lock may pass on without a release only if its holder is gone")
-    func aHolderThatIsOutLosesWhatItHeld() {
+    func lockPassesOnOnlyIfHolderIsGone() {
         let holder = [Step(0, .lock, .acquire, 1, gives: 5, at: 1...2)]
         #expect(flaw(hold(token: 6, 3...6), out: holder) == nil)
         #expect(flaw(hold(token: 6, 3...6), holder) != nil)
@@ -103,7 +103,7 @@ struct FleetHistoryTests {
     }
 
     @Test("The history check allows concurrent readers but no concurrent writer")
-    func whoReadsWhileSomebodyWritesIsFound() {
+    func concurrentWriterIsDetected() {
         let all = UInt64(FleetCall.permitsOfWriter)
         #expect(flaw(hold(.readWriteLock, token: 5, 1...9), hold(.readWriteLock, token: 5, 3...6)) == nil)
         #expect(flaw(hold(.readWriteLock, token: 5, 1...9), hold(.readWriteLock, all, token: 6, 3...6)) != nil)
@@ -129,7 +129,7 @@ struct FleetHistoryTests {
     }
 
     @Test("An unanswered arrival counts for at most one barrier generation")
-    func whoDiedAtABarrierMayHaveBeenLetGo() {
+    func unansweredArrivalCountsAtMostOnce() {
         let others = arrivals([5, 5], [1...9, 2...8])
         #expect(flaw(others, out: [Step(0, .barrier, .arrive, from: 3)]) == nil)
         #expect(flaw(others, out: [Step(0, .barrier, .arrive, from: 9)]) != nil, "it came later")
@@ -138,7 +138,7 @@ struct FleetHistoryTests {
     }
 
     @Test("The history check detects a barrier that opens early or whose generations fall")
-    func whoGoesBeforeAllAreThereIsFound() {
+    func earlyBarrierOpeningIsDetected() {
         #expect(flaw(arrivals([5, 5, 5], [1...9, 2...4, 5...7])) != nil)
         let (first, second): ([ClosedRange<UInt64>], [ClosedRange<UInt64>]) = (
             [1...9, 1...9, 1...9], [20...29, 20...29, 20...29]
@@ -153,7 +153,7 @@ struct FleetHistoryTests {
     }
 
     @Test("The history check detects an early entry to or exit from a double barrier")
-    func whoEntersOrLeavesADoubleBarrierAloneIsFound() {
+    func earlyDoubleBarrierPassIsDetected() {
         let (first, second, third) = (visit(1, 4, 6, 8), visit(2, 5, 6, 9), visit(3, 6, 7, 10))
         #expect(flaw(first, second, third) == nil)
         #expect(flaw(first, second) != nil, "only two had come")

@@ -39,13 +39,13 @@ struct FleetAccountTests {
     }
 
     @Test("A gap in a caller's sequence counts as skipped updates")
-    func whatIsMissingIsCounted() {
+    func gapCountsAsSkipped() {
         let account = account((1, 1), (5, 1))
         #expect(account.skipped == 3)
         #expect(account.callers[7]?.sequence == 5)
     }
 
-    @Test("Updates of two callers with one number do not count as repeated")
+    @Test("Two callers may use one update number, and neither update counts as repeated")
     func callersDoNotDisturbEachOther() {
         var account = FleetAccount()
         _ = account.note(1, attempt: 1, of: 1)
@@ -53,7 +53,7 @@ struct FleetAccountTests {
         #expect(account.repeated == 0)
     }
 
-    @Test("The account keeps the latest results, which depend on earlier updates")
+    @Test("The fleet account keeps each caller's latest results, which depend on earlier updates")
     func resultsTellTheirPlace() {
         var (one, other) = (FleetAccount(), FleetAccount())
         let results = (1...20).map { one.note($0, attempt: 1, of: 7) }
@@ -70,14 +70,14 @@ struct FleetVerdictTests {
     }
 
     @Test("The verdict is good when every replica has every acknowledged update")
-    func whatEveryReplicaHasIsGood() {
+    func completeReplicasPassTheVerdict() {
         let verdict = FleetVerdict([replica([1: 5, 2: 8]), replica([1: 6, 2: 8])], acknowledged: [(1, 5), (2, 8)])
         #expect(verdict.isGood)
         #expect(verdict.sentence == "13 updates were acknowledged, and each is on every replica exactly once.")
     }
 
     @Test("An acknowledged update that one replica lacks counts as lost")
-    func whatOneReplicaLacksIsLost() {
+    func missingUpdateCountsAsLost() {
         let verdict = FleetVerdict([replica([1: 5, 2: 8]), replica([1: 5])], acknowledged: [(1, 5), (2, 8)])
         #expect(verdict.lost == 8)
         #expect(!verdict.isGood)
@@ -85,7 +85,7 @@ struct FleetVerdictTests {
     }
 
     @Test("Skipped updates count as lost, and repeated updates as duplicated")
-    func whatTheLedgersSawCounts() {
+    func verdictCountsSkipsAndRepeats() {
         let verdict = FleetVerdict(
             [replica([1: 5], FleetEnd(skipped: 2)), replica([1: 5], FleetEnd(repeated: 3))], acknowledged: [(1, 5)]
         )
@@ -165,7 +165,7 @@ struct FleetMessageTests {
 @Suite("The fleet's shared progress record")
 struct FleetSheetTests {
     @Test("A reader sees each caller's acknowledged updates and results")
-    func theParentReadsWhatAMemberWrites() throws {
+    func readerSeesAcknowledgedUpdates() throws {
         let sheet = try FleetSheet()
         var reading = try FleetReading(of: getpid(), descriptor: sheet.descriptor)
         sheet.note(1, 70, by: 0)

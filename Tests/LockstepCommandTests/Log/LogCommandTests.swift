@@ -30,7 +30,7 @@ struct LogCommandTests {
     }
 
     @Test(
-        "Verifying finds damage in old entries, in a snapshot and in one manifest",
+        "`log verify` finds damage in old entries, in a snapshot and in one manifest",
         arguments: ["segment", "snapshot", "manifest-b"])
     func findsDamage(file: String) async throws {
         try await logs.run("a") { notes in
@@ -58,7 +58,7 @@ struct LogCommandTests {
         #expect(Set(lines).count == lines.count)
     }
 
-    @Test("Verifying several directories finds chains that differ")
+    @Test("`log verify` reports directories whose histories differ")
     func comparesChains() async throws {
         try await logs.run("a") { try await $0[0].add("first") }
         try FileManager.default.copyItem(atPath: logs["a"], toPath: logs["a2"])
@@ -93,7 +93,7 @@ struct LogCommandTests {
         #expect(error?.message.contains("another history") == true)
     }
 
-    @Test("A backup overwrites nothing, starts no node, and is refused if it is unfinished")
+    @Test("A backup overwrites nothing, cannot start a node, and cannot be restored if unfinished")
     func refusesWrongDirectories() async throws {
         try await logs.run("a") { notes in
             try await notes[0].add("first")

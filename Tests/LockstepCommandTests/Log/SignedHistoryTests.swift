@@ -19,7 +19,7 @@ struct SignedHistoryTests {
         #expect(try logs.files(in: "a") == before)
     }
 
-    @Test("A note has the bytes of the example that golang.org/x/mod/sumdb/note publishes")
+    @Test("A signed note matches the example of golang.org/x/mod/sumdb/note byte for byte")
     func matchesTheExample() throws {
         let key = try SignerKey("PRIVATE+KEY+PeterNeumann+c74f20a3+AYEKFALVFGyNhPJEMzD1QIDr+Y7hfZx09iUvxdXHKDFz")
         let verifier = try VerifierKey("PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW")
@@ -56,7 +56,9 @@ struct SignedHistoryTests {
         try await logs.expect("verify @a @backup --keys @k.pub", says: "3 to 5 are intact, and signed up to version 5")
     }
 
-    @Test("Tampering with valid checksums is found, and the node does not sign it", arguments: ["segment", "snapshot"])
+    @Test(
+        "Tampering that keeps the checksums valid is detected, and the node refuses the history",
+        arguments: ["segment", "snapshot"])
     func findsTampering(file: String) async throws {
         let signing = try await makeKey()
         try await logs.run("a", signing: signing) { notes in
@@ -70,7 +72,7 @@ struct SignedHistoryTests {
         try await expectRefusal(signing, says: "cannot be trusted")
     }
 
-    @Test("A node does not vouch for entries that it finds behind its last signature")
+    @Test("Entries that a node finds after its last signature stay marked as unsigned")
     func marksUnsignedEntries() async throws {
         let signing = try await makeKey()
         try await logs.run("a", signing: signing) { try await $0[0].add("first") }

@@ -73,7 +73,7 @@ struct CallsReportTests {
     }
 
     @Test("The calls report fails if a member's checksum differs")
-    func whatIsNotExecutedIsAnError() throws {
+    func differingChecksumFailsTheReport() throws {
         let sentence = try failure { $0.received.sum += 1 }
         #expect(sentence.hasPrefix("The member m1 executed 500 calls with the sum "), "\(sentence)")
     }

@@ -35,7 +35,7 @@ struct CoordinationReportTests {
     }
 
     @Test("Failover time runs from the kill to the first new leader")
-    func aFailoverEndsWithTheFirstWhoIsElected() {
+    func failoverEndsAtFirstNewLeader() {
         let trials = [
             [figures(rank: 0, killed: 1000), figures(rank: 1, elected: 9000), figures(rank: 2, elected: 5000)],
             [figures(rank: 0, killed: 1000), figures(rank: 1), figures(rank: 2)],

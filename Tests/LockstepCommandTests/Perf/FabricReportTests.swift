@@ -63,7 +63,7 @@ struct FabricReportTests {
     }
 
     @Test("The fabric report fails if the reader's checksum differs")
-    func whatIsSeenMustBeWhatWasWritten() {
+    func differingChecksumFailsTheReport() {
         var other = reader
         other.writes.sum += 1
         let error = #expect(throws: ProgramFailure.self) {
@@ -85,7 +85,9 @@ struct FabricReportTests {
 
 @Suite("The setup of perf fabric")
 struct WriteSetupTests {
-    @Test("Writes in flight fit the region", arguments: [(8, 128), (1 << 16, 128), (1 << 20, 8), (4 << 20, 2)])
+    @Test(
+        "The writes that `perf fabric` keeps in flight fit its region",
+        arguments: [(8, 128), (1 << 16, 128), (1 << 20, 8), (4 << 20, 2)])
     func writesOnTheirWayFitTheMemory(bulkSize: Int, slots: Int) {
         let setup = WriteSetup(size: 64, bulkSize: bulkSize, seconds: 3, fabric: .verbs)
         #expect(setup.slots == slots)

@@ -19,7 +19,7 @@ struct FailoverReportTests {
     @Test(
         "A failover percentile is the pause that this share of trials does not exceed",
         arguments: [(1, "1.00", "1.00"), (2, "1.00", "2.00"), (50, "25.0", "50.0"), (100, "50.0", "99.0")])
-    func aPercentileIsWhatSoManyTrialsDoNotExceed(trials: UInt64, p50: String, p99: String) {
+    func percentileBoundsItsShareOfTrials(trials: UInt64, p50: String, p99: String) {
         let text = report(trials).text
         #expect(text.contains("pause     p50 \(p50) ms   p99 \(p99) ms "), "\(text)")
     }

@@ -33,7 +33,7 @@ struct PerfCommandLineTests {
             (["--order", "any"], "--order"),
             (["--pollers", "3"], "--pollers must be 1, 2, 4 or 8, not 3."),
         ])
-    func multicastRefusesWhatIsOutOfRange(arguments: [String], sentence: String) async throws {
+    func multicastRejectsInvalidOptions(arguments: [String], sentence: String) async throws {
         try await expectRefusal(["perf", "multicast"] + arguments, sentence)
     }
 
@@ -46,7 +46,7 @@ struct PerfCommandLineTests {
             (["--mode", "fast"], "--mode"),
             (["--caller", "me"], "--caller"),
         ])
-    func callsRefusesWhatIsOutOfRange(arguments: [String], sentence: String) async throws {
+    func callsRejectsInvalidOptions(arguments: [String], sentence: String) async throws {
         try await expectRefusal(["perf", "calls"] + arguments, sentence)
     }
 
@@ -57,7 +57,7 @@ struct PerfCommandLineTests {
             (["--seconds=-1"], "--seconds must be more than 0 and at most 86400, not -1.0."),
             (["--groups", "10001"], "--groups must be from 1 to 10000, not 10001."),
         ])
-    func idleRefusesWhatIsOutOfRange(arguments: [String], sentence: String) async throws {
+    func idleRejectsInvalidOptions(arguments: [String], sentence: String) async throws {
         try await expectRefusal(["perf", "idle"] + arguments, sentence)
     }
 
@@ -69,7 +69,7 @@ struct PerfCommandLineTests {
             (["--state=-1"], "--state must be from 0 to 17179869184, not -1."),
             (["--kind", "sleep"], "--kind"),
         ])
-    func failoverRefusesWhatIsOutOfRange(arguments: [String], sentence: String) async throws {
+    func failoverRejectsInvalidOptions(arguments: [String], sentence: String) async throws {
         try await expectRefusal(["perf", "failover"] + arguments, sentence)
     }
 
@@ -88,7 +88,7 @@ struct PerfCommandLineTests {
             (["--cluster", "c", "--seed", "10.0.0.1:7400"], "With --cluster, --name and --seed are needed too."),
             (["--cluster", "c", "--name", "a", "--seed", "10.0.0.1"], "--seed"),
         ])
-    func fabricRefusesWhatIsOutOfRange(arguments: [String], sentence: String) async throws {
+    func fabricRejectsInvalidOptions(arguments: [String], sentence: String) async throws {
         try await expectRefusal(["perf", "fabric"] + arguments, sentence)
     }
 
@@ -106,7 +106,7 @@ struct PerfCommandLineTests {
             (["--failure-timeout", "10"], "--failure-timeout must be from 20 to 60000, not 10."),
             (["--seed", "nobody.invalid:7400"], "The host of nobody.invalid:7400 cannot be found"),
         ])
-    func multicastRefusesWhatDoesNotFitHosts(arguments: [String], sentence: String) async throws {
+    func multicastAcrossHostsRejectsUnfitOptions(arguments: [String], sentence: String) async throws {
         let host =
             ["--cluster", "c", "--name", "a"] + (arguments.contains("--seed") ? [] : ["--seed", "127.0.0.1:7400"])
         let (status, lines) = try await CommandRun.start(["perf", "multicast"] + host + arguments)

@@ -16,7 +16,7 @@ struct PerfHostTests {
     private let names = ["a", "b", "c"]
 
     @Test("Separately started members measure multicast, and one prints the report")
-    func theFirstOneGathersWhatAllHaveFound() async throws {
+    func oneMemberPrintsTheMulticastReport() async throws {
         let members = try start(["multicast", "--members", "3", "--fabric", "tcp", "--seconds", "0.3", "--json"])
         let reports = try await finish(members)
         let first = try #require(reports.firstIndex { $0.last?.hasPrefix(#"{"members":3,"senders":3,"#) == true })
@@ -37,7 +37,7 @@ struct PerfHostTests {
     }
 
     @Test("Members started with different options fail and name the difference")
-    func whoMeasuresSomethingElseIsSaid() async throws {
+    func differingOptionsAreNamed() async throws {
         let members = try start(["fabric", "--fabric", "tcp", "--seconds", "0.3"], count: 2) { number in
             ["--size", number == 0 ? "8" : "16"]
         }
@@ -82,7 +82,7 @@ struct PerfHostTests {
         }
 
         @Test("A member without credentials says where it looked for them")
-        func whoHasNoCertificateIsTold() async throws {
+        func missingCredentialsErrorHasThePath() async throws {
             let member = try start(["fabric"], count: 1)[0]
             let (status, lines) = try await member.finish(within: patience)
             #expect(status != .code(0) && lines.joined().contains("/etc/lockstep/\(cluster)/a"), "\(lines)")

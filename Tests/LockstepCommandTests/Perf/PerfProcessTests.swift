@@ -15,7 +15,7 @@ struct PerfProcessTests {
             ["--members", "2", "--order", "none", "--size", "5000"],
             ["--members", "2", "--ring-bytes", "4096", "--size", "1008"],
         ])
-    func everyMemberReceivesWhatIsSent(arguments: [String]) async throws {
+    func multicastReportsThroughputAndLatency(arguments: [String]) async throws {
         let json = try await measure(["multicast", "--seconds", "0.3", "--json"] + arguments)
         for key in [
             "messages", "messagesPerSecond", "cpuNanosecondsPerMessage", "ringLimitMessagesPerSecond",
@@ -50,7 +50,7 @@ struct PerfProcessTests {
             ["--members", "3", "--mode", "awaited", "--callers", "2"],
             ["--members", "2", "--mode", "awaited", "--caller", "task"],
         ])
-    func everyMemberExecutesWhatIsCalled(arguments: [String]) async throws {
+    func callsAreReportedBesideRawMessages(arguments: [String]) async throws {
         let json = try await measure(["calls", "--seconds", "0.3", "--json"] + arguments)
         for key in [
             "messages", "messagesPerSecond", "cpuNanosecondsPerMessage", "p50", "p99", "p999", "max",

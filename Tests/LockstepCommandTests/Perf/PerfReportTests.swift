@@ -89,7 +89,7 @@ struct MulticastReportTests {
     }
 
     @Test("The multicast report fails if a member's checksum differs")
-    func whatIsNotReceivedIsAnError() throws {
+    func differingChecksumFailsTheReport() throws {
         var reports = reports()
         var figures = try #require(roundFigures(in: reports[1][2]))
         figures.received.sum += 1
@@ -100,7 +100,7 @@ struct MulticastReportTests {
     }
 
     @Test("The multicast report fails if the bare ring lost a message")
-    func whatIsReadFromTheRingIsCompared() throws {
+    func lostRingMessageFailsTheReport() throws {
         var reports = reports()
         var figures = try #require(roundFigures(in: reports[1][0]))
         figures.ring.messages -= 1

@@ -31,7 +31,7 @@ struct SocketAddressTests {
     }
 
     @Test("An unknown host name throws an error that names it")
-    func aNameThatIsNobodysIsSaid() {
+    func unknownHostIsNamed() {
         let error = #expect(throws: ProgramFailure.self) { try SocketAddress(NodeAddress("nobody.invalid", port: 80)) }
         #expect(error?.description.hasPrefix("The host of nobody.invalid:80 cannot be found: ") == true)
     }

@@ -100,7 +100,7 @@ struct SettingsTests {
     }
 
     #if SwiftConfiguration
-        @Test("Providers of swift-configuration give texts, numbers and lists, and the first provider wins")
+        @Test("Settings are read from swift-configuration providers, and the first provider wins")
         func providers() throws {
             let environment = EnvironmentVariablesProvider(environmentVariables: ["LOCKSTEP_CALL_TIMEOUT": "30s"])
             let file = InMemoryProvider(values: [

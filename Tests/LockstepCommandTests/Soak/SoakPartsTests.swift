@@ -35,7 +35,7 @@ struct SoakWaveTests {
     }
 
     @Test("A wave resumes every member that it stops")
-    func whoIsStoppedGoesOnLater() {
+    func waveResumesStoppedMembers() {
         for wave in waves(members: 5) {
             for (place, step) in wave.steps.enumerated() {
                 guard case .stop(let rank) = step.event else { continue }
@@ -71,7 +71,7 @@ struct SoakWaveTests {
         #expect(waves.flatMap(\.steps).contains { $0.event == .cut(0) })
     }
 
-    @Test("The same seed gives the same wave")
+    @Test("A soak wave is reproducible from its seed")
     func aSeedGivesTheSameWave() {
         #expect(waves(members: 5, seeds: 50) == waves(members: 5, seeds: 50))
     }
@@ -117,7 +117,7 @@ struct SoakReportTests {
     }
 
     @Test("A failed soak report gives the seed, the events and the command to repeat it")
-    func tellsWhatWentWrongAndHowToSeeItAgain() {
+    func failedReportGivesSeedAndCommand() {
         var report = SoakReport(members: 5, seed: 9, options: " --tcp")
         report.add(counts, story: [], verdict())
         report.add(counts, story: ["m1 is killed"], verdict(lost: 2))

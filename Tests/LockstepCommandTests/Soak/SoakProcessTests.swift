@@ -33,7 +33,7 @@ struct SoakProcessTests {
             (["--minutes", "0"], "--minutes must be more than 0 and at most 10080, not 0.0."),
             (["--minutes", "nan"], "--minutes must be more than 0 and at most 10080, not nan."),
         ])
-    func refusesWhatIsOutOfRange(arguments: [String], sentence: String) async throws {
+    func soakRejectsOptionOutOfRange(arguments: [String], sentence: String) async throws {
         let (status, lines) = try await CommandRun.start(["soak"] + arguments).finish(within: patience)
         #expect(status == .code(64))
         #expect(lines.joined(separator: "\n").contains(sentence), "\(lines)")

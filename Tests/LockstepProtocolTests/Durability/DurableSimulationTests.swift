@@ -23,7 +23,7 @@ struct DurableSimulationTests {
         #expect(DurableSimulation(seed: seed).run().violation == nil, "seed \(seed)")
     }
 
-    @Test("The same seed gives the same trace of a durable group", arguments: [1, 42] as [UInt64])
+    @Test("A durable simulation's trace is reproducible from its seed", arguments: [1, 42] as [UInt64])
     func tracesRepeat(seed: UInt64) {
         let simulation = DurableSimulation(seed: seed, isTraced: true)
         #expect(simulation.run().trace == simulation.run().trace)

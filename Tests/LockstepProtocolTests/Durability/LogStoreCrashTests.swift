@@ -13,7 +13,7 @@ struct LogStoreCrashTests {
     ]
 
     @Test(
-        "A crash at any access, and another at any access of the restart, loses nothing acknowledged",
+        "A crash at any disk access, even again during the restart, loses no acknowledged entry",
         arguments: [false, true])
     func crashes(losesPower: Bool) throws {
         for first in 1... {

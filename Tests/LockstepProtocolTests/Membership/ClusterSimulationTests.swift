@@ -81,7 +81,7 @@ struct ClusterSimulationTests {
         }
     }
 
-    @Test("The same seed gives the same cluster trace", arguments: [1, 42] as [UInt64])
+    @Test("A cluster simulation's trace is reproducible from its seed", arguments: [1, 42] as [UInt64])
     func tracesRepeat(seed: UInt64) {
         let first = ClusterSimulation(seed: seed, isTraced: true).run()
         #expect(first.trace == ClusterSimulation(seed: seed, isTraced: true).run().trace)

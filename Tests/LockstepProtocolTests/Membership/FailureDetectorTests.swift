@@ -50,7 +50,7 @@ struct FailureDetectorTests {
     }
 
     @Test("A peer is suspected one timeout after its last echo")
-    func whoEchoesNothingIsSilentAfterTheTimeout() {
+    func peerIsSuspectedAfterTheTimeout() {
         let pair = Pair(grace: 0)
         #expect(pair.isHeard(at: 100))
         #expect(!pair.isHeard(at: 110))
@@ -60,14 +60,14 @@ struct FailureDetectorTests {
     }
 
     @Test("A new peer gets a grace period")
-    func whoHasJustBeenConnectedIsGivenTime() {
+    func newPeerGetsAGracePeriod() {
         let pair = Pair(grace: 1_000)
         #expect(pair.isHeard(at: 1_100))
         #expect(!pair.isHeard(at: 1_110))
     }
 
     @Test("A peer's first echo ends its grace period for good")
-    func whoHasBegunIsGivenNoMoreTimeThanOthers() {
+    func firstEchoEndsTheGracePeriod() {
         let pair = Pair(grace: 1_000)
         pair.echo(50)
         #expect(pair.isHeard(at: 150))
@@ -78,7 +78,7 @@ struct FailureDetectorTests {
 
     /// The peer has installed the view, and has not echoed a heartbeat.
     @Test("A peer's grace period ends when it installs the view")
-    func whoBeginsHasAsMuchTimeAsOthersFromThenOn() {
+    func installedViewEndsTheGracePeriod() {
         let pair = Pair(grace: 1_000)
         #expect(pair.isHeard(at: 500))
         pair.begin()
@@ -95,7 +95,7 @@ struct FailureDetectorTests {
     }
 
     @Test("An overdue peer that is excused gets more time")
-    func whoGetsNoProcessorIsExcusedAsLongAsThatIsSaid() {
+    func excusedPeerGetsMoreTime() {
         let pair = Pair(grace: 0)
         #expect(pair.isHeard(at: 100) && pair.overdue(at: 100).isEmpty)
         #expect(pair.overdue(at: 110) == PeerSet([Peer(1)]))
@@ -105,7 +105,7 @@ struct FailureDetectorTests {
     }
 
     @Test("A peer is excused for at most twenty timeouts")
-    func whoNeverGetsAProcessorIsSilentInTheEnd() {
+    func excuseEndsAfterTwentyTimeouts() {
         let pair = Pair(grace: 0)
         #expect(pair.isHeard(at: 100))
         for time in stride(from: Int64(110), through: 2_000, by: 10) {

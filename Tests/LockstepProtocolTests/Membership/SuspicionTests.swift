@@ -95,7 +95,7 @@ struct SuspicionTests {
     }
 
     @Test("A member that does not hear the others for a whole timeout is left out")
-    func whoHearsNobodyIsLeftOut() {
+    func deafMemberIsLeftOut() {
         var cluster = Cluster()
         cluster.accuse([0, 2], by: 1)
         cluster.wedge()

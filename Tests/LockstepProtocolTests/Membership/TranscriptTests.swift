@@ -96,7 +96,7 @@ struct TranscriptTests {
 
     /// The founders leave as a node joins, and cannot reach each other for a while.
     @Test("The guarantees hold when all members leave as a node joins", arguments: 0..<30 as Range<Int64>)
-    func everybodyLeaves(delay: Int64) {
+    func allMembersLeaveAsANodeJoins(delay: Int64) {
         let time = 1_700 + 10 * delay
         let scenario = ClusterScenario(
             founders: 2, nodes: 3,

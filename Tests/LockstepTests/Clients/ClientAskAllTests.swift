@@ -149,7 +149,7 @@ struct ClientAskAllTests {
     }
 
     @Test("A client gets `noAnswer` for a member that misses the deadline")
-    func doWithoutThoseWhoAreLate() async throws {
+    func lateMemberGivesNoAnswer() async throws {
         try await withPanels(callTimeout: .seconds(2)) { _, _, client in
             let panel = try await client.group(Panel.self, "panel")
             var answers: [Answer<Int>]
@@ -163,7 +163,7 @@ struct ClientAskAllTests {
     }
 
     @Test("A client gets `noAnswer` for a member that leaves during the call")
-    func doWithoutThoseWhoAreGone() async throws {
+    func departedMemberGivesNoAnswer() async throws {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { try await panel.all.wait(at: #function) }
@@ -194,7 +194,7 @@ struct ClientAskAllTests {
     }
 
     @Test("A client's direct call to all members is not retried when its member dies")
-    func doNotRunTwiceWhatIsNoQuery() async throws {
+    func directCallIsNotRetried() async throws {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { _ = try await panel.all.note("once", at: #function) }

@@ -37,7 +37,7 @@ struct ClientServerTests {
     }
 
     @Test("An unexpected client message is rejected, and its connection is closed")
-    func whatComesAtTheWrongTimeIsToldSo() async throws {
+    func unexpectedMessageIsRejected() async throws {
         try await withNode { _, address in
             for message in [ClientMessage.ping, .pong, .hello(cluster: cluster.name, name: "x")] {
                 let raw = try await RawClient(
@@ -54,7 +54,7 @@ struct ClientServerTests {
     }
 
     @Test("A client that does not read is disconnected")
-    func whoDoesNotReadIsLeft() async throws {
+    func clientThatDoesNotReadIsDisconnected() async throws {
         try await withNode { ledger, address in
             for _ in 0..<4 { try await ledger.note(String(repeating: "x", count: 12_000)) }
             let raw = try await RawClient(to: address, in: cluster.name)
@@ -99,7 +99,7 @@ struct ClientServerTests {
     }
 
     @Test("A client that sends no greeting is disconnected")
-    func whoSaysNothingIsLeft() async throws {
+    func clientWithoutGreetingIsDisconnected() async throws {
         try await withNode { _, address in
             let silent = try await RawClient(to: address, in: cluster.name, greets: false)
             while try await silent.next() != nil {}
@@ -129,7 +129,7 @@ struct ClientStreamTests {
     }
 
     @Test("Garbage at the client port does not disturb other clients")
-    func garbageAtThePortDisturbsNobody() async throws {
+    func garbageAtThePortSparesOtherClients() async throws {
         let nodes = try await cluster.found()
         _ = try await hostLedger(on: nodes)
         let port = try #require(cluster.seeds.first)

@@ -32,7 +32,7 @@ struct ClientSessionsTests {
     }
 
     @Test("A repeated update gets its stored result")
-    func anUpdateThatComesAgainIsAnsweredWithWhatItCameTo() {
+    func repeatedUpdateGetsItsStoredResult() {
         var sessions = opened(key)
         #expect(sessions.admit(call(0), at: start) == .runs)
         sessions.note(.result([1]), of: call(0))
@@ -140,7 +140,7 @@ struct ClientSessionsTests {
 
     /// Messages that clients sent during the pause are read soon after it.
     @Test("A paused member reads waiting messages before it expires a session", arguments: [0, 1, 3, 100])
-    func aMemberThatWasPausedEndsNoSessionBeforeItHasReadWhatCame(times: Int64) throws {
+    func pausedMemberReadsBeforeExpiringASession(times: Int64) throws {
         var sessions = opened(key)
         // It was found silent once before, or was not.
         if times % 2 == 1 { #expect(proposed(&sessions, at: start + timeout - timeout / 8).isEmpty) }

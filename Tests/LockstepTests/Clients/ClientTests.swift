@@ -29,7 +29,7 @@ struct ClientTests {
     }
 
     @Test("A client receives the errors of methods and of invalid calls")
-    func hearWhatMethodsThrow() async throws {
+    func clientReceivesErrors() async throws {
         let nodes = try await cluster.found()
         _ = try await hostLedger(on: nodes)
         let client = try await cluster.connect()
@@ -118,7 +118,7 @@ struct ClientTests {
 
     /// A query that ends one member would end the next one too.
     @Test("A query that stalled one member is not retried on another")
-    func askNoOtherMemberForWhatHasEndedOne() async throws {
+    func stallingQueryIsNotRetried() async throws {
         var cluster = cluster
         cluster.stallTimeout = .milliseconds(400)
         let nodes = try await cluster.found()
@@ -191,7 +191,7 @@ struct ClientTests {
     }
 
     @Test("A client misses no published change when a member leaves")
-    func hearWhatGroupsPublishThoughMembersLeave() async throws {
+    func clientMissesNoChangeWhenAMemberLeaves() async throws {
         let nodes = try await cluster.found()
         let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
         let client = try await cluster.connect()
@@ -211,7 +211,7 @@ struct ClientTests {
     }
 
     @Test("A client does not receive changes addressed to another client")
-    func hearOnlyWhatConcernsThem() async throws {
+    func clientReceivesOnlyItsOwnChanges() async throws {
         let nodes = try await cluster.found()
         let seats = try await hostEverywhere("seats", on: nodes) { Seats(actorSystem: $0) }
         let clients = [try await cluster.connect(), try await cluster.connect()]
@@ -230,7 +230,7 @@ struct ClientTests {
     }
 
     @Test("Two sessions on one connection each receive their own changes")
-    func hearWhatEachOfTheirSessionsIsTold() async throws {
+    func sessionsReceiveTheirOwnChanges() async throws {
         let nodes = try await cluster.found()
         let seats = try await hostEverywhere("seats", on: nodes) { Seats(actorSystem: $0) }
         let client = try await cluster.connect()
@@ -332,7 +332,7 @@ struct ClientTests {
     }
 
     @Test("A late member receives the client sessions with the state")
-    func sessionsAreGivenToWhoComesLater() async throws {
+    func lateMemberReceivesTheSessions() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let client = try await cluster.connect()
@@ -360,7 +360,7 @@ struct ClientTests {
     // MARK: - Rejected clients
 
     @Test("Connecting fails without a cluster or with an invalid configuration")
-    func findNobody() async throws {
+    func connectingFailsWithoutACluster() async throws {
         var configuration = ClientConfiguration(cluster: "nobody-\(UInt64.random(in: .min ... .max))")
         configuration.connectTimeout = .milliseconds(200)
         #expect(await code { _ = try await Client.connect(configuration) } == .joinTimedOut)

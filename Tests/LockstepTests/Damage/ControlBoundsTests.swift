@@ -32,7 +32,7 @@ struct ControlBoundsTests {
         #expect(reply.bytes.count <= ControlLimit.payloadBytesMax)
     }
 
-    @Test("A message with a value out of bounds is refused")
+    @Test("A rendezvous message with a value out of bounds is refused")
     func valuesOutOfBounds() {
         let node = MeshNode(name: "a", incarnation: 1, process: 1, regionSize: 1)
         let messages: [RendezvousMessage] = [
@@ -49,7 +49,7 @@ struct ControlBoundsTests {
         }
     }
 
-    @Test("Parts end the connection before the handshake, when short, and when too many")
+    @Test("Message parts that are too early, too short or too many close the connection")
     func badParts() throws {
         let full = ControlHeader.continued + [UInt8](repeating: 0, count: ControlLimit.payloadBytesMax)
         for (isProven, parts) in [(false, [full]), (true, [ControlHeader.continued]), (true, [full, full])] {

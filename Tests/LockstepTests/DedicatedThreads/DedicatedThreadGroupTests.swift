@@ -7,7 +7,7 @@ import Testing
 @Suite("A group on a dedicated thread", .timeLimit(.minutes(1)))
 struct DedicatedThreadGroupTests {
     @Test("A group on a dedicated thread keeps one order and equal replicas")
-    func doesWhatOneOnThePollerDoes() async throws {
+    func groupKeepsOrderAndEqualReplicas() async throws {
         try await withCluster(of: 3) { nodes in
             let options = onDedicatedThread { $0.auditInterval = 16 }
             let ledgers = try await hostEverywhere("ledger", on: nodes, options: options) { Ledger(actorSystem: $0) }
@@ -137,7 +137,7 @@ struct DedicatedThreadGroupTests {
     }
 
     @Test("A dedicated thread finishes a delivered update after its view ends")
-    func finishesWhatWasDeliveredWhenItsViewEnds() async throws {
+    func deliveredUpdateFinishesAfterItsView() async throws {
         try await withCluster(of: 2) { nodes in
             let latch = Latch.named(#function)
             let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) {

@@ -81,7 +81,7 @@ struct DedicatedThreadTests {
     }
 
     @Test("An ended thread drops its backlog and still answers inspections")
-    func dropsWhatWaitsWhenItEndsAndAnswersAllTheSame() async throws {
+    func endedThreadDropsItsBacklog() async throws {
         let (latch, positions) = (Latch.named(#function), Positions())
         let thread = try makeThread(latch, positions, backlogMax: 300)
         for position in 0..<3 { thread.put(message(UInt64(position), 0)) }

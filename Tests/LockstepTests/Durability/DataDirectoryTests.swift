@@ -71,7 +71,7 @@ struct DataDirectoryTests {
         }
     }
 
-    @Test("A directory that cannot be created is named")
+    @Test("The error for a data directory that cannot be created gives its path")
     func unwritable() async throws {
         try await DurableCluster.with { cluster in
             let error = await #expect(throws: LockstepError.self) {
@@ -140,7 +140,8 @@ struct DataDirectoryTests {
         }
     }
 
-    @Test("A snapshot is taken by the size of the log, or by age", arguments: [true, false])
+    @Test(
+        "A snapshot is taken when the log reaches its size limit or the interval has passed", arguments: [true, false])
     func due(isBySize: Bool) async throws {
         var options = DurableCluster.options
         if isBySize { options.snapshots.logBytes = 40_000 } else { options.snapshots.interval = .milliseconds(300) }

@@ -51,7 +51,7 @@ struct PastTests {
         }
     }
 
-    @Test("Each member answers as of any version, across a snapshot and a restart")
+    @Test("Each member answers a query at any past version, across a snapshot and a restart")
     func versions() async throws {
         try await DurableCluster.with { cluster in
             let first = try await cluster.startDiary(on: "ab")[0]
@@ -70,7 +70,7 @@ struct PastTests {
         }
     }
 
-    @Test("An answer as of a time stays the same after an update from a slow clock")
+    @Test("A query at a past time keeps its answer after an update from a slow clock")
     func stableTime() async throws {
         try await withFeeder { _, diary in
             let first = try await diary.pipeline.add(1).receipt
@@ -87,7 +87,9 @@ struct PastTests {
         }
     }
 
-    @Test("No time shows an update without its cause in a group whose clock is ahead", arguments: [false, true])
+    @Test(
+        "A query at a past time never shows an update before its cause, even if the cause's clock is ahead",
+        arguments: [false, true])
     func consistentCut(isForwarded: Bool) async throws {
         try await withFeeder { feeder, diary in
             try await tick(feeder.group.queue, to: feeder.place().time + .seconds(3600))
@@ -99,7 +101,7 @@ struct PastTests {
         }
     }
 
-    @Test("A query of the past publishes nothing again, and its thread ends")
+    @Test("A query of the past republishes no change, and its thread ends afterwards")
     func leavesNothing() async throws {
         try await withFeeder { feeder, _ in
             try await feeder.feed(1)
@@ -114,7 +116,7 @@ struct PastTests {
         }
     }
 
-    @Test("Cut history, the future and updates of the past are refused")
+    @Test("A query of discarded history or of the future is refused, and so is an update of the past")
     func refusals() async throws {
         try await DurableCluster.with { cluster in
             var options = DurableCluster.options
@@ -130,7 +132,7 @@ struct PastTests {
         }
     }
 
-    @Test("A group in memory has neither receipts nor a past, and its handle stays small")
+    @Test("An in-memory group refuses receipts and queries of the past, and its handle stays small")
     func inMemory() async throws {
         #expect(MemoryLayout<GroupWay>.size == 8)
         try await DurableCluster.with { cluster in

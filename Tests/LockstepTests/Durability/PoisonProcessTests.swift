@@ -56,7 +56,7 @@ private distributed actor Watcher: ViewAware {
 extension ProcessTests {
     @Suite("Updates that crash the members of a durable group", .timeLimit(.minutes(2)))
     struct PoisonProcessTests {
-        @Test("An update that ended all members stops the next start, and a skip in one directory reaches all")
+        @Test("An update that crashed all members blocks the restart until one directory skips it for all")
         func skipReachesAll() async throws {
             try await DurableCluster.with { cluster in
                 await withDiscardingTaskGroup { tasks in
@@ -82,7 +82,9 @@ extension ProcessTests {
             }
         }
 
-        @Test("A crash stops the same build until its note is deleted", arguments: [Fault.trap, .abort, .recursion])
+        @Test(
+            "A crash note keeps the same build from hosting the group until the note is deleted",
+            arguments: [Fault.trap, .abort, .recursion])
         fileprivate func sameBuild(fault: Fault) async throws {
             try await DurableCluster.with { cluster in
                 await cluster.runChild(Child(fault: fault))

@@ -9,7 +9,7 @@ import Testing
 @Suite(.timeLimit(.minutes(2)))
 struct RecoveryTests {
     @Test(
-        "All answered updates are there after each crash of all members",
+        "Every answered update survives repeated crashes of all members",
         arguments: [GroupOptions.Execution.inline, .dedicatedThread])
     func allCrash(execution: GroupOptions.Execution) async throws {
         var options = DurableCluster.options
@@ -24,7 +24,7 @@ struct RecoveryTests {
         }
     }
 
-    @Test("Members that leave one after the other come back with the updates of the last")
+    @Test("Members that left one by one restart with the updates of the last to leave")
     func allLeave() async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc")
@@ -64,7 +64,7 @@ struct RecoveryTests {
         }
     }
 
-    @Test("A member that missed more than the others keep gets a snapshot")
+    @Test("A member that missed entries that the others no longer keep gets a snapshot")
     func behindTheRetention() async throws {
         var options = DurableCluster.options
         options.snapshots.retention = .snapshots(1)
@@ -150,7 +150,7 @@ struct RecoveryTests {
         }
     }
 
-    @Test("Members that leave together give their votes first, so the last goes on without their directories")
+    @Test("The last member continues without the directories of members that left together")
     func leaveTogether() async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc")
@@ -177,7 +177,7 @@ struct RecoveryTests {
         }
     }
 
-    @Test("Calls from a group in memory run in each cluster, though that group counts from 1 again")
+    @Test("A call forwarded by an in-memory group is not taken for a duplicate after a cluster restart")
     func forwardedFromMemory() async throws {
         try await DurableCluster.with { cluster in
             for round in 0..<2 {
@@ -202,7 +202,7 @@ struct RecoveryTests {
         #expect(try #require(due) <= now())
     }
 
-    @Test("Between hosts, a member that has lost its majority makes way for those that start again")
+    @Test("A TCP member without a majority rejoins the cluster that the restarted members form")
     func twoRestartBesideTheThird() async throws {
         let seeds = NodeAddress.free(3)
         try await DurableCluster.with { cluster in
@@ -246,7 +246,7 @@ struct RecoveryTests {
         }
     }
 
-    @Test("A timer that was set before a crash runs after it, in the state with which the group was created")
+    @Test("A timer set before a crash runs after the restart, on the group's original initial state")
     func timer() async throws {
         try await DurableCluster.with { cluster in
             let first = try await cluster.start("a")[0].host("alarm", options: DurableCluster.options) {

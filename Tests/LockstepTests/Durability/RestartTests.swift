@@ -21,7 +21,7 @@ struct RestartTests {
         return diaries
     }
 
-    @Test("Fewer nodes need a majority of each holder set in each group's newest vote")
+    @Test("A restart with fewer nodes needs a majority of each holder set in each group's newest vote")
     func rule() {
         let cases: [(votes: [VoteSummary], isEnough: Bool, missing: [String])] = [
             ([], false, []),
@@ -73,7 +73,9 @@ struct RestartTests {
         }
     }
 
-    @Test("A rejoining node is in a new first view only if all its groups are durable", arguments: [false, true])
+    @Test(
+        "A rejoining node helps to form a restarted cluster only if all its groups are durable",
+        arguments: [false, true])
     func rejoining(hasGroupInMemory: Bool) async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc") { $0.rejoin = .automatically }

@@ -21,7 +21,7 @@ struct SkipTests {
         try Poison.skip(version: version, of: "diary", on: LocalDisk(directory), isForced: true)
     }
 
-    @Test("A version that a snapshot has, or that the log lacks, is refused")
+    @Test("Skipping a version that is in a snapshot or missing from the log is refused")
     func refused() async throws {
         try await withSkip { cluster in
             let before = try cluster.files(of: "c")

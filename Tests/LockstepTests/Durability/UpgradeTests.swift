@@ -104,7 +104,7 @@ struct UpgradeTests {
         }
     }
 
-    @Test("A newer release migrates the snapshot, runs the log, and then keeps the older one out")
+    @Test("A newer release migrates the snapshot, replays the log, and then locks the older release out")
     func newer() async throws {
         try await withFirstRelease { cluster in
             for stock in [36, 30] {
@@ -128,7 +128,7 @@ struct UpgradeTests {
         }
     }
 
-    @Test("A method can be removed once a snapshot is past its calls")
+    @Test("A method can be removed once a snapshot covers all its calls")
     func removed() async throws {
         try await withFirstRelease { cluster in
             try await cluster.expectRefusal("lacks the method \"receive(_:)\", which version 2") {

@@ -146,7 +146,7 @@ extension EncodingTests {
         }
 
         @Test("A decoding error gives the offset and the expected and found content")
-        func errorsSayWhatWasFound() throws {
+        func errorGivesOffsetAndContent() throws {
             #expect(throws: WireError.unexpected(offset: 0, found: "a String", expected: "an integer")) {
                 try decode(Int.self, from: try encode("x"))
             }

@@ -86,7 +86,7 @@ extension EncodingTests {
         }
 
         @Test("Specialized overloads write the same bytes as the generic encoder")
-        func whatTheCompilerChoosesWritesTheSame() throws {
+        func specializedOverloadsWriteTheSameBytes() throws {
             func check<T: WireCodable>(_ values: [T]) throws {
                 var writer = WireWriter()
                 try writer.write(values)
@@ -144,7 +144,7 @@ extension EncodingTests {
         }
 
         @Test("The fast path treats damaged bytes as `Codable` does")
-        func damageGivesWhatCodableGives() throws {
+        func fastPathTreatsDamageAsCodableDoes() throws {
             for order in orders {
                 let bytes = try encode(order)
                 for bit in 0..<bytes.count * 8 {

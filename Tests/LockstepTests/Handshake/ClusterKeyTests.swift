@@ -114,7 +114,7 @@ struct ClusterKeyTests {
     }
 
     @Test("Tasks that create a key file at the same time get the same key")
-    func isTheSameForAllWhoMakeItAtOnce() async throws {
+    func concurrentCreatorsGetOneKey() async throws {
         for _ in 0..<20 {
             try await withFolder { folder in
                 let file = KeyFile(path: "\(folder)/lockstep/key", sizes: 32...32)
@@ -129,7 +129,7 @@ struct ClusterKeyTests {
     }
 
     @Test("The error for a key file that cannot be created gives the path and a remedy")
-    func thatCannotBeMadeSaysWhatToDo() {
+    func creationErrorGivesPathAndRemedy() {
         for path in ["/proc/lockstep/key", "/dev/null/lockstep/key"] {
             let text = objection { try KeyFile(path: path, sizes: 32...32).readOrMake() }
             #expect(text.contains(path) && text.contains("XDG_STATE_HOME"))

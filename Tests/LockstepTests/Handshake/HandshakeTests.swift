@@ -16,7 +16,7 @@ struct HandshakeTests {
     }
 
     @Test("Two peers with the same key complete the handshake")
-    func whoKnowTheKeyAgree() throws {
+    func peersWithOneKeyCompleteTheHandshake() throws {
         var (caller, called) = (caller(), called())
         let answer = try #require(try called.take(caller.greeting))
         #expect(!caller.isProven && !called.isProven)
@@ -47,7 +47,7 @@ struct HandshakeTests {
     }
 
     @Test("A reflected proof is rejected")
-    func nobodyIsConvincedByItsOwnProof() throws {
+    func reflectedProofIsRejected() throws {
         // A stranger calls a member with the member's own words, or has them said by another connection to it.
         var (first, second) = (called(), called())
         guard case .answer(let nonce, let proof)? = try first.take(.greeting(nonce: handshakeBytes)) else {

@@ -48,7 +48,7 @@ struct OtherKeyTests {
     }
 
     @Test("A node detects another key before it identifies itself")
-    func isFoundOutBeforeANodeSaysWhoItIs() async throws {
+    func nodeDetectsOtherKeyBeforeIdentifyingItself() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 1)
         let registrar = try RawRegistrar(of: node.request.cluster)
         let joining = Task { try await node.join() }

@@ -42,7 +42,7 @@ struct LinearizabilityTests {
     }
 
     @Test("Overlapping operations may take effect in any one order")
-    func allowsWhatOverlapsInAnyOrder() {
+    func overlappingOperationsTakeAnyOrder() {
         let write = HistoryOperation(RegisterModel.Input.write("x", 1), 0, at: 1...10)
         #expect(
             isLinearizable([
@@ -63,7 +63,7 @@ struct LinearizabilityTests {
     }
 
     @Test("The checker detects two successful swaps from the same value")
-    func findsTwoWhoBothSwapped() {
+    func doubleSwapIsDetected() {
         let first = HistoryOperation(RegisterModel.Input.swap("x", from: 0, to: 1), 1, at: 1...4)
         #expect(isLinearizable([first, HistoryOperation(.swap("x", from: 0, to: 2), 0, at: 2...3)]))
         #expect(!isLinearizable([first, HistoryOperation(.swap("x", from: 0, to: 2), 1, at: 2...3)]))
@@ -129,7 +129,7 @@ struct LinearizabilityTests {
     }
 
     @Test("An operation that throws is recorded with an unknown outcome")
-    func recordsWhatThrowsAsUnknown() async throws {
+    func throwingOperationIsRecordedAsUnknown() async throws {
         struct Failure: Error {}
         let history = History<RegisterModel>()
         _ = try? await history.record(.write("x", 1)) { throw Failure() }

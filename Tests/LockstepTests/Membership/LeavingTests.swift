@@ -22,7 +22,7 @@ struct LeavingTests {
         }
     }
 
-    @Test("A node that cannot hand over stops at its deadline, and says so")
+    @Test("A node that cannot hand over its state stops at the deadline with an error that names `leaveTimeout`")
     func stopsAtTheDeadline() async throws {
         let cluster = TestCluster(size: 1)
         let a = try await cluster.join("a")
@@ -35,7 +35,7 @@ struct LeavingTests {
         await leave([a, b])
     }
 
-    @Test("Draining takes force if a group would lose its state or be suspended", .onOwnThreads, arguments: [1, 2])
+    @Test("A drain must be forced if a group would lose its state or be suspended", .onOwnThreads, arguments: [1, 2])
     func refusesAHarmfulDrain(count: Int) async throws {
         try await withCluster(of: count) { nodes in
             var ledger: Ledger.Handle?

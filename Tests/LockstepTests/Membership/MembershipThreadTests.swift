@@ -7,7 +7,7 @@ import Testing
 
 @Suite("The thread of the membership", .timeLimit(.minutes(1)))
 struct MembershipThreadTests {
-    @Test("A join fails with the system call that keeps the membership from starting")
+    @Test("A join error names the system call that kept the membership from starting")
     func failsToStart() async throws {
         let configuration = TestCluster(size: 1).configuration("a")
         var resources = try NodeResources(configuration)
@@ -29,7 +29,7 @@ struct MembershipThreadTests {
         #expect(await code { try await node.membership.forget(["b"]) } == .notMember)
     }
 
-    @Test("A task that has called the membership does not go on on its thread")
+    @Test("A task that calls the membership does not resume on the membership's thread")
     func callersLeaveTheThread() async throws {
         let node = try await TestCluster(size: 1).found()[0]
         let thread = await { (_: isolated Membership) in currentThread() }(node.membership)

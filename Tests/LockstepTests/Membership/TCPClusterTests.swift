@@ -53,7 +53,7 @@ struct TCPClusterTests {
     }
 
     @Test("Garbage at a node's port closes only its own connection")
-    func strangersAtThePortDisturbNobody() async throws {
+    func garbageClosesOnlyItsOwnConnection() async throws {
         let port = try #require(cluster.seeds.first)
         let nodes = try await cluster.found()
         var strangers: [any StreamSocket] = []
@@ -142,7 +142,7 @@ struct TCPClusterTests {
     }
 
     @Test("A node joins and gets the state after the first seed has left")
-    func whoComesLaterGetsTheStateAndOutlivesTheFirstSeed() async throws {
+    func nodeJoinsAfterTheFirstSeedLeft() async throws {
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         for amount in 1...100 { _ = try await ledgers[0].deposit(amount, to: "x") }

@@ -8,7 +8,7 @@ import Testing
 @Suite("A member that was never reached", .timeLimit(.minutes(1)))
 struct UnreachedMemberTests {
     /// View 2 takes in a node that this one cannot reach, and ends at once for that reason. Its end must find it begun.
-    @Test("A view with an unreachable member begins before it ends")
+    @Test("A view with an unreachable member is installed before it is wedged")
     func viewBeginsBeforeItEnds() async throws {
         var configuration = TestCluster(size: 1).configuration("a")
         configuration.failureTimeout = .milliseconds(100)

@@ -46,7 +46,7 @@ struct VerbsClusterTests {
     @Test(
         "A member that is cut off rejoins when its link is restored",
         arguments: [("cut_off 2", "heal 2"), ("cut_between 1 2", "heal_between 1 2")])
-    func whoIsCutOffFindsOutAndComesBackWhenItsCableIsHealed(cut command: String, heal: String) async throws {
+    func cutOffMemberRejoins(cut command: String, heal: String) async throws {
         let rig = Rig()
         var cut = rig.configuration("b", on: 2)
         cut.rejoin = .automatically
@@ -141,7 +141,7 @@ extension ProcessTests {
     @Suite("Killed processes in an RDMA cluster", .enabled(if: Rig.isHere))
     struct VerbsProcessTests {
         @Test("An RDMA cluster continues after a member's process is killed")
-        func isMissedByNobody() async throws {
+        func clusterContinuesAfterAKill() async throws {
             async let end: Void = expectToBeKilled()
             let rig = Rig("killed-\(getpid())")
             async let a = rig.join("a", on: 1)

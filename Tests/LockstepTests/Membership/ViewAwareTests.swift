@@ -86,7 +86,7 @@ struct ViewAwareTests {
     }
 
     @Test("An actor learns which members died")
-    func hearOfThoseWhoDied() async throws {
+    func actorLearnsOfDeadMembers() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let locks = try await locks(on: nodes)
         await nodes[1].membership.leave(isAbrupt: true)
@@ -130,7 +130,7 @@ struct ViewAwareTests {
     }
 
     @Test("A view change handler can request effects and timers")
-    func mayLeaveWhatIsToBeDone() async throws {
+    func handlerCanRequestEffectsAndTimers() async throws {
         let nodes = try await TestCluster(size: 3).found()
         let (freed, continuation) = AsyncStream.makeStream(of: (MemberLocks.Effect, EffectID).self)
         let locks = try await locks(on: nodes) { continuation.yield(($0, $1)) }

@@ -14,7 +14,7 @@ struct ViewChangeReportTests {
     }
 
     @Test("A view change report names the member that left")
-    func saysWhoLeft() async throws {
+    func reportNamesTheDepartedMember() async throws {
         let nodes = try await TestCluster(size: 3).found()
         await nodes[2].leave()
         for node in nodes.prefix(2) {
@@ -29,7 +29,7 @@ struct ViewChangeReportTests {
     }
 
     @Test("A view change report names the member that joined")
-    func saysWhoJoined() async throws {
+    func reportNamesTheJoinedMember() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let late = try await cluster.join("late")
@@ -39,7 +39,7 @@ struct ViewChangeReportTests {
     }
 
     @Test("A view change report names the member that died")
-    func saysWhoDied() async throws {
+    func reportNamesTheDeadMember() async throws {
         let nodes = try await TestCluster(size: 3).found()
         // The node leaves without notice, like a process that exits.
         await nodes[2].membership.leave(isAbrupt: true)

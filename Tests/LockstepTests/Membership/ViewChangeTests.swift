@@ -32,7 +32,7 @@ struct ViewChangeTests {
     }
 
     @Test("A member that joins later gets the state")
-    func whoComesLaterGetsTheState() async throws {
+    func lateMemberGetsTheState() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
@@ -79,7 +79,7 @@ struct ViewChangeTests {
     }
 
     @Test("Calls made during view changes run exactly once")
-    func whatIsCalledWhileAViewEndsRunsOnce() async throws {
+    func callsDuringViewChangesRunOnce() async throws {
         let cluster = TestCluster(size: 3)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
@@ -120,7 +120,7 @@ struct ViewChangeTests {
     }
 
     @Test("All members see the same views")
-    func everybodySeesTheSameViews() async throws {
+    func membersSeeTheSameViews() async throws {
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()
         let recorders = nodes.map { node in

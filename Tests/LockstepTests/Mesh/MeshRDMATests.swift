@@ -33,7 +33,7 @@ struct MeshRDMATests {
 
     /// Members without a majority send such messages while they reconnect.
     @Test("Messages sent before a connection is ready do not break it")
-    func messagesBeforeTheyAreConnectedDisturbNobody() async throws {
+    func earlyMessagesDoNotBreakAConnection() async throws {
         let pair = try await members { .preferred($0) }
         let talk = Task {
             while !Task.isCancelled {
@@ -50,7 +50,7 @@ struct MeshRDMATests {
     }
 
     @Test("A node that requires RDMA never falls back to TCP")
-    func whoUsesRDMAByNameDoesNotUseTCP() async throws {
+    func requiredRDMANeverFallsBackToTCP() async throws {
         for caller in 0...1 {
             let pair = try await members { $1 == "a" ? .required($0) : .preferred($0) }
             pair[caller].mesh.connect(to: pair[1 - caller].mesh.own)

@@ -84,7 +84,7 @@ struct MeshRobustnessTests {
     }
 
     @Test("A peer that does not read is disconnected and blocks no other peer")
-    func whoDoesNotReadLosesItsConnectionAndHoldsUpNobody() async throws {
+    func peerThatDoesNotReadIsDisconnected() async throws {
         let pair = try [MeshMember("a", in: cluster), MeshMember("b", in: cluster)]
         try await pair[0].connect(to: pair[1])
         let raw = try await RawMeshPeer(to: pair[0], in: cluster)
@@ -98,7 +98,7 @@ struct MeshRobustnessTests {
     }
 
     @Test("Queued mesh messages are sent in order once the peer reads")
-    func whatWaitsIsSentWhenThereIsRoom() async throws {
+    func queuedMessagesAreSentInOrder() async throws {
         let member = try MeshMember("a", in: cluster)
         let raw = try await RawMeshPeer(to: member, in: cluster)
         raw.say(raw.hello(in: cluster), descriptors: 1)
@@ -118,7 +118,7 @@ struct MeshRobustnessTests {
     @Test(
         "A mesh connection that stalls in the handshake is closed",
         arguments: [[], [HandshakeMessage.greeting(nonce: handshakeBytes)]])
-    func whoStopsHalfwayIsClosed(having said: [HandshakeMessage]) async throws {
+    func stalledHandshakeIsClosed(having said: [HandshakeMessage]) async throws {
         let member = try MeshMember("a", in: cluster, silenceNanoseconds: 30_000_000)
         let raw = try await RawMeshPeer(to: member, in: cluster, isProven: false)
         for message in said { raw.say(MeshMessage.handshake(message).encoded()) }

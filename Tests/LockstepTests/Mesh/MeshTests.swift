@@ -74,7 +74,7 @@ struct MeshTests {
     }
 
     @Test("Two nodes that connect to each other at once get one connection")
-    func whoCallEachOtherAtOnceHaveOneConnection() async throws {
+    func simultaneousConnectsGiveOneConnection() async throws {
         for _ in 0..<200 {
             let pair = try members(["a", "b"])
             pair[0].mesh.connect(to: pair[1].mesh.own)
@@ -119,7 +119,7 @@ struct MeshTests {
     }
 
     @Test("Connecting to an address without a listener fails as unreachable")
-    func nobodyAtAnAddressIsAFailure() async throws {
+    func addressWithoutListenerIsUnreachable() async throws {
         let failed = Mutex<MeshNode?>(nil)
         let mesh = try Mesh(cluster: freshCluster(), name: "a", incarnation: 1, region: .fresh()) { event in
             if case .failed(let node, .unreachable) = event { failed.withLock { $0 = node } }

@@ -87,7 +87,7 @@ struct PlacementStateTests {
     }
 
     @Test("A group that never started can start on later members")
-    func aGroupOfThoseWhoAreGoneBeginsWithTheNextWhoHostIt() {
+    func unstartedGroupStartsOnLaterMembers() {
         let first = view(1, "abW", as: "a")
         var state = CatalogueState()
         _ = state.host(registration(.everyone), on: first.members[0], in: first)
@@ -130,7 +130,7 @@ struct PlacementStateTests {
     }
 
     @Test("A stateless group needs no state transfer and is never lost")
-    func whoNeedsNoStateIsWholeAtOnce() {
+    func statelessGroupNeedsNoTransfer() {
         var state = hosted(.replicas(1), in: view(1, "ab"), hasState: false)
         let second = view(2, "b", as: "b")
         state.enter(second)
@@ -145,7 +145,7 @@ struct PlacementStateTests {
     // MARK: - Leaving
 
     @Test("A leaving replica waits until its successor has the state")
-    func whoLeavesWaitsForItsHeirs() {
+    func leavingReplicaWaitsForItsSuccessor() {
         let first = view(1, "ab")
         var state = hosted(.replicas(1), in: first)
         #expect(!state.mayLeave(first))
@@ -164,7 +164,7 @@ struct PlacementStateTests {
     }
 
     @Test("A leaving replica does not wait when all members are leaving")
-    func whoLeavesDoesNotWaitWhereNobodyStays() {
+    func replicaDoesNotWaitWhenAllMembersLeave() {
         let view = view(1, "ab")
         var state = hosted(.everyone, in: view)
         for member in view.members { state.noteLeaving(member) }
@@ -174,7 +174,7 @@ struct PlacementStateTests {
     // MARK: - Placements of a user's own
 
     @Test("A custom placement takes effect when all members compute the same result")
-    func whatAllFunctionsGiveCounts() {
+    func agreedCustomPlacementTakesEffect() {
         let first = view(1, "abc")
         var state = hosted(custom, in: first)
         #expect(state.part(in: "g", of: first) == nil)

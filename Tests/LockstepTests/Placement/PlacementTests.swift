@@ -197,7 +197,7 @@ struct NodeRoleTests {
     }
 
     @Test("Every member sees all roles and labels")
-    func everybodyKnowsThem() async throws {
+    func membersSeeAllRolesAndLabels() async throws {
         let nodes = try await found([.member, .witness, .reader])
         for node in nodes {
             #expect(node.membership.view.members.map(\.role) == [.member, .witness, .reader])

@@ -45,7 +45,7 @@ struct ReplicaPlacementTests {
     }
 
     @Test("A member keeps its replica even if another would improve the spread")
-    func whoHasOneKeepsItThoughOthersWouldBeFurtherApart() throws {
+    func memberKeepsItsReplicaDespiteABetterSpread() throws {
         let nodes = members([["zone": "a"], ["zone": "a"], ["zone": "b"]])
         let request = PlacementContext(members: nodes, current: [[nodes[0], nodes[1]]])
         #expect(ranks(try ReplicaPlacement.replicas(2).assign(request)) == [[0, 1]])
@@ -94,13 +94,13 @@ struct ReplicaPlacementTests {
             .replicas(3, atLeast: 0), .shards(0, replicas: 1), .shards(5000, replicas: 1),
             .custom(String(repeating: "x", count: 65)) { _ in [] },
         ])
-    func whatMakesNoSenseIsRefused(placement: ReplicaPlacement) {
+    func invalidPlacementIsRejected(placement: ReplicaPlacement) {
         let failure = #expect(throws: LockstepError.self) { try placement.check() }
         #expect(failure?.code == .invalidConfiguration)
     }
 
     @Test("A placement's description gives its kind and counts")
-    func itsNameTellsWhatItIs() {
+    func descriptionGivesKindAndCounts() {
         #expect("\(ReplicaPlacement.everyone)" == "everyone")
         #expect("\(ReplicaPlacement.replicas(3))" == "3 replicas, at least 2")
         #expect("\(ReplicaPlacement.shards(4, replicas: 3, atLeast: 1))" == "4 shards of 3 replicas, at least 1")

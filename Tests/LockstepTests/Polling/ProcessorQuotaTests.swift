@@ -51,7 +51,7 @@ struct ProcessorQuotaTests {
     @Test(
         "Malformed or unrelated cgroup lines yield no v1 quota file",
         arguments: ["", "\n\n", "garbage", "0:", "1:memory:/a", "::::"])
-    func whatIsNoMembershipHasNoFileOfVersion1(_ memberships: String) {
+    func unrelatedLinesYieldNoVersion1File(_ memberships: String) {
         #expect(!ProcessorQuota.files(for: memberships).contains { $0.hasSuffix("cfs_quota_us") })
     }
 }

@@ -6,7 +6,7 @@ import Testing
 @Suite("Mesh events during the rendezvous")
 struct RendezvousControlTests {
     @Test("The rendezvous records a peer that disconnects as failed")
-    func whoIsGoneAgainIsNotWaitedFor() throws {
+    func disconnectedPeerCountsAsFailed() throws {
         let control = try RendezvousControl()
         let region = SharedMemoryRegion.fresh()
         let mirror = try SharedMemoryMirror(descriptor: region.descriptor, size: SharedMemoryRegion.testSize)

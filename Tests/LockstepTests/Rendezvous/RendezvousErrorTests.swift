@@ -118,7 +118,7 @@ struct RendezvousErrorTests {
     }
 
     @Test("A rendezvous timeout names the nodes that are present")
-    func theDeadlineNamesWhoIsHere() async throws {
+    func timeoutNamesThePresentNodes() async throws {
         let cluster = freshCluster()
         let patient = RendezvousNode("b", in: cluster, expecting: 3)
         let waiting = Task { try await patient.join() }

@@ -73,7 +73,7 @@ struct RendezvousRobustnessTests {
     }
 
     @Test("An oversized, empty or malformed message closes its connection")
-    func whatIsTooLongOrEmptyOrTooMuchIsClosed() async throws {
+    func malformedMessageClosesItsConnection() async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3)
         let joining = Task { try await node.join() }
         let hello = RawPeer.hello("b", in: node.request.cluster, expecting: 3).encoded()
@@ -91,7 +91,7 @@ struct RendezvousRobustnessTests {
     @Test(
         "A rendezvous connection that stalls in the handshake is closed",
         arguments: [[], [HandshakeMessage.greeting(nonce: handshakeBytes)]])
-    func whoStopsHalfwayIsClosed(having said: [HandshakeMessage]) async throws {
+    func stalledHandshakeIsClosed(having said: [HandshakeMessage]) async throws {
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3, silenceNanoseconds: 30_000_000)
         let joining = Task { try await node.join() }
         let peer = try await RawPeer(to: node.request.cluster)
@@ -114,7 +114,7 @@ struct RendezvousRobustnessTests {
     }
 
     @Test("A registrar refuses authenticated peers beyond its connection limit")
-    func tooManyWhoKnowTheKeyAreRefused() async throws {
+    func peersBeyondTheLimitAreRefused() async throws {
         // No silent peer times out and frees a slot.
         let node = RendezvousNode("a", in: freshCluster(), expecting: 3, silenceNanoseconds: .max / 2)
         let joining = Task { try await node.join() }

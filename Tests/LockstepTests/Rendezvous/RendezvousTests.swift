@@ -72,7 +72,7 @@ struct RendezvousTests {
     }
 
     @Test("A node that is lost before the first view is replaced")
-    func whoIsLostBeforeTheInstallationIsReplaced() async throws {
+    func nodeLostBeforeTheFirstViewIsReplaced() async throws {
         let cluster = freshCluster()
         let pair = ["a", "c"].map { RendezvousNode($0, in: cluster, expecting: 2) }
         let joining = Task { try await pair[0].join() }
@@ -103,7 +103,7 @@ struct RendezvousTests {
     }
 
     @Test("A node retries a peer that was too busy to answer")
-    func whoHasNoTimeToAnswerIsCalledAgain() async throws {
+    func busyPeerIsRetried() async throws {
         let node = RendezvousNode("b", in: freshCluster(), expecting: 2)
         let cluster = node.request.cluster
         let registrar = try RawRegistrar(of: cluster)
@@ -127,7 +127,7 @@ struct RendezvousTests {
     }
 
     @Test("The other founders learn which node left")
-    func theOthersHearWhoLeft() async throws {
+    func foundersLearnWhichNodeLeft() async throws {
         let three = nodes(["a", "b", "c"])
         let views = try await joinAll(three)
         views[1].leave()

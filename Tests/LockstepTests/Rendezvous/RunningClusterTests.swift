@@ -125,7 +125,7 @@ struct RunningClusterTests {
     }
 
     @Test("Nodes agree on one view when one of them cancels its join")
-    func whoGivesUpWhileOthersJoinLeavesOneView() async throws {
+    func cancelledJoinLeavesOneView() async throws {
         var numbers = SeededRandom(seed: 5)
         for _ in 0..<30 {
             let cluster = freshCluster()

@@ -93,7 +93,7 @@ struct TypeDescriberTests {
     }
 
     @Test("A `Codable` type is described by the fields that it decodes")
-    func byWhatItDecodes() {
+    func codableTypeIsDescribedByItsFields() {
         #expect(
             shape(Plain.Order.self)
                 == fields([
@@ -107,7 +107,7 @@ struct TypeDescriberTests {
     }
 
     @Test("A `@Wire` type is described by its generated code")
-    func byWhatTheMacroWrites() {
+    func wireTypeIsDescribedByGeneratedCode() {
         #expect(
             shape(WireSamples.Renamed.self) == fields(["z": "Int", "second": "Int?"]), "without what has no key")
         #expect(shape(WireSamples.Level.self) == .rawValues(of: "UInt8", ["1", "200"]))

@@ -57,7 +57,7 @@ struct StateExchangeTests {
     }
 
     @Test("The state is requested as soon as a source reconnects")
-    func isAskedForAsSoonAsSomebodyIsConnectedAgain() async throws {
+    func stateIsRequestedWhenASourceReconnects() async throws {
         let mesh = Mesh()
         let exchange = try makeExchange(mesh)
         exchange.ask(sources, for: "ledger", shard: 1, in: 1)

@@ -27,7 +27,7 @@ struct StateSearchesTests {
     }
 
     @Test("A late answer to an earlier state request is ignored")
-    func whatComesLateFromAnEarlierQuestionEndsNothing() throws {
+    func lateAnswerIsIgnored() throws {
         var searches = StateSearches()
         searches.begin([7], for: "g", shard: 3, in: 5)
         let late = try #require(ask(&searches, 3)).request
@@ -41,7 +41,7 @@ struct StateSearchesTests {
     }
 
     @Test("A source that cannot provide the state is not asked again in that view")
-    func whoCannotGiveItIsNotAskedAgainInTheView() throws {
+    func unableSourceIsNotAskedAgainInTheView() throws {
         var searches = StateSearches()
         searches.begin([7, 8], for: "g", shard: 3, in: 5)
         let goesOn = searches.refuse(try #require(ask(&searches, 3)).request, because: "7 cannot")

@@ -103,7 +103,7 @@ struct StateTransferTests {
     }
 
     @Test("A group keeps running during a state transfer, even across view changes")
-    func keepsNobodyWaiting() async throws {
+    func groupRunsDuringATransfer() async throws {
         let latch = "transfer-\(UInt64.random(in: .min ... .max))"
         let cluster = TestCluster(size: 2)
         let nodes = try await cluster.found()

@@ -71,7 +71,7 @@
         }
 
         @Test("A caller rejects a TLS port with another node's certificate")
-        func isRefusedByWhoeverCallsAnotherNode() async throws {
+        func callerRejectsAnotherNodesCertificate() async throws {
             let socket = try call(certificates.credentials("b"), node: "c")
             #expect(await socket.ending().contains("and not for node \"c\""))
         }

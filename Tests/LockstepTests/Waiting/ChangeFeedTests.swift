@@ -28,7 +28,7 @@ struct ChangeFeedTests {
     private struct Unexpected: Error {}
 
     @Test("A session reads only the changes addressed to it or to all")
-    func isWhatConcernsThem() throws {
+    func sessionReadsOnlyItsOwnChanges() throws {
         let feed = ChangeFeed(kept: 10)
         var (mine, all) = (feed.end, feed.end)
         feed.append("a", size: 1, version: 1, for: [other])
@@ -44,7 +44,7 @@ struct ChangeFeedTests {
     }
 
     @Test("A waiting reader does not lag because of changes for other sessions")
-    func whoWaitsMissesNothingWhenOthersAreToldMuch() throws {
+    func otherSessionsChangesCauseNoLag() throws {
         let feed = ChangeFeed(kept: 2)
         var (position, late) = (feed.end, feed.end)
         let reply = try wait(feed, &position, for: one)
@@ -59,7 +59,7 @@ struct ChangeFeedTests {
 
     /// A client fails over to a member that has not yet run the updates that the client has seen.
     @Test("A reader that is ahead of the replica reads no change twice")
-    func whoKnowsMoreThanTheReplicaReadsNothingTwice() throws {
+    func readerAheadReadsNoChangeTwice() throws {
         let feed = ChangeFeed(kept: 10)
         var position = ChangeFeed.Position.version(5)
         func find() throws -> String {
@@ -76,7 +76,7 @@ struct ChangeFeedTests {
     }
 
     @Test("A waiting reader learns of a gap and of the feed's end")
-    func whoWaitsHearsOfAGapAndOfTheEnd() throws {
+    func waitingReaderLearnsOfGapAndEnd() throws {
         let feed = ChangeFeed(kept: 2)
         var position = feed.end
         var reply = try wait(feed, &position, for: one)
@@ -90,7 +90,7 @@ struct ChangeFeedTests {
     }
 
     @Test("A reader that starts before the replica has its state continues from that state")
-    func whoReadsBeforeTheReplicaHasItsStateBeginsWithThat() throws {
+    func earlyReaderContinuesFromTheState() throws {
         let feed = ChangeFeed(kept: 2)
         var (position, behind) = (feed.end, ChangeFeed.Position.version(3))
         let (reply, early) = (try wait(feed, &position, for: one), try wait(feed, &behind, for: other))
@@ -120,7 +120,7 @@ struct ChangeFeedTests {
     }
 
     @Test("A replaced or ended wait is cancelled without affecting the next one")
-    func whoHasGoneLeavesNothing() throws {
+    func replacedOrEndedWaitIsCancelled() throws {
         let feed = ChangeFeed(kept: 2)
         var position = feed.end
         let first = try wait(feed, &position, for: one)

@@ -65,7 +65,7 @@ struct ChangesTests {
     }
 
     @Test("A slow reader is told up to which version it missed changes")
-    func tellASlowReaderWhatItHasMissed() async throws {
+    func slowReaderIsToldOfMissedChanges() async throws {
         try await withCluster(of: 1) { nodes in
             let beacon = try await nodes[0].host("beacon", options: keeping(3)) { Beacon(actorSystem: $0) }
             let changes = beacon.group.changes
@@ -97,7 +97,7 @@ struct ChangesTests {
     }
 
     /// Of a version that is not whole any more, nothing is given.
-    @Test("A partly dropped version is skipped as a whole")
+    @Test("A slow reader skips the rest of a version whose changes were partly dropped")
     func leaveOutTheRestOfAVersion() async throws {
         try await withCluster(of: 1) { nodes in
             let beacon = try await nodes[0].host("beacon", options: keeping(3)) { Beacon(actorSystem: $0) }

@@ -75,7 +75,7 @@ struct StateWaitingTests {
     }
 
     @Test("A wait rethrows its condition's error")
-    func throwsWhatTheConditionThrows() async throws {
+    func waitRethrowsItsConditionsError() async throws {
         try await withBeacons(of: 1) { beacons in
             let waiting = Task { try await beacons[0].group.wait { try $0.checked(2) } }
             _ = try await beacons[0].light(2)
