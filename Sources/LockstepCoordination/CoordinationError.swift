@@ -66,8 +66,8 @@ extension CoordinationError {
         CoordinationError(
             .lost,
             """
-            This process was cut off from the others, who may have given "\(key)" to another holder since. The last \
-            writes with its token may have been refused.
+            This process was cut off from the other members, which may have given "\(key)" to another holder since. \
+            The last writes with its token may have been refused.
             """
         )
     }
@@ -76,8 +76,8 @@ extension CoordinationError {
         CoordinationError(
             .reentrant,
             """
-            This task, or the one that it was started from, holds "\(key)" already, and would wait for itself. Ask for it \
-            once, outside; start a task that is to wait for it with `Task.detached`.
+            This task or a task that started it holds "\(key)" already, and would wait for itself. Acquire it only \
+            once, or wait for it in a `Task.detached`.
             """
         )
     }

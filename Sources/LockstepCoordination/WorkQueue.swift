@@ -79,12 +79,18 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         if let failure = outcome.failure {
             throw CoordinationError(
                 .failed,
-                "An item of \"\(key)\" has failed \(retries.attemptsMax) times, and is dead. The last time: \(failure)")
+                """
+                An item of "\(key)" has failed \(retries.attemptsMax) times, and is dead until `retry(_:)` is called \
+                for it. The last failure: \(failure)
+                """)
         }
         guard let result = outcome.result else {
             throw CoordinationError(
                 .invalid,
-                "The consumer of \"\(key)\" returns nothing that is Codable. Return the result from its closure.")
+                """
+                The consumer of "\(key)" returned no `Codable` result, which `perform` needs. Return one from the \
+                closure of `withNext`.
+                """)
         }
         return try decoded(result)
     }

@@ -58,11 +58,14 @@ private func compare<Replica: ReplicatedActor>(_ steady: Group<Replica>, _ resto
     }
     // The reports of the last updates may still be on their way, but the hashes are here.
     if let divergence = expected.divergence ?? status.divergence {
-        throw DeterminismError(description: "Two replicas did not do the same: \(divergence).")
+        throw DeterminismError(description: "Two replicas have diverged: \(divergence).")
     }
     guard status.stateHash == expected.stateHash else {
         throw DeterminismError(
-            description: "Two replicas differ after \(status.updates) updates, and did not before the last of them."
+            description: """
+                The states of two replicas differ after \(status.updates) updates, and were equal before the last \
+                update. Check that it is deterministic.
+                """
         )
     }
 }

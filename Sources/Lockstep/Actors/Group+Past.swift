@@ -75,7 +75,7 @@ extension Group {
         guard case .time(let time) = point else {
             throw LockstepError(
                 .historyUnavailable,
-                "The group \"\(id)\" is at version \(last.version), before \(point). Ask for an earlier one.")
+                "The group \"\(id)\" is at version \(last.version), before \(point). Ask for an earlier version.")
         }
         do {
             try await channel.queue.call(

@@ -20,8 +20,8 @@ extension LockstepError {
         LockstepError(
             .notReplica,
             """
-            This node has no replica of "\(group)" in this view: call it on \(replicas.joined(separator: ", ")). It takes over \
-            when one of those is gone.
+            This node has no replica of "\(group)" in this view: call it on \(replicas.joined(separator: ", ")). This \
+            node is a spare, and can take over when one of them is gone.
             """
         )
     }

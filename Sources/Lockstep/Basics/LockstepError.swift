@@ -19,7 +19,10 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
 
     /// Returns the error for a call that was sent before `error` occurred.
     static func unknown(after error: LockstepError) -> LockstepError {
-        LockstepError(.outcomeUnknown, "The call was sent, and then this happened: \(error.message)", cause: error)
+        LockstepError(
+            .outcomeUnknown,
+            "The call was sent and may have run. Look at the state before trying again. Cause: \(error.message)",
+            cause: error)
     }
 
     /// The message, with its code.

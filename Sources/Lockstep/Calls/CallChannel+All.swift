@@ -19,7 +19,14 @@ extension CallChannel {
         let payload = bytes.payload
         guard let header = payload.withUnsafeBytes({ CallHeader($0) }), let method = method(header.method),
             method.kind != .update
-        else { throw LockstepError(.schemaMismatch, "The group's actor has no such query in this release.") }
+        else {
+            throw LockstepError(
+                .schemaMismatch,
+                """
+                The actor \(typeName) of "\(group)" has no such query in this release. Use a client of the members' \
+                release.
+                """)
+        }
         return try await beginAsking(
             method.number, baggage: payload.withUnsafeBytes { Array(header.baggage(in: $0)) },
             deadline: min(deadline, now().deadline(after: bytes.patience))

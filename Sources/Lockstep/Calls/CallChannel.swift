@@ -112,7 +112,12 @@ final class CallChannel: Sendable {
     /// Sends a call that an update of another group has left, and returns when it has run here.
     nonisolated(nonsending) func forward(_ message: [UInt8]) async throws {
         guard let header = message.withUnsafeBytes({ CallHeader($0) }), methods[header.method] != nil else {
-            throw LockstepError(.schemaMismatch, "\(typeName) has no such method in this release.")
+            throw LockstepError(
+                .schemaMismatch,
+                """
+                The actor \(typeName) of "\(group)" lacks the forwarded method in this release. Bring all members to \
+                one release.
+                """)
         }
         try await queue.call(CallArguments(message: message), deadline: deadline, returning: Void.self)
     }
@@ -270,8 +275,8 @@ final class CallChannel: Sendable {
             throw LockstepError(
                 .placementMismatch,
                 """
-                The members give "\(group)" different pollers: this node number \(partition), the others number \(other). Host it \
-                with the same `poller` in the options of all of them.
+                The members give "\(group)" different pollers: number \(partition) on this node, number \(other) on \
+                the others. Host it with the same `options.poller` on all members.
                 """
             )
         case .logRefused(let reason):
@@ -286,7 +291,12 @@ final class CallChannel: Sendable {
                 "\(group)" in an existing group.
                 """)
         case .misplaced:
-            throw LockstepError(.corruptMemory, "The members refuse the memory of \"\(group)\" on this node.")
+            throw LockstepError(
+                .corruptMemory,
+                """
+                The members refuse this node's memory for "\(group)": it is not a valid part of the node's region. \
+                Restart this node.
+                """)
         }
     }
 

@@ -57,7 +57,10 @@ final class GroupRegistry: Sendable {
         if let name = options.allowedAtMemoryLimit.subtracting(schema.methods.map(\.baseName)).min() {
             throw LockstepError(
                 .invalidConfiguration,
-                "`allowedAtMemoryLimit` has \"\(name)\", which is no method of \(schema.type). Give names without argument labels."
+                """
+                `allowedAtMemoryLimit` has "\(name)", which is not a method of \(schema.type). Give names without \
+                argument labels.
+                """
             )
         }
         let ringSize = options.sends ? options.ringBytes ?? ringSize : 0

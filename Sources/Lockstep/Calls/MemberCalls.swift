@@ -213,7 +213,10 @@ final class MemberCalls: Sendable {
                     ? open.lost("\"\(name)\" did not answer before the deadline")
                     : LockstepError(
                         .notExecuted,
-                        "\"\(name)\" did not answer the calls before this one in time, so it was not sent."))
+                        """
+                        The call was not sent, because "\(name)" did not answer earlier calls before the deadline. Try \
+                        again, or call another member.
+                        """))
         }
         if let next { setAlarm(next) }
     }
@@ -248,7 +251,9 @@ final class MemberCalls: Sendable {
         for open in lost {
             let reason = "The connection with \"\(open.call.member.name)\" broke before it answered"
             open.reply.fail(
-                open.isSent ? open.lost(reason) : LockstepError(.notExecuted, "\(reason) others, so it was not sent."))
+                open.isSent
+                    ? open.lost(reason)
+                    : LockstepError(.notExecuted, "\(reason) earlier calls, so this call was not sent. Try again."))
         }
     }
 

@@ -127,7 +127,11 @@ struct ClientRequestHandler: Sendable {
 
     private static func noUpdate(_ method: UInt32) -> LockstepError {
         LockstepError(
-            .schemaMismatch, "The group's actor has no update \(ActorSchema.text(ofNumber: method)) in this release.")
+            .schemaMismatch,
+            """
+            The group's actor has no update \(ActorSchema.text(ofNumber: method)) in this release. Use a client of the \
+            members' release.
+            """)
     }
 }
 

@@ -37,7 +37,10 @@ public struct ClientConfiguration: Sendable, Hashable {
     func check() throws(LockstepError) {
         try Self.require(
             NodeConfiguration.isName(cluster) && NodeConfiguration.isName(name),
-            "The names of clusters and clients must be 1 to 64 of the characters A-Z a-z 0-9 . _ -"
+            """
+            `cluster` is "\(cluster)" and `name` is "\(name)"; each must be 1 to 64 of the characters \
+            A-Z a-z 0-9 . _ -
+            """
         )
         for (timeout, setting) in [(connectTimeout, "connectTimeout"), (callTimeout, "callTimeout")] {
             try Self.require(timeout > .zero, "`\(setting)` is \(timeout); it must be positive.")

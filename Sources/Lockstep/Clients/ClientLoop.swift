@@ -144,7 +144,12 @@ final class ClientLoop: SocketLoop {
 
     private static func unanswered(_ call: ClientCall) -> LockstepError {
         call.changesSomething
-            ? LockstepError(.outcomeUnknown, "The call was sent, and no member has answered before the deadline.")
+            ? LockstepError(
+                .outcomeUnknown,
+                """
+                The call was sent, and no member answered before its deadline. It may have run. Look at the state \
+                before trying again.
+                """)
             : LockstepError(
                 .noAnswer, "No member has answered before the deadline. A query changes nothing: ask again.")
     }
@@ -163,7 +168,12 @@ final class ClientLoop: SocketLoop {
                     name other seeds.
                     """)
         }
-        return LockstepError(.notExecuted, "No member could be reached before the deadline, so the call was not sent.")
+        return LockstepError(
+            .notExecuted,
+            """
+            No member could be reached before the deadline, so the call was not sent. Check the network and that the \
+            nodes are running, and try again.
+            """)
     }
 
     private func sendWaiting() {
@@ -445,8 +455,8 @@ final class ClientLoop: SocketLoop {
     private static let goneWithQuery = LockstepError(
         .noAnswer,
         """
-        The member was lost before it answered. The query may be the cause, so no other member was asked. It changes \
-        nothing: if you trust it, ask again.
+        The member was lost before it answered. The query may have crashed it, so no other member was asked. A query \
+        changes nothing: ask again if it cannot be the cause.
         """)
 
     private func watch(_ session: ClientSession) {

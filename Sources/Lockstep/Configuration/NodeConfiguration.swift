@@ -142,8 +142,8 @@ public struct NodeConfiguration: Sendable, Hashable {
             try Self.require(
                 listen != nil && !seeds.isEmpty,
                 """
-                Nodes of several hosts need `listen`, where this node is reached, and `seeds`, where it asks for the \
-                cluster.
+                Nodes of several hosts need `listen`, the address of this node, and `seeds`, the addresses at which it \
+                looks for the cluster. Set both.
                 """
             )
             try Self.require(

@@ -39,7 +39,8 @@ extension PollerPlan {
             throw LockstepError(
                 .invalidConfiguration,
                 """
-                `pollers` is \(self). Ask for 1, 2, 4 or 8 of them, or for one on each of as many NUMA nodes, none of them twice.
+                `pollers` is \(self); it must be a count of 1, 2, 4 or 8, or a list of 1, 2, 4 or 8 distinct NUMA \
+                nodes.
                 """
             )
         }
@@ -57,8 +58,8 @@ extension PollerPlan {
                     .unsupportedHost,
                     """
                     `pollers` asks for the NUMA node \(missing), and this process may use \
-                    \(usable.isEmpty ? "none by name" : usable.map(String.init).joined(separator: ", ")). Choose others, or \
-                    `.automatic`; `lockstep doctor` shows what there is.
+                    \(usable.isEmpty ? "none by name" : usable.map(String.init).joined(separator: ", ")). Choose \
+                    usable nodes, or `.automatic`.
                     """
                 )
             }

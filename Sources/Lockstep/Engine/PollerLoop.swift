@@ -601,13 +601,19 @@ final class PollerLoop {
         if isWedged {
             return LockstepError(
                 .notExecuted,
-                "The members had not agreed on a new view before the deadline: too few of them may be left, or heard."
+                """
+                The call to "\(group)" did not run: the members agreed on no new view before its deadline. Check with \
+                `lockstep status` that a majority of them is running.
+                """
             )
         }
         guard !engine.value.isActive, !missing.isEmpty else {
             return LockstepError(
                 .notExecuted,
-                "The ring of \"\(group)\" stayed full until the deadline: some member does not keep up."
+                """
+                The call did not run: the ring of "\(group)" stayed full until the deadline, because a member does not \
+                keep up. `lockstep status` shows the members that are behind.
+                """
             )
         }
         return LockstepError(

@@ -84,7 +84,8 @@ extension SendQueue {
     }
 
     private static let viewChanged = LockstepError(
-        .noAnswer, "The view changed before it answered. Ask again, if only its answer matters."
+        .noAnswer,
+        "The view changed before the member answered. A query can be asked again; an update may have run there."
     )
 
     /// Adds to the carryover the messages that a task has written into the ring of an earlier view.

@@ -190,7 +190,10 @@ final class SendQueue: Sendable {
         guard !sends else { return nil }
         return LockstepError(
             .notSender,
-            "This member does not send in \"\(group)\". Host it with `options.sends` true, or call elsewhere."
+            """
+            This member does not send in "\(group)". Host the group with `options.sends` set to true, or call it on \
+            another member.
+            """
         )
     }
 

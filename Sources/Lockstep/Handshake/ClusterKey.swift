@@ -43,8 +43,8 @@ public struct ClusterKey: Sendable, Hashable {
                 throw LockstepError(
                     .invalidConfiguration,
                     """
-                    A cluster's key has \(Self.sizes.lowerBound) to \(Self.sizes.upperBound) bytes, and this one has \
-                    \(bytes.count): give all nodes another.
+                    The cluster's key has \(bytes.count) bytes; it must have \(Self.sizes.lowerBound) to \
+                    \(Self.sizes.upperBound) bytes. Give all nodes one key of such a size.
                     """
                 )
             }

@@ -35,8 +35,8 @@ enum PastPoint: Sendable, Hashable, CustomStringConvertible {
         throw LockstepError(
             .historyUnavailable,
             """
-            The log of "\(group)" begins at version \(first.version) (\(first.time) ns), after \(self). Ask for a later one, or keep \
-            more with `snapshots.retention`.
+            The log of "\(group)" begins at version \(first.version) (\(first.time) ns), after \(self). Ask for a \
+            later point, or keep more history with `snapshots.retention`.
             """)
     }
 

@@ -82,7 +82,10 @@ final class ReplayRun {
         if let until = replay.until, until > position.version {
             throw LockstepError(
                 .historyUnavailable,
-                "The log of \"\(actor.group)\" ends at version \(position.version), before version \(until). Ask for an earlier one."
+                """
+                The log of "\(actor.group)" ends at version \(position.version), before version \(until). Ask for an \
+                earlier version.
+                """
             )
         }
         compareReplicas()

@@ -36,8 +36,8 @@ final class ReplayedReplica {
             throw LockstepError(
                 .schemaMismatch,
                 """
-                Version \(position.version) of "\(group)" calls the method \(ActorSchema.text(ofNumber: method)), which this release \
-                lacks. Use a release that has it, or a version behind a later snapshot.
+                Version \(position.version) of "\(group)" calls the method \(ActorSchema.text(ofNumber: method)), \
+                which this release lacks. Use a release that has it, or ask for a version after a later snapshot.
                 """)
         }
         runner.run(record, [])

@@ -5,8 +5,8 @@ extension LockstepError {
     static let noMajority = LockstepError(
         .outcomeUnknown,
         """
-        The call was sent, and then this node lost the majority of its view. It may be executed or not: look it up when \
-        the majority is back, or at another member.
+        The call was sent, and then this node lost the majority of its view. The call may have run, or may run later. \
+        Look at the state on another member, or when the majority is back, before trying again.
         """
     )
 
@@ -19,8 +19,8 @@ extension LockstepError {
             self.init(
                 .excluded,
                 """
-                The other members have gone on to view \(view) without this node, which they did not hear. Its replicas \
-                have stopped. \(Self.howToComeBack)
+                The other members did not hear from this node, and have gone on to view \(view) without it. Its \
+                replicas have stopped. \(Self.howToComeBack)
                 """
             )
         case .forgotten:

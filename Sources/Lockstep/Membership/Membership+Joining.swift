@@ -49,7 +49,10 @@ extension Membership {
             guard let mirror = inbox.mirror(of: member.incarnation) else {
                 throw LockstepError(
                     .joinTimedOut,
-                    "The node \"\(member.name)\" died while the first view was formed. Start it again, and this one.")
+                    """
+                    The node "\(member.name)" died while the first view was formed. Restart both that node and this \
+                    one.
+                    """)
             }
             connect(member, mirror)
         }

@@ -60,8 +60,8 @@ extension Membership {
             throw LockstepError(
                 .notExecuted,
                 """
-                "\(member.name)" cannot be removed: no majority of view \(machine.view.number) is heard. If the silent members \
-                have ended for good, use `lockstep members forget`.
+                "\(member.name)" cannot be removed: this node cannot reach a majority of view \(machine.view.number). \
+                If the silent members have ended for good, use `lockstep members forget`.
                 """)
         }
         rendezvous.mesh.send(.leave, to: member.incarnation)

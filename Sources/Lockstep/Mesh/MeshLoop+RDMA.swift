@@ -31,7 +31,10 @@ extension MeshLoop {
     func checkReach(of node: MeshNode) throws(FabricError) {
         guard let rdma = plan.network?.rdma, rdma.isRequired, let obstacle = rdma.obstacle(to: node) else { return }
         throw FabricError(
-            "The fabric `.verbs` is asked for by name, and \(obstacle). Give all nodes the same fabric, and a device for it."
+            """
+            The fabric `.verbs` requires RDMA, but \(obstacle). Give all nodes that fabric and a device on one RDMA \
+            network, or use `.auto()`.
+            """
         )
     }
 
@@ -78,8 +81,8 @@ extension MeshLoop {
                 } else if deadline <= lockstep_monotonic_ns() {
                     throw FabricError(
                         """
-                        Nothing that was sent over RDMA has arrived for a second. Check that both hosts reach each other over \
-                        their RDMA addresses.
+                        A test write over RDMA did not reach the peer within a second. Check that both hosts reach \
+                        each other over their RDMA addresses.
                         """)
                 }
             } catch {

@@ -74,7 +74,7 @@ enum RDMAUse: Sendable {
             guard let reach = node.traits.rdma else {
                 return "the node \"\(node.name)\" offers no RDMA, and this one has \(device.choice.port.device)"
             }
-            return device.reach.obstacle(to: reach).map { "no RDMA leads to the node \"\(node.name)\": \($0)" }
+            return device.reach.obstacle(to: reach).map { "the node \"\(node.name)\" is unreachable over RDMA: \($0)" }
         }
     }
 }

@@ -86,7 +86,8 @@ extension EncodedAnswer {
         let room = sizeMax - writer.count - 1
         if kind == .result && content.count > room {
             let error = LockstepError(
-                .noAnswer, "The result takes \(content.count) bytes, and at most \(room) fit. Raise `ringBytes`.")
+                .noAnswer,
+                "The result takes \(content.count) bytes; the limit for an answer is \(room). Raise `ringBytes`.")
             return EncodedAnswer.failure(error).message(to: question, of: rank, method: method, sizeMax: sizeMax)
         }
         writer.writeByte(kind.rawValue)

@@ -91,7 +91,10 @@ public struct Delivery: Sendable {
         fail(
             LockstepError(
                 .decodingFailed,
-                "The arguments cannot be decoded: \(error). Encode and decode of their types must match.",
+                """
+                The arguments cannot be decoded: \(error). Check that `init(from:)` of their types reads what \
+                `encode(to:)` writes.
+                """,
                 cause: error
             )
         )

@@ -90,7 +90,10 @@ struct Diagnosis {
                 "Start the missing nodes: `lockstep status` shows why they are gone.")
         }
         let advice =
-            "Open its page, or run `lockstep doctor --cluster \(report.cluster)` on its host. If it is well, check for pauses of its process, and the network."
+            """
+            Open its status page, or run `lockstep doctor --cluster \(report.cluster)` on its host. If that shows no \
+            problem, check the network, and whether its process pauses.
+            """
         var named: Set<String> = []
         for group in report.groups {
             for slow in group.delayedBy where slow.duration >= .milliseconds(100) && named.insert(slow.name).inserted {

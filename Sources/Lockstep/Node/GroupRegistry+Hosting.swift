@@ -164,7 +164,10 @@ extension GroupRegistry {
     private static func madeElsewhere(_ group: GroupID) -> LockstepError {
         LockstepError(
             .unsupported,
-            "The replica of \"\(group)\" must be made with the actor system that the closure is given, and only one."
+            """
+            The closure that hosts "\(group)" must make exactly one replica, with the actor system that is passed to \
+            it.
+            """
         )
     }
 }

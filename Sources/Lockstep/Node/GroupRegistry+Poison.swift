@@ -26,9 +26,10 @@ extension GroupRegistry {
         throw LockstepError(
             .poisoned,
             """
-            This node crashed in \(poison.method), version \(poison.version) of "\(log.group)", and would run it again. Start a build that \
-            mends it. Or, if it has ended all members, let all skip it: `lockstep log skip \(log.node.store.disk.path) --group \(log.group) \
-            --version \(poison.version)`. If other members have run it, start them first. To try again with this build, delete "\(note.path)".
+            This node crashed in \(poison.method), version \(poison.version) of "\(log.group)", and would run it \
+            again. Start a build that fixes the method. If the update has crashed all members, skip it on each: \
+            `lockstep log skip \(log.node.store.disk.path) --group \(log.group) --version \(poison.version)`. If other \
+            members have run it, start them first. To try again with this build, delete "\(note.path)".
             """)
     }
 }

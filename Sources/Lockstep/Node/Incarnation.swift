@@ -203,7 +203,11 @@ final class Incarnation: Sendable {
     }
 
     private static let isBusy = LockstepError(
-        .notExecuted, "This node was busy with another update until the deadline. `lockstep status` names it.")
+        .notExecuted,
+        """
+        The call did not run: this node was busy with another update until the deadline. The node's log names that \
+        update when it ends.
+        """)
 
     private func abandon(_ stuck: PollerProgress.Snapshot, after duration: Duration) {
         let work = registry.name(of: stuck)
@@ -211,8 +215,8 @@ final class Incarnation: Sendable {
         let error = LockstepError(
             .notMember,
             """
-            This node has left its cluster, because for \(duration) its thread was stuck in \(work). Split that work, \
-            or run the group on a dedicated thread, and restart the node.
+            This node has left its cluster, because its thread was stuck in \(work) for \(duration). Split that work \
+            or host the group with `.dedicatedThread`, and restart the node.
             """
         )
         abandon(because: error)

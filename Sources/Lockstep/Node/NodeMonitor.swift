@@ -159,7 +159,7 @@ extension Incarnation {
         report.changes = await membership.changes
         if report.pollers[0].isWedged, registry.pollers.lease.age > 1_000_000_000 {
             report.obstacle =
-                "The members have not agreed on a view after view \(view.number): no majority may be heard."
+                "The members have not agreed on a view after view \(view.number): a majority may be unreachable."
         } else if report.groups.isEmpty, view.me.role.hosts {
             // A rolling restart must not go on between this node's joining and its hosting.
             report.obstacle = report.obstacle ?? "The node hosts no group yet."

@@ -31,7 +31,7 @@ enum PlacementPlan: Codable, Sendable, Hashable {
             } else if !(1...64).contains(replicas) {
                 "A shard has 1 to 64 replicas, not \(replicas)."
             } else if !(1...replicas).contains(least) {
-                "A shard of \(replicas) replicas can need 1 to \(replicas) of them, not \(least)."
+                "`atLeast` is \(least); it must be 1 to \(replicas), the number of replicas."
             } else {
                 nil
             }

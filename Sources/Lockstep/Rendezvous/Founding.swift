@@ -9,7 +9,7 @@ struct Founding: Sendable {
 
     /// The reason given to a node that may not be in a first view.
     static let refusal = """
-        No member of the cluster that had gone on without this node answers. If all have ended, the state of its groups in \
-        memory is gone: end this process, and restart all nodes.
+        This node cannot rejoin: no member of its cluster answers. If all members have ended, the state of the groups \
+        in memory is gone: end this process, and restart all nodes.
         """
 }

@@ -84,8 +84,8 @@ extension ActorReplica {
         LockstepError(
             .replicaCrashed,
             """
-            \(method) was not run, because the process of a replica ended while it ran it. If the method itself has ended it, the \
-            next call like this one ends another.
+            \(method) was not run, because the process of a replica ended while running it. If the method crashed that \
+            process, the same call will crash another: fix the method before you repeat the call.
             """)
     }
 }

@@ -76,8 +76,8 @@ extension ActorReplica {
         LockstepError(
             .sessionExpired,
             """
-            The client's session with "\(group)" has ended, because the group did not hear of the client for longer than \
-            `sessionTimeout`. Ask the client for the group again to open another one.
+            The client's session with "\(group)" has ended, because the group did not hear from the client for \
+            longer than `sessionTimeout`. Ask the client for the group again to open a new session.
             """
         )
     }
@@ -100,8 +100,8 @@ extension ActorReplica {
         LockstepError(
             .notExecuted,
             """
-            An earlier update of the client has not run, or more than \(ClientSessions.windowMax) are unanswered, so this one did \
-            not run.
+            The update did not run, because an earlier update of the client has not run, or more than \
+            \(ClientSessions.windowMax) are unanswered.
             """)
     }
 }

@@ -115,9 +115,9 @@
             return LockstepError(
                 .queryChangedState,
                 """
-                The \(name) "\(Self.name(of: method))" of the group "\(group)" changed the state of this \
-                node's replica, which now differs from the others. Remove \(mark), or change nothing in it but \
-                what is @Local.
+                The \(name) "\(Self.name(of: method))" of the group "\(group)" changed the state of this node's \
+                replica, which now differs from the others. Remove \(mark), or let the method change only @Local \
+                properties.
                 """
             )
         }

@@ -37,7 +37,10 @@ enum ClientOutcome: Codable, Sendable, Hashable {
     /// The outcome that replaces a result that the replicas have no room to keep.
     static let notKept = ClientOutcome.failed(
         code: LockstepError.Code.noAnswer.description,
-        message: "The update has run, and the replicas had no room to keep its result until it was asked for again.")
+        message: """
+            The update has run, but its result is lost: the replicas had no room to keep it for the client. Do not \
+            repeat the update.
+            """)
 
     var isValid: Bool {
         switch self {

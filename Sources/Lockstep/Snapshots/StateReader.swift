@@ -39,8 +39,10 @@ public struct StateReader: Sendable {
         guard written > level else { return }
         throw LockstepError(
             .decodingFailed,
-            "The snapshot is of level \(written), and this release reads no newer one than level \(level). Run a "
-                + "release of level \(written) here.")
+            """
+            The snapshot is of level \(written), and this release reads snapshots up to level \(level). Run a release \
+            of level \(written) here.
+            """)
     }
 
     /// Runs a migration if the snapshot is of a lower level.
@@ -91,6 +93,8 @@ public struct StateReader: Sendable {
         guard let given, given != bytes else { return }
         throw LockstepError(
             .decodingFailed,
-            "The constant \"\(name)\" has another value in the snapshot; make both replicas with the same one.")
+            """
+            The constant "\(name)" has a different value in the snapshot. Initialize all replicas with the same value.
+            """)
     }
 }

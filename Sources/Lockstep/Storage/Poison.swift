@@ -57,7 +57,7 @@ package struct Poison: Sendable {
         let skipped = reader.history.stored.skipped.union([poison.entry])
         guard skipped.count <= skipsMax else {
             throw refusal(
-                "the group has skipped \(skipsMax) updates, which is the limit. Run a build that mends the method")
+                "the group has skipped \(skipsMax) updates, which is the limit. Run a build that fixes the method")
         }
         try store.apply([(group, { @Sendable in $0.stored.skip(only: skipped) })])
         return poison

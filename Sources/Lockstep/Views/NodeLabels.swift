@@ -64,8 +64,8 @@ public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLi
             throw LockstepError(
                 .invalidConfiguration,
                 """
-                A node may have \(Self.countMax) labels of \(Self.bytesMax) bytes together, names and values and that of \
-                its host. It has \(values.count) of \(byteCount) bytes.
+                `labels` has \(values.count) labels of \(byteCount) bytes; the limits are \(Self.countMax) labels and \
+                \(Self.bytesMax) bytes, counting names, values and the label "host". Remove or shorten labels.
                 """
             )
         }

@@ -131,7 +131,12 @@ distributed actor Coordinator: ViewAware, ClientAware {
     distributed func begin(_ key: String, parties: Int, ticket: Ticket) throws -> UInt64? {
         let found = assemblies[key] ?? Assembly(parties: parties)
         guard found.parties == parties else { throw CoordinationError.differs(key, found.parties, parties) }
-        guard !found.isOpen else { throw CoordinationError(.full, "The double barrier \"\(key)\" is in use.") }
+        guard !found.isOpen else {
+            throw CoordinationError(
+                .full,
+                "The double barrier \"\(key)\" is full: \(parties) parties have entered. Try again when they have left."
+            )
+        }
         assemblies[key] = found
         let all = assemblies[key]?.enter(Party(ticket: ticket, owner: context.owner)) ?? []
         tell(all.filter { $0.ticket != ticket })

@@ -111,7 +111,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
         var (living, told): ([Item], [Party]) = ([], [])
         for var item in back {
             if isFailure, item.attempts >= item.retries.attemptsMax {
-                item.failure = "The consumer has ended before it was done, at the last of \(item.attempts) attempts."
+                item.failure = "The consumer ended before finishing the item, in the last of \(item.attempts) attempts."
                 if let caller = bury(item) { told.append(caller) }
             } else {
                 if !isFailure { item.attempts -= 1 }

@@ -34,7 +34,11 @@ distributed actor Store {
     distributed func add(_ amount: Int, to counter: String) throws -> Int {
         let (sum, isTooLarge) = counters[counter, default: 0].addingReportingOverflow(amount)
         guard !isTooLarge else {
-            throw CoordinationError(.invalid, "The counter \"\(counter)\" would overflow 64 bits.")
+            throw CoordinationError(
+                .invalid,
+                """
+                The counter "\(counter)" is \(counters[counter, default: 0]); adding \(amount) would overflow 64 bits.
+                """)
         }
         counters[counter] = sum == 0 ? nil : sum
         return sum

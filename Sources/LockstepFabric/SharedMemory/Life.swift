@@ -23,7 +23,7 @@ package struct LifeHold: ~Copyable {
         let result = lockstep_life_begin(region.life)
         guard result == 0 else {
             throw .system(
-                "The kernel cannot tell others of the death of this process (set_robust_list)", -result,
+                "The kernel cannot report this process's death to its peers (set_robust_list)", -result,
                 mend: "Run in a container profile that allows the call."
             )
         }

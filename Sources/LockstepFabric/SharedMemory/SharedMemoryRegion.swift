@@ -94,7 +94,7 @@ package final class SharedMemoryRegion: Sendable {
         let result = lockstep_numa_prefer(region.base + range.lowerBound, range.count, Int32(numaNode))
         guard result == 0 else {
             throw .system(
-                "The memory of NUMA node \(numaNode) cannot be asked for", -result,
+                "Memory cannot be placed on NUMA node \(numaNode)", -result,
                 mend: "Allow this process the system call mbind, or set `pollers` to a count."
             )
         }

@@ -28,8 +28,9 @@ struct VerbsConnection: Sendable {
         guard settings.queueDepth <= limits.queue_depth_max, settings.queueDepth <= limits.completions_max else {
             throw FabricError(
                 """
-                \(port.choice.port.device) takes \(min(limits.queue_depth_max, limits.completions_max)) requests for \
-                one peer, fewer than the \(settings.queueDepth) that are asked for.
+                \(port.choice.port.device) queues at most \(min(limits.queue_depth_max, limits.completions_max)) \
+                requests for one peer, and \(settings.queueDepth) are needed. Use another device, or the fabric \
+                `.tcp()`.
                 """
             )
         }
@@ -68,7 +69,7 @@ struct VerbsConnection: Sendable {
         try Self.connect(receiver, on: port, to: peer, by: route, peer.senders[channel.number], peer.firstPacket)
         let result = lockstep_verbs_receive(receiver.queuePair.pointer, UInt32(Self.receives))
         guard result == 0 else {
-            throw .system("The RDMA device takes no receive requests", -result, mend: "Use another port.")
+            throw .system("The RDMA device refuses receive requests", -result, mend: "Use another port.")
         }
     }
 
@@ -111,7 +112,7 @@ struct VerbsConnection: Sendable {
         write.flags = LOCKSTEP_VERBS_SIGNALLED.rawValue
         let result = lockstep_verbs_post(sender.queuePair.pointer, &write, 1)
         guard result == 0 else {
-            throw .system("The RDMA device takes no writes", -result, mend: "Use another port.")
+            throw .system("The RDMA device refuses writes", -result, mend: "Use another port.")
         }
     }
 
@@ -121,7 +122,7 @@ struct VerbsConnection: Sendable {
         let count = lockstep_verbs_poll(sender.completions.pointer, &completion, 1)
         guard count >= 0, completion.status == 0 else {
             let reason = String(cString: lockstep_verbs_status_text(completion.status))
-            throw FabricError("Nothing arrives at the peer over RDMA (\(reason)). \(Self.pathMend)")
+            throw FabricError("A test write over RDMA did not reach the peer (\(reason)). \(Self.pathMend)")
         }
         return count > 0
     }

@@ -53,7 +53,7 @@ package final class VerbsMemory: RemoteMemory {
     package func connect(to peer: VerbsEndpoint) throws(FabricError) {
         guard peer.isEthernet == endpoint.isEthernet else {
             throw FabricError(
-                "One node has RoCE and the other InfiniBand: nothing leads from one to the other. Use TCP.")
+                "RDMA cannot connect a node with RoCE to a node with InfiniBand. Use the fabric `.tcp()`.")
         }
         guard peer.mirrorSize == UInt64(port.own.region.size + Self.wordsSize) else {
             throw FabricError(

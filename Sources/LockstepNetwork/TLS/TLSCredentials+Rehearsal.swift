@@ -13,8 +13,9 @@
                 throw LockstepError(
                     .invalidConfiguration,
                     """
-                    The node's certificate \(files.certificate) does not fit the authority's, \(files.authority), or is \
-                    not for both sides of a connection: give all nodes certificates of one authority. (\(error))
+                    The node's certificate \(files.certificate) cannot be verified with the authority in \
+                    \(files.authority), or is not valid for both client and server: give all nodes certificates of one \
+                    authority. (\(error))
                     """,
                     cause: error)
             }

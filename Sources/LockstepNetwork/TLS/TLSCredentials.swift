@@ -42,7 +42,10 @@
                 context = try NIOSSLContext(configuration: configuration)
             } catch {
                 throw keyFile.problem(
-                    "is not the key of \(files.certificate): put there the one that was made with it. (\(error))")
+                    """
+                    is not the key of \(files.certificate): use the key that was made with that certificate. \
+                    (\(error))
+                    """)
             }
         }
 
@@ -72,7 +75,10 @@
             let now = time(nil)
             let sentence: String
             if !own.identities.contains(node) {
-                sentence = "is \(own.owner), and this is \(node.uri): take this node's, or give it that name."
+                sentence = """
+                    is \(own.owner), but this node is \(node.uri): use this node's certificate, or give the node the \
+                    certificate's name.
+                    """
             } else if own.validUntil < now {
                 sentence = "was valid until \(utcText(own.validUntil)): \(Self.renewal)."
             } else if own.validFrom > now {

@@ -70,8 +70,8 @@
             }
             guard let name, !own.contains(where: { $0.name == name }) else { return nil }
             return """
-                The certificate of the \(whom) is \(peer.owner), and not for node "\(name)", which was called there: give each \
-                node its own.
+                The certificate of the \(whom) is \(peer.owner), and not for node "\(name)", which was expected at \
+                that address: give each node its own certificate.
                 """
         }
     }

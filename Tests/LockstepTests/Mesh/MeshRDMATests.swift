@@ -59,7 +59,7 @@ struct MeshRDMATests {
         for caller in 0...1 {
             let pair = try await members { $1 == "a" ? .required($0) : .byName }
             pair[caller].mesh.connect(to: pair[1 - caller].mesh.own)
-            #expect(try await pair[0].failure().contains("`.verbs` is asked for by name"))
+            #expect(try await pair[0].failure().contains("`.verbs` requires RDMA, but "))
         }
     }
 

@@ -88,7 +88,7 @@ struct MigrationTests {
             let error = await #expect(throws: LockstepError.self) { try await old.restore(snapshot) }
             #expect(error?.code == .decodingFailed)
             #expect(
-                error?.message == "The snapshot is of level 3, and this release reads no newer one than level 1. "
+                error?.message == "The snapshot is of level 3, and this release reads snapshots up to level 1. "
                     + "Run a release of level 3 here.")
             #expect(await old.whenLocal { $0.owner } == "Ada Lovelace")
         }

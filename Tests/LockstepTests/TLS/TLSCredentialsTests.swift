@@ -76,7 +76,7 @@
             let (files, others) = (try certificates.files("a"), try foreign.files("a"))
             let mixed = NodeCertificate.Files(
                 certificate: files.certificate, key: files.key, authority: others.authority)
-            expectObjection(to: mixed, "does not fit the authority's, \(others.authority)")
+            expectObjection(to: mixed, "cannot be verified with the authority in \(others.authority)")
         }
 
         @Test("An expired or not yet valid certificate is rejected")
