@@ -275,7 +275,10 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     }
 
     /// Polls up to `looks` times, until all other members have pushed since ``observe()``.
-    package func awaitNews(looks: Int) {
+    ///
+    /// While the answers travel, it reads the headers that ``take(into:)`` would read after them. That finds any damage again.
+    package mutating func awaitNews(looks: Int) {
+        if looks > 0, hasMoreFilled { try? lookAgain() }
         for _ in 0..<looks where others.allSatisfy(\.hasNews) { break }
     }
 

@@ -135,9 +135,21 @@ package final class SimulatedShard {
     func publish() throws(Violation) -> Int? {
         // As on a poller, a turn that would find nothing ends at once.
         guard hasCommitted || multicast.hasNews else { return nil }
+        var bytesAhead: Int?
+        // Every second member acts as a task that awaits its message: it pushes first, and then waits for the answers.
+        if hasCommitted, member % 2 == 1 {
+            multicast.observeOwn()
+            bytesAhead = push()
+            if bytesAhead != nil { multicast.awaitNews(looks: 1) }
+        }
         hasCommitted = false
         multicast.observe()
         try screen()
+        return push().map { $0 + (bytesAhead ?? 0) } ?? bytesAhead
+    }
+
+    /// Pushes the changes. Returns the number of bytes pushed; nil if there were none.
+    private func push() -> Int? {
         var ranges: [Range<Int>] = []
         let publication = multicast.publish { ranges.append($0) }
         guard let row = ranges.last else { return nil }

@@ -153,6 +153,18 @@ struct ShardTests {
         #expect(throws: ProtocolError.self) { try shard[0].deliver() }
     }
 
+    @Test("A corrupt record that a sender meets while it waits is reported at delivery")
+    func damageWhileWaiting() throws {
+        let shard = TestShard(rings: [1024])
+        #expect(shard[0].post(1))
+        shard[0].send()
+        shard[0].publish()
+        // The second word of the header.
+        shard[0].memory.region.store(0, at: shard[0].ring.lowerBound + 8)
+        shard[0].core.awaitNews(looks: 1)
+        #expect(throws: ProtocolError.self) { try shard[0].deliver() }
+    }
+
     @Test("Taking messages into an empty buffer loses none")
     func emptyBatch() throws {
         let shard = TestShard(rings: [1024])

@@ -68,10 +68,11 @@ extension SendQueue {
             var commits: [Commit] = []
             ring.claims.take(into: &commits)
             var number = ring.claims.messagesEver - UInt64(commits.reduce(0) { $0 + $1.messages })
+            var callers = Deque(ring.callers)
             for commit in commits where !commit.isAbandoned {
                 let space = RingSpace(commit.claim, in: ring.range, of: ring.view, region.region)
                 for index in 0..<space.count {
-                    state.carryover.append(space.payload(index), waiting: ring.callers.take(number))
+                    state.carryover.append(space.payload(index), waiting: callers.take(number))
                     number += 1
                 }
             }

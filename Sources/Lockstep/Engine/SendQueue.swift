@@ -100,14 +100,7 @@ final class SendQueue: Sendable {
             note(deadline: caller.deadline)
             // The newest spare reply is in the cache. A task that pipelines still holds it, and has let go of the
             // oldest.
-            guard var reply = caller.interest == .now ? spare.popLast() : spare.popFirst(),
-                isKnownUniquelyReferenced(&reply)
-            else {
-                let reply = PendingReply(deadline: caller.deadline)
-                sampler.offer(reply)
-                return reply
-            }
-            reply.renew()
+            let reply = PendingReply.reusing(caller.interest == .now ? spare.popLast() : spare.popFirst())
             reply.deadline = caller.deadline
             sampler.offer(reply)
             return reply
@@ -123,8 +116,9 @@ final class SendQueue: Sendable {
         let rank: Int
         let sender: UInt64
         var claims: RingClaims
-        /// The callers of the commits in `claims`, which the poller takes with them.
-        var callers: Deque<WaitingCallers.Entry> = []
+        /// The callers of the commits in `claims`, which the poller takes with them. An array, since appending to a
+        /// `Deque` counts references twice more, before the message is pushed.
+        var callers: [WaitingCallers.Entry] = []
 
         init(range: Range<Int>, in view: View) {
             (self.range, self.view, rank, sender) = (range, view.number, view.rank, view.me.incarnation)
@@ -138,9 +132,7 @@ final class SendQueue: Sendable {
         /// Commits the messages of a claim as the next in order; `reply` waits for the last of them.
         mutating func commit(_ claim: Claim, _ reply: PendingReply?) {
             let last = claims.commit(claim) + UInt64(claim.count - 1)
-            guard let reply else { return }
-            reply.id = MessageID(view: view, rank: rank, sender: sender, number: last)
-            callers.append((last, .reply(reply)))
+            if let reply { add(.reply(reply), of: last) }
         }
 
         /// Hands the commits and their callers to the poller.
@@ -150,6 +142,7 @@ final class SendQueue: Sendable {
         }
 
         /// Adds the callers of message `number`, which is the next in order.
+        @inline(__always)
         mutating func add(_ waiting: InFlight, of number: UInt64) {
             if case .reply(let reply) = waiting {
                 reply.id = MessageID(view: view, rank: rank, sender: sender, number: number)
@@ -208,20 +201,18 @@ final class SendQueue: Sendable {
             return try commit(message, into: space, for: caller)
         }
         try checkSize(message.byteCount)
-        var reply: PendingReply?
-        let isFirst = try state.withLock { state throws(LockstepError) -> Bool? in
+        let commit = try state.withLock { state throws(LockstepError) -> (reply: PendingReply?, isFirst: Bool)? in
             guard try canClaim(state), let ring = state.ring?.range else { return nil }
             if !state.unavailableMethods.isEmpty { try message.withBytes(state.unavailableMethods.check) }
             guard let claim = state.ring?.claims.claim(payloadSize: message.byteCount) else { return nil }
             message.withBytes { region.region.bytes(claim.payload(0, in: ring)).copyMemory(from: $0) }
             clock?.stamp(region.region.bytes(claim.payload(0, in: ring)))
-            reply = state.reply(for: caller)
+            let reply = state.reply(for: caller)
             state.ring?.commit(claim, reply)
-            return noteCommit()
+            return (reply, noteCommit())
         }
-        guard let isFirst else { return nil }
-        handOver(for: caller, reply, isFirst: isFirst)
-        return reply ?? .unawaited
+        guard let (reply, isFirst) = commit else { return nil }
+        return handOver(reply, for: caller, isFirst: isFirst) ?? .unawaited
     }
 
     /// Sends a message as soon as the ring has room for it, and returns the reply that the caller waits for.
@@ -256,9 +247,8 @@ final class SendQueue: Sendable {
     /// Makes written messages the next in this node's order, and returns the reply to the last of them.
     @discardableResult @inline(__always)
     func commit(_ space: RingSpace, for caller: Caller = .none) throws(LockstepError) -> PendingReply? {
-        var reply: PendingReply?
-        let isFirst = try state.withLock { state throws(LockstepError) in
-            reply = state.reply(for: caller)
+        let (reply, isFirst) = try state.withLock { state throws(LockstepError) in
+            let reply = state.reply(for: caller)
             if state.ring?.view == space.view {
                 state.ring?.commit(space.claim, reply)
             } else if let reason = state.failure ?? state.refusal {
@@ -266,10 +256,9 @@ final class SendQueue: Sendable {
             } else {
                 carry(space, space.count, reply, &state)
             }
-            return noteCommit()
+            return (reply, noteCommit())
         }
-        handOver(for: caller, reply, isFirst: isFirst)
-        return reply
+        return handOver(reply, for: caller, isFirst: isFirst)
     }
 
     /// Notes a commit under the lock; true if it is the first since the poller has looked.
@@ -280,10 +269,17 @@ final class SendQueue: Sendable {
     }
 
     /// Brings a commit to the poller's loop: a caller that waits turns the loop itself if it can.
+    ///
+    /// The reply is passed through, because unwrapping a borrowed one counts references.
     @inline(__always)
-    private func handOver(for caller: Caller, _ reply: PendingReply?, isFirst: Bool) {
-        if caller.interest == .now, let reply, poller.turn(shard, until: reply) { return }
-        if isFirst { poller.mark(shard) }
+    private func handOver(_ reply: consuming PendingReply?, for caller: Caller, isFirst: Bool) -> PendingReply? {
+        guard let reply = consume reply else {
+            if isFirst { poller.mark(shard) }
+            return nil
+        }
+        let hasTurned = caller.interest == .now && poller.turn(shard, until: reply)
+        if isFirst, !hasTurned { poller.mark(shard) }
+        return reply
     }
 
     var unavailableMethods: UnavailableMethods { state.withLock { $0.unavailableMethods } }

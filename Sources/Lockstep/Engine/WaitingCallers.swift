@@ -94,9 +94,9 @@ final class WaitingCallers: @unchecked Sendable {
     var all: [InFlight] { sent.map(\.waiting) + others }
 
     /// Moves the callers of messages that are sent into the record.
-    func add(_ entries: inout Deque<Entry>) {
-        if sent.isEmpty { return swap(&sent, &entries) }
-        while let entry = entries.popFirst() { sent.append(entry) }
+    func add(_ entries: inout [Entry]) {
+        entries.reverse()
+        while let entry = entries.popLast() { sent.append(entry) }
     }
 
     /// Adds queries that take no position.

@@ -15,7 +15,7 @@ final class PendingReply: @unchecked Sendable {
     /// The identity of the call's message once it is sent. Written before any thread can answer.
     @exclusivity(unchecked) var id: MessageID?
     /// The time at which the caller stops waiting for the message. Written before the message is sent.
-    @exclusivity(unchecked) var deadline: Int64
+    @exclusivity(unchecked) var deadline = Int64.max
     @exclusivity(unchecked) @usableFromInline private(set) var error: (any Error)?
     @exclusivity(unchecked) @usableFromInline private(set) var result = ReplySlot()
     /// Written before an update of a durable group runs, and valid only if that has succeeded.
@@ -68,9 +68,7 @@ final class PendingReply: @unchecked Sendable {
         case waitsOn
     }
 
-    init(onCancel cancellation: Cancellation = .leavesUnknown, deadline: Int64 = .max) {
-        (self.cancellation, self.deadline) = (cancellation, deadline)
-    }
+    init(onCancel cancellation: Cancellation = .leavesUnknown) { self.cancellation = cancellation }
 
     /// True if the call has an outcome.
     @inlinable var isAnswered: Bool { phase.load(ordering: .acquiring) == Phase.answered }
@@ -79,6 +77,14 @@ final class PendingReply: @unchecked Sendable {
     func renew() {
         (id, error, result) = (nil, nil, ReplySlot())
         phase.store(Phase.pending, ordering: .relaxed)
+    }
+
+    /// Returns an answered reply, renewed, if no task holds it any more; otherwise a new reply.
+    @inline(__always)
+    static func reusing(_ spare: consuming PendingReply?) -> PendingReply {
+        guard isKnownUniquelyReferenced(&spare), let reply = consume spare else { return PendingReply() }
+        reply.renew()
+        return reply
     }
 
     /// True if the reply retains no error and no object.
