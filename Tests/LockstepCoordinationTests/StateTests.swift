@@ -128,13 +128,28 @@ struct StateTests {
         _ = queue.remove(isFailure: false) { $0 == party(1) }
         hand(to: 2)
         _ = queue.remove(isFailure: true) { $0 == party(2) }
-        #expect(queue.items.first?.attempts == 1, "who gave it back has not tried it")
+        #expect(queue.items.first?.attempts == 1, "a consumer that gives an item back has not tried it")
         hand(to: 3)
         let told = queue.remove(isFailure: true) { $0 == party(3) }.told
         #expect(told == [party(9)] && queue.outcome(of: party(9).ticket)?.failure != nil)
         #expect(queue.items.isEmpty && queue.dead.count == 1 && !queue.isIdle)
         queue.forgetCallers { $0 == party(9) }
         #expect(queue.isIdle)
+    }
+
+    @Test("Dead items are listed in the order in which they were added, so that paging misses none")
+    func deadItemsAreListedByNumber() {
+        var queue = ItemQueue()
+        for number in 1...2 as ClosedRange<UInt64> {
+            var item = ItemQueue.Item(number: number, bytes: [])
+            item.retries.attemptsMax = 1
+            queue.offer(item)
+            queue.wait(party(number))
+        }
+        _ = queue.handOut()
+        _ = queue.fail(party(2).ticket, because: "first")
+        _ = queue.fail(party(1).ticket, because: "second")
+        #expect(queue.items(.dead).map(\.number) == [1, 2])
     }
 
     @Test("The retry pause doubles up to its limit")

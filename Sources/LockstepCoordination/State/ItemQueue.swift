@@ -54,7 +54,7 @@ struct ItemQueue: Codable, Sendable, Equatable {
         case .waiting: Array(items)
         case .paused: paused.values.sorted { $0.number < $1.number }
         case .handedOut: handed.map(\.item).sorted { $0.number < $1.number }
-        case .dead: dead
+        case .dead: dead.sorted { $0.number < $1.number }
         }
     }
 
