@@ -158,6 +158,18 @@ struct BarrierTests {
             #expect(await code { try await latches[0].countDown(by: 0) } == .invalid)
         }
     }
+
+    @Test("A latch is forgotten when its only waiter dies")
+    func latchOfADeadWaiterIsForgotten() async throws {
+        try await withCoordinations(of: 3) { coordinations, nodes in
+            let dying = Task { try await coordinations[2].countdownLatch("loaded", count: 1).wait() }
+            try await coordinations[0].coordinator.group.wait { !$0.isIdle() }
+            await nodes[2].membership.leave(isAbrupt: true)
+            try await nothingIsLeft(Array(coordinations[..<2]))
+            await nodes[2].leave()
+            await #expect(throws: LockstepError.self) { try await dying.value }
+        }
+    }
 }
 
 /// Waits until so many wait at a barrier.

@@ -74,11 +74,11 @@ distributed actor Coordinator: ViewAware, ClientAware {
     @Query
     distributed func arrivals(at key: String) -> Int { gatherings[key]?.arrived.count ?? 0 }
 
-    /// Returns true if no party holds or waits for anything.
+    /// Returns true if no party holds or waits for anything, and none has left an unused record behind.
     @Query
     distributed func isIdle() -> Bool {
         gates.isEmpty && gatherings.isEmpty && assemblies.isEmpty && queues.values.allSatisfy(\.isIdle)
-            && latches.values.allSatisfy(\.waiting.isEmpty)
+            && latches.values.allSatisfy { $0.waiting.isEmpty && !$0.isUnused }
     }
 
     // MARK: - Offices
@@ -187,8 +187,10 @@ distributed actor Coordinator: ViewAware, ClientAware {
     }
 
     /// Withdraws a waiting party from a latch.
-    distributed func unattend(_ key: String, ticket: Ticket) {
-        latches[key]?.remove { $0.ticket == ticket }
+    distributed func unattend(_ key: String, ticket: Ticket) { leaveLatch(key) { $0.ticket == ticket } }
+
+    private func leaveLatch(_ key: String, where isGone: (Party) -> Bool) {
+        latches[key]?.remove(where: isGone)
         if latches[key]?.isUnused == true { latches[key] = nil }
     }
 
@@ -325,7 +327,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         for key in gates.keys.sorted() where gates[key]?.remove(where: isGone) == true { _ = admit(key) }
         for key in gatherings.keys.sorted() { departGathering(key, where: isGone) }
         for key in assemblies.keys.sorted() { quitAssembly(key, where: isGone) }
-        for key in latches.keys.sorted() { latches[key]?.remove(where: isGone) }
+        for key in latches.keys.sorted() { leaveLatch(key, where: isGone) }
         for key in queues.keys.sorted() { handBack(of: key, isFailure: true, where: isGone) }
     }
 }
