@@ -108,12 +108,12 @@ struct DoorbellTests {
     func asksOnlyForSleepers() {
         let before = wakeWord
         ringer.notify(toTaker, of: 1) {
-            Issue.record("nobody sleeps")
+            Issue.record("no peer sleeps")
             return true
         }
         taker.park(until: nil) {
             ringer.notify(PeerSet([Peer(2)]), of: 2) {
-                Issue.record("who sleeps is not meant")
+                Issue.record("the sleeping peer is not addressed")
                 return true
             }
             return true

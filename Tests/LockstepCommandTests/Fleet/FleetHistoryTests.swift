@@ -198,7 +198,7 @@ struct FleetHistoryTests {
         #expect(flaw([put, replacement], found(1, 3)) != nil, "an old value")
         #expect(flaw([put, replacement], found(2, 3)) != nil, "another version")
         let late = Step(2, part, .replace, 7, put: 5, replacing: 3, gives: 6, at: 5...6)
-        #expect(flaw([put, replacement], [late]) != nil, "what was replaced is replaced again")
+        #expect(flaw([put, replacement], [late]) != nil, "a replaced value is replaced again")
         let refused = Step(2, part, .replace, 7, put: 5, replacing: 3, gives: 0, at: 5...6)
         #expect(flaw([put, replacement], [refused], found(2, 4)) == nil)
         #expect(flaw([put], [refused]) != nil, "refused for nothing")
@@ -220,8 +220,8 @@ struct FleetHistoryTests {
     func anItemThatIsLostOrDoneTwiceIsFound() {
         #expect(flaw([offer, take(1, 3...4), finish(1, 5...6)]) == nil)
         #expect(flaw([offer]) != nil, "it is lost")
-        #expect(flaw([offer, take(1, 3...4)]) != nil, "nobody has done it")
-        #expect(flaw([take(1, 3...4), finish(1, 5...6)]) != nil, "nobody has added it")
+        #expect(flaw([offer, take(1, 3...4)]) != nil, "the item is never done")
+        #expect(flaw([take(1, 3...4), finish(1, 5...6)]) != nil, "the item was never added")
         #expect(
             flaw([offer, take(1, 3...4), finish(1, 7...8)], [take(2, 5...6), finish(2, 7...8)]) != nil, "two have it")
         #expect(
@@ -255,9 +255,9 @@ struct FleetHistoryTests {
         #expect(flaw(messages, hears(1, 2, 3), hears(3, from: 5), out: hears(1, 2)) == nil)
         #expect(flaw(messages, hears(1, 3)) != nil, "one is missed")
         #expect(flaw(messages, hears(2, 3), hears(3)) != nil, "two are missed")
-        #expect(flaw(messages, hears(1, 3, 2)) != nil, "what was said later comes first")
+        #expect(flaw(messages, hears(1, 3, 2)) != nil, "a later message comes first")
         #expect(flaw(messages, hears(1, 2, 2, 3)) != nil, "twice")
-        #expect(flaw(messages, hears(1, 2, 3, 4)) != nil, "nobody has said that")
+        #expect(flaw(messages, hears(1, 2, 3, 4)) != nil, "the message was never sent")
         #expect(
             flaw([messages[0]], [Step(9, .topic, hears: [(1, version: 0)], at: 0...0)]) != nil, "before it was said")
     }

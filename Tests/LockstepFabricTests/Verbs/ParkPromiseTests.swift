@@ -52,7 +52,7 @@ struct ParkPromiseTests {
         #expect(!waking.push(), "once")
         #expect(waking.takeWake())
         _ = sleeper.take(from: waking)
-        #expect(!sleeper.maySleep, "who is awake has to echo")
+        #expect(!sleeper.maySleep, "an awake peer has to echo")
     }
 }
 
