@@ -53,7 +53,7 @@ public struct ClientConfiguration: Sendable, Hashable {
             failureTimeout >= .milliseconds(20) && failureTimeout <= .seconds(30),
             "`failureTimeout` is \(failureTimeout); it must be 20 milliseconds to 30 seconds."
         )
-        try Self.require(changesKept >= 0, "`changesKept` is \(changesKept); it must be 0 or more.")
+        try Self.require(changesKept >= 1, "`changesKept` is \(changesKept); it must be 1 or more.")
         for seed in seeds {
             try Self.require(
                 (1...65_535).contains(seed.port), "A seed needs a port from 1 to 65535, and \(seed) has none.")

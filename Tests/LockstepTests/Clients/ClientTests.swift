@@ -371,6 +371,13 @@ struct ClientTests {
         #expect(await code { _ = try await Client.connect(configuration) } == .invalidConfiguration)
     }
 
+    @Test("A client that would keep no change for its readers is refused")
+    func clientKeepsAtLeastOneChange() async throws {
+        var configuration = ClientConfiguration(cluster: "absent-\(UInt64.random(in: .min ... .max))")
+        (configuration.connectTimeout, configuration.changesKept) = (.milliseconds(200), 0)
+        #expect(await code { _ = try await Client.connect(configuration) } == .invalidConfiguration)
+    }
+
     @Test("A client with another key is rejected")
     func withAnotherKeyAreTurnedAway() async throws {
         let alone = TestCluster(size: 1)
