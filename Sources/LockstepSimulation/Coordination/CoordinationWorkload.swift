@@ -40,7 +40,8 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
 
     /// The kernel of a dead process closes its connections, unless its whole host is gone.
     func noteEnd(of process: ClusterProcess) {
-        guard process.diesKnown || !process.isAlive else { return }
+        // A process that stops of its own will is still alive here.
+        guard process.diesKnown || process.isAlive else { return }
         for client in clients { client.noteEnd(of: process) }
     }
 
