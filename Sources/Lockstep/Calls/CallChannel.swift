@@ -52,11 +52,11 @@ final class CallChannel: Sendable {
         return replicas.isEmpty ? registry.view.members : replicas
     }
 
-    /// The group's channel for the node's present incarnation: this one, until the node has rejoined.
-    var current: CallChannel {
-        guard isSuperseded.load(ordering: .acquiring) else { return self }
-        return successor.withLock { $0 } ?? self
-    }
+    /// True until the node has rejoined.
+    var isCurrent: Bool { !isSuperseded.load(ordering: .acquiring) }
+
+    /// The group's channel for the node's present incarnation.
+    var current: CallChannel { isCurrent ? self : successor.withLock { $0 } ?? self }
 
     /// Redirects all later calls to `channel`.
     func supersede(by channel: CallChannel) {
@@ -94,7 +94,7 @@ final class CallChannel: Sendable {
         _ method: UInt32, isAwaited: Bool, within timeout: Int64 = .max,
         _ arguments: (inout CallArguments) throws -> Void
     ) throws -> SendAttempt {
-        guard !isSuperseded.load(ordering: .acquiring) else {
+        guard isCurrent else {
             return try current.trySend(method, isAwaited: isAwaited, within: timeout, arguments)
         }
         try Task.checkCancellation()

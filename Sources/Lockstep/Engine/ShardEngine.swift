@@ -61,7 +61,8 @@ struct ShardEngine: ~Copyable {
         /// True if this member is the group's canary and has run updates that the next view may leave out. Their results are held
         /// back until the other members confirm them, or that view begins.
         var isHeld = false
-        /// True if a task that turned the loop has left work to the poller, because it may not be short.
+        /// True if the next turn is known to have work: polling has seen news, or a task that turned the loop has left
+        /// work that may not be short.
         var isMoreLeft = false
     }
 
@@ -119,7 +120,11 @@ struct ShardEngine: ~Copyable {
     var hasNews: Bool { !hasFailed && active?.value.hasNews(queue) == true }
 
     /// Polls up to `looks` times for news from other members.
-    func seesNews(looks: Int) -> Bool { !hasFailed && active?.value.core.seesNews(looks: looks) == true }
+    mutating func seesNews(looks: Int) -> Bool {
+        guard !hasFailed, let active = active?.place, active.value.core.seesNews(looks: looks) else { return false }
+        active.value.isMoreLeft = true
+        return true
+    }
 
     /// True if a turn may find work. Room in the ring for a waiting task shows only when a turn looks for it.
     var mayHaveNews: Bool { hasNews || hasWaiters && !hasFailed }

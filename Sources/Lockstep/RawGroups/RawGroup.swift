@@ -40,19 +40,13 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
         upTo count: Int, byteCount: Int, _ fill: (Int, inout MutableRawSpan) throws -> Void
     ) async throws -> Int {
         guard count > 0 else { return 0 }
-        let group = present
-        var space = try group.claimNow(byteCount, upTo: count)
-        if space == nil { space = try await group.claim(byteCount, upTo: count) }
-        guard let space else { return 0 }
-        for index in 0..<space.count {
-            do {
-                var span = space.bytes(index).mutableBytes
-                try fill(index, &span)
-            } catch {
-                group.withdraw(space, from: index)
-                throw error
+        let (group, space) =
+            if let space = try claimNow(byteCount, upTo: count) {
+                (self, space)
+            } else {
+                try await claim(byteCount, upTo: count)
             }
-        }
+        try group.write(space, fill)
         try group.commit(space)
         if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
         return space.count
@@ -68,17 +62,13 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
     nonisolated(nonsending) public func send(byteCount: Int, _ fill: (inout MutableRawSpan) throws -> Void) async throws
         -> UInt64
     {
-        let group = present
-        var space = try group.claimNow(byteCount, upTo: 1)
-        if space == nil { space = try await group.claim(byteCount, upTo: 1) }
-        guard let space else { return 0 }
-        do {
-            var span = space.bytes(0).mutableBytes
-            try fill(&span)
-        } catch {
-            group.withdraw(space, from: 0)
-            throw error
+        // The usual case stands apart, because choosing between two groups counts references.
+        if let space = try claimNow(byteCount, upTo: 1) {
+            try write(space) { try fill(&$1) }
+            return try await commitAwaiting(space).value()
         }
+        let (group, space) = try await claim(byteCount, upTo: 1)
+        try group.write(space) { try fill(&$1) }
         return try await group.commitAwaiting(space).value()
     }
 
@@ -97,19 +87,34 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
 
     // MARK: - Space in the ring
 
-    /// The group for the node's present incarnation: space is given back where it was claimed.
-    @usableFromInline
-    var present: RawGroup { RawGroup(channel.current) }
-
-    @usableFromInline
-    nonisolated(nonsending) func claim(_ byteCount: Int, upTo count: Int) async throws -> RingSpace {
-        try await channel.queue.waitForSpace(byteCount, upTo: count, deadline: channel.deadline)
-    }
-
-    /// Claims space without waiting. It is tried first, because a call that can suspend costs more.
+    /// Claims space without waiting; nil if there is no room, or if the node has rejoined. It is tried first, because a
+    /// call that can suspend costs more.
     @usableFromInline
     func claimNow(_ byteCount: Int, upTo count: Int) throws -> RingSpace? {
-        try channel.queue.claimNow(byteCount, upTo: count)
+        channel.isCurrent ? try channel.queue.claimNow(byteCount, upTo: count) : nil
+    }
+
+    /// Claims space in the node's present incarnation, and returns it with the group that must commit it.
+    @usableFromInline
+    nonisolated(nonsending) func claim(_ byteCount: Int, upTo count: Int) async throws -> (RawGroup, RingSpace) {
+        let present = channel.current
+        if let space = try present.queue.claimNow(byteCount, upTo: count) { return (RawGroup(present), space) }
+        let space = try await present.queue.waitForSpace(byteCount, upTo: count, deadline: present.deadline)
+        return (RawGroup(present), space)
+    }
+
+    /// Fills the messages of a claim. If `fill` throws, the messages before are sent and the rest is withdrawn.
+    @inlinable @inline(__always)
+    func write(_ space: RingSpace, _ fill: (Int, inout MutableRawSpan) throws -> Void) throws {
+        for index in 0..<space.count {
+            do {
+                var span = space.bytes(index).mutableBytes
+                try fill(index, &span)
+            } catch {
+                withdraw(space, from: index)
+                throw error
+            }
+        }
     }
 
     @usableFromInline

@@ -75,7 +75,9 @@ final class PendingReply: @unchecked Sendable {
 
     /// Resets the reply for reuse. It must have an outcome that no task will read again.
     func renew() {
-        (id, error, result) = (nil, nil, ReplySlot())
+        // Assigning nil to a reference that is nil still calls the runtime.
+        if !isPlain { (error, result) = (nil, ReplySlot()) }
+        (id, result.type) = (nil, nil)
         phase.store(Phase.pending, ordering: .relaxed)
     }
 
@@ -197,7 +199,7 @@ final class PendingReply: @unchecked Sendable {
 struct ReplySlot {
     @usableFromInline private(set) var words: (UInt64, UInt64, UInt64) = (0, 0, 0)
     @usableFromInline private(set) var box: AnyObject?
-    @usableFromInline private(set) var type: ObjectIdentifier?
+    @usableFromInline fileprivate(set) var type: ObjectIdentifier?
 
     @usableFromInline
     final class Box<Value> {
