@@ -103,6 +103,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
                 | (load(CounterRow.canaryStep) ^ canaryStep) != 0
         }
 
+        @inline(__always)
         mutating func look(_ tag: ViewTag) {
             received = load(CounterRow.received)
             hasBegun = hasBegun || Counter.unpack(received, tag) != nil
@@ -276,9 +277,12 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
     /// Polls up to `looks` times, until all other members have pushed since ``observe()``.
     ///
-    /// While the answers travel, it reads the headers that ``take(into:)`` would read after them. That finds any damage again.
+    /// While the answers travel, it does work that would otherwise follow them.
     package mutating func awaitNews(looks: Int) {
-        if looks > 0, hasMoreFilled { try? lookAgain() }
+        guard looks > 0 else { return }
+        // A damaged header is found again when messages are taken.
+        if hasMoreFilled { try? lookAgain() }
+        if isInFlight { writer.prepare() }
         for _ in 0..<looks where others.allSatisfy(\.hasNews) { break }
     }
 
@@ -304,8 +308,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             row.received = min(filledPrefix, screened)
             echoCanary()
         }
-        if isInFlight { writer.prepare() }
         stable = rules.contains(.stability) ? min(received, row.received) : row.received
+        if isInFlight { writer.prepare() }
     }
 
     /// Receives this node's own messages, without reading the other members' counter rows.
@@ -316,6 +320,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     }
 
     /// True if this node has sent a message that was not stable when last checked: it is likely to send more.
+    @inline(__always)
     private var isInFlight: Bool {
         sendingPlace.map { row.messagesBelow > 0 && position(row.messagesBelow - 1, $0) >= stable } ?? false
     }

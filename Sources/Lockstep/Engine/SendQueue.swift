@@ -125,11 +125,13 @@ final class SendQueue: Sendable {
             claims = RingClaims(ringSize: range.count)
         }
 
+        @inline(__always)
         mutating func claim(_ byteCount: Int, upTo count: Int, in region: SharedMemoryRegion) -> RingSpace? {
             claims.claim(payloadSize: byteCount, upTo: count).map { RingSpace($0, in: range, of: view, region.region) }
         }
 
         /// Commits the messages of a claim as the next in order; `reply` waits for the last of them.
+        @inline(__always)
         mutating func commit(_ claim: Claim, _ reply: PendingReply?) {
             let last = claims.commit(claim) + UInt64(claim.count - 1)
             if let reply { add(.reply(reply), of: last) }
