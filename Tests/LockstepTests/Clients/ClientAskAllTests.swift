@@ -149,7 +149,7 @@ struct ClientAskAllTests {
     }
 
     @Test("A client gets `noAnswer` for a member that misses the deadline")
-    func lateMemberGivesNoAnswer() async throws {
+    func lateMemberGivesAClientNoAnswer() async throws {
         try await withPanels(callTimeout: .seconds(2)) { _, _, client in
             let panel = try await client.group(Panel.self, "panel")
             var answers: [Answer<Int>]
@@ -163,7 +163,7 @@ struct ClientAskAllTests {
     }
 
     @Test("A client gets `noAnswer` for a member that leaves during the call")
-    func departedMemberGivesNoAnswer() async throws {
+    func departedMemberGivesAClientNoAnswer() async throws {
         try await withPanels { nodes, panels, client in
             let panel = try await client.group(Panel.self, "panel")
             let asked = Task { try await panel.all.wait(at: #function) }
