@@ -34,12 +34,15 @@ struct FullRingTests {
     func fullRingServesTasksInArrivalOrder() async throws {
         try await withTapes(of: 2, ringBytes: 4096) { nodes, tapes in
             let tasks = try await whileBlocked(nodes[1]) {
-                // On one executor, tasks begin in the order in which they are made.
-                let tasks = (0..<100).map { number in
-                    Task(executorPreference: nodes[0].executor) {
-                        try await tapes[0].post(number: number, byteCount: number % 3 == 0 ? 900 : 4 + number)
+                // Tasks that one job of the poller makes begin in their order, all before its next turn. A task that began
+                // later could commit before a task that has got room and has not resumed yet.
+                let tasks = await Task(executorPreference: nodes[0].executor) {
+                    (0..<100).map { number in
+                        Task(executorPreference: nodes[0].executor) {
+                            try await tapes[0].post(number: number, byteCount: number % 3 == 0 ? 900 : 4 + number)
+                        }
                     }
-                }
+                }.value
                 await reachPoller(of: nodes[0])
                 return tasks
             }
