@@ -1,6 +1,7 @@
 #ifndef LOCKSTEP_MEMORY_H
 #define LOCKSTEP_MEMORY_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -35,6 +36,9 @@ static inline void lockstep_fetch_to_write(void *address) {
 static inline void lockstep_fetch_to_read(const void *start, size_t size) {
     for (size_t offset = 0; offset < size; offset += 64) __builtin_prefetch((const char *)start + offset);
 }
+
+// Returns true on an Intel processor. The call takes microseconds in a virtual machine.
+bool lockstep_is_intel(void);
 
 void lockstep_unmap(const void *base, size_t size);
 

@@ -24,16 +24,20 @@ public struct RawBatch: ~Copyable {
         }
     }
 
-    /// Prefetches the first KiB of the second message after `start`, if that is long. Returns the index up to which to read before the
-    /// next call: the end of the batch if the messages are short.
+    /// Prefetches the first KiB of the second message after `start`, if that is long and ``prefetchPays``. Returns the index up to
+    /// which to read before the next call: the end of the batch if nothing was prefetched.
     ///
     /// Messages lie in other cores' caches, and the processor's own prefetching does not follow the jumps between the senders' rings.
     @usableFromInline
     func prefetch(from start: Int) -> Int {
-        guard start + 2 < count, case let payload = messages[start + 2].payload, payload.count >= 512 else {
-            return count
-        }
+        guard start + 2 < count, case let payload = messages[start + 2].payload, payload.count >= 512,
+            Self.prefetchPays
+        else { return count }
         lockstep_fetch_to_read(payload.baseAddress, min(payload.count, 1024))
         return start + 1
     }
+
+    /// True on Intel's processors. Prefetching raised the rate of messages of 1 KiB by a tenth on a Xeon, and lowered it
+    /// as much on an EPYC.
+    private static let prefetchPays = lockstep_is_intel()
 }
