@@ -191,11 +191,15 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     private func leaveLatch(_ key: String, where isGone: (Party) -> Bool) {
         latches[key]?.remove(where: isGone)
-        if latches[key]?.isUnused == true { latches[key] = nil }
+        forgetLatchIfUnused(key)
     }
 
     distributed func forget(_ key: String) {
         latches[key]?.reset()
+        forgetLatchIfUnused(key)
+    }
+
+    private func forgetLatchIfUnused(_ key: String) {
         if latches[key]?.isUnused == true { latches[key] = nil }
     }
 
@@ -243,7 +247,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     distributed func finish(_ key: String, ticket: Ticket, with result: [UInt8]?) {
         tell([queues[key]?.finish(ticket, with: result)].compactMap(\.self))
-        forgetIfUnused(key)
+        forgetQueueIfUnused(key)
     }
 
     /// Notes that a consumer has failed.
@@ -266,7 +270,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         guard let (isFound, told) = queues[key]?.remove(isFailure: isFailure, where: isGone) else { return }
         tell(told)
         if isFound { _ = handOut(key) }
-        forgetIfUnused(key)
+        forgetQueueIfUnused(key)
     }
 
     @Query
@@ -275,7 +279,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// Ends the wait for a result.
     distributed func forgetResult(of key: String, ticket: Ticket) {
         queues[key]?.forgetCallers { $0.ticket == ticket }
-        forgetIfUnused(key)
+        forgetQueueIfUnused(key)
     }
 
     distributed func revive(_ item: UInt64, of key: String) {
@@ -284,11 +288,11 @@ distributed actor Coordinator: ViewAware, ClientAware {
     }
 
     distributed func discard(_ item: UInt64, of key: String) -> Bool {
-        defer { forgetIfUnused(key) }
+        defer { forgetQueueIfUnused(key) }
         return queues[key]?.discard(item) ?? false
     }
 
-    private func forgetIfUnused(_ key: String) {
+    private func forgetQueueIfUnused(_ key: String) {
         if let queue = queues[key], queue.isIdle, queue.dead.isEmpty { queues[key] = nil }
     }
 
@@ -298,7 +302,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
         for one in handed where one.party.ticket != asking {
             tell([one.party], token: one.item.number)
         }
-        forgetIfUnused(key)
+        forgetQueueIfUnused(key)
         return handed.first { $0.party.ticket == asking }?.item.number
     }
 
