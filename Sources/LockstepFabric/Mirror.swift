@@ -9,6 +9,7 @@ package struct Mirror: @unchecked Sendable {
     @usableFromInline let base: UnsafeRawPointer
     @usableFromInline package let size: Int
 
+    @inlinable
     package init(base: UnsafeRawPointer, size: Int) {
         self.base = base
         self.size = size
@@ -20,6 +21,15 @@ package struct Mirror: @unchecked Sendable {
         check(offset, 8)
         lockstep_note_access()
         return (base + offset).assumingMemoryBound(to: Atomic<UInt64>.self).pointee.load(ordering: .acquiring)
+    }
+
+    /// Returns `count` bytes from `offset` on as a mirror of their own.
+    ///
+    /// If `count` is a constant, loads at constant offsets of the part need no further check of their bounds.
+    @inlinable @inline(__always)
+    package func part(at offset: Int, count: Int) -> Mirror {
+        check(offset, count)
+        return Mirror(base: base + offset, size: count)
     }
 
     /// Returns bytes that a previously loaded counter vouches for.

@@ -48,7 +48,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     var screened = UInt64.max
     var screening = Screening()
     private var hasSentThisTurn = false
-    private var releasedBytes = 0
+    /// The value of ``passedBytes`` whose release was published last.
+    private var publishedBytes = 0
     private let releasedBytesMax: Int
     /// The position from which nothing has been delivered. In the total order, everything below it has been.
     private(set) var cursor: UInt64 = 0
@@ -82,8 +83,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     struct Other {
         /// The member's index in the shard.
         let member: Int
-        let mirror: Mirror
-        let row: Int
+        /// The member's counter row.
+        let row: Mirror
         /// The member's index among the senders, nil if it does not send.
         let place: Int?
         var sent: UInt64 = 0
@@ -98,21 +99,28 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
         /// True if the member's counter row has changed since it was last read.
         var hasNews: Bool {
-            (load(CounterRow.received) ^ received) | (load(CounterRow.sent) ^ sent)
-                | (load(CounterRow.messagesBelow) ^ messagesBelow)
-                | (load(CounterRow.canaryStep) ^ canaryStep) != 0
+            let now = loadPolled()
+            return (now.received ^ received) | (now.sent ^ sent) | (now.messagesBelow ^ messagesBelow)
+                | (now.canaryStep ^ canaryStep) != 0
         }
 
         @inline(__always)
         mutating func look(_ tag: ViewTag) {
-            received = load(CounterRow.received)
+            (received, sent, messagesBelow, canaryStep) = loadPolled()
             hasBegun = hasBegun || Counter.unpack(received, tag) != nil
-            sent = load(CounterRow.sent)
-            messagesBelow = load(CounterRow.messagesBelow)
-            canaryStep = load(CounterRow.canaryStep)
         }
 
-        func load(_ counter: Int) -> UInt64 { mirror.loadAcquiring(row &+ counter) }
+        /// Loads the polled counters in the order of the result, which is the reverse of the order of their stores.
+        @inline(__always)
+        private func loadPolled() -> (received: UInt64, sent: UInt64, messagesBelow: UInt64, canaryStep: UInt64) {
+            let line = row.part(at: 0, count: CounterRow.alignment)
+            return (
+                line.loadAcquiring(CounterRow.received), line.loadAcquiring(CounterRow.sent),
+                line.loadAcquiring(CounterRow.messagesBelow), line.loadAcquiring(CounterRow.canaryStep)
+            )
+        }
+
+        func load(_ counter: Int) -> UInt64 { row.loadAcquiring(counter) }
     }
 
     struct Counters: Equatable {
@@ -198,7 +206,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         sendingPlace = layout.senders.firstIndex(of: layout.me)
         others = layout.members.indices.filter { $0 != layout.me }.map { member in
             Other(
-                member: member, mirror: mirrors[member], row: layout.members[member].row,
+                member: member, row: mirrors[member].part(at: layout.members[member].row, count: CounterRow.size),
                 place: layout.senders.firstIndex(of: member)
             )
         }
@@ -252,9 +260,10 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// Returns the progress to report to ``RingClaims``: the space that is free again.
     package mutating func takeProgress() -> RingProgress {
         guard let sendingPlace else { return RingProgress() }
-        let released =
-            rules.contains(.ringReuse) ? least(CounterRow.released, own: row.released) : UInt64.max
-        writer.free(released: released, of: sendingPlace, among: layout.senders.count)
+        if writer.awaitsRelease {
+            let released = rules.contains(.ringReuse) ? least(CounterRow.released, own: row.released) : UInt64.max
+            writer.free(released: released, of: sendingPlace, among: layout.senders.count)
+        }
         return writer.takeProgress()
     }
 
@@ -263,15 +272,13 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// True if a turn may find work: others have pushed since ``observe()``, or the last turn left some.
     package var hasNews: Bool {
         hasMoreFilled || hasStable || owesCanaryStep || owesRelease || hasFilledMore || owesScreening
-            || seesNews(looks: 1)
+            || others.contains(where: \.hasNews)
     }
 
     /// Polls up to `looks` times whether others have pushed since ``observe()``, and nothing else: how soon a message
     /// is seen depends on how short this loop is.
     package func seesNews(looks: Int) -> Bool {
-        for _ in 0..<looks {
-            for other in others where other.hasNews { return true }
-        }
+        for _ in 0..<looks where others.contains(where: \.hasNews) { return true }
         return false
     }
 
@@ -459,6 +466,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         var place = 0
         var position: UInt64 = 0
         var wanted = 0
+        /// True if another sender has a message before the next round of the sender at hand.
+        var isInterleaved = false
         var isDamaged = false
 
         /// Finds the ring with the next message; false if none may be delivered.
@@ -477,6 +486,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             }
             guard least < deliverable else { return false }
             position = least
+            isInterleaved = second &- least < places
             let room = min(second, deliverable) &- least
             wanted = keepsOrder && room > places ? Int(clamping: (room &- 1) / places &+ 1) : 1
             return true
@@ -490,7 +500,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
             from sources: UnsafeMutableBufferPointer<Source>, upTo countMax: Int, at first: Int,
             _ body: (_ index: Int, _ message: Message) -> Void
         ) -> Int {
-            guard keepsOrder, wanted == 1 else { return 0 }
+            guard keepsOrder, isInterleaved else { return 0 }
             let start = position
             let end = start &+ places
             var (activeSenders, bound, rounds) = (0, deliverable, Int.max)
@@ -502,7 +512,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
                     bound = min(bound, source.next)
                 }
             }
-            guard activeSenders > 1, bound >= end else { return 0 }
+            guard bound >= end else { return 0 }
             // Divisions take as long as a message does, and many records have only one.
             if rounds > 1 { rounds = min(rounds, Int(clamping: (bound &- start) / places)) }
             if rounds &* activeSenders > countMax { rounds = countMax / activeSenders }
@@ -558,7 +568,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// `released` alone is pushed only when it frees a good part of a ring: it travels with whatever is pushed next.
     @inline(__always)
     package mutating func publish(_ push: (Range<Int>) -> Void) -> Publication {
-        markRing()
+        if isSender, writer.hasMuchPadding { releasePadding() }
         noteReleased()
         let isNews =
             row.sent != published.sent || row.messagesBelow != published.messagesBelow || owesRelease
@@ -569,7 +579,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         let start = layout.members[layout.me].row
         row.write(to: region, at: start, layout.tag)
         published = row
-        if row.released >= max(cursor, paddedBelow) { releasedBytes = 0 }
+        if row.released >= max(cursor, paddedBelow) { publishedBytes = passedBytes }
         push(start..<start + CounterRow.alignment)
         return isNews ? .news : .progress
     }
@@ -628,18 +638,12 @@ package struct OrderedMulticast: ~Copyable, Sendable {
         noteFilled(row.sent, at: sendingPlace)
     }
 
-    /// Marks the rounds whose release frees the ring. Large padding after the last message gets a null round, so that
-    /// it is released although nothing follows.
-    @inline(__always)
-    private mutating func markRing() {
-        guard isSender else { return }
-        if hasSentThisTurn { writer.mark(row.messagesBelow - 1) }
-        if writer.trailingPadding >= layout.members[layout.me].ring.count / 16 {
-            // The others have to fill that round too.
-            let end = writer.vouchForPadding()
-            row.sent = max(row.sent, end)
-            row.messagesBelow = max(row.messagesBelow, end)
-        }
+    /// Gives the padding after the last message a null round, so that it is released although nothing follows.
+    private mutating func releasePadding() {
+        let end = writer.vouchForPadding()
+        row.sent = max(row.sent, end)
+        // The others have to fill that round too.
+        row.messagesBelow = max(row.messagesBelow, end)
     }
 
     /// The first position that is missing when each sender has filled its rounds so far.
@@ -696,11 +700,15 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     @inline(__always)
     private mutating func noteReleased() {
         if delivery == .total { row.released = cursor }
-        for place in sources.indices { releasedBytes += sources[place].reader.takePassedBytes() }
     }
 
+    /// The bytes of all rings that this member has passed in this view.
+    private var passedBytes: Int { sources.reduce(0) { $0 &+ $1.reader.passedBytes } }
+
     /// True if so much has been released that senders may wait for it: then another turn is due.
-    package var owesRelease: Bool { releasedBytes > releasedBytesMax && row.released != published.released }
+    package var owesRelease: Bool {
+        row.released != published.released && passedBytes &- publishedBytes > releasedBytesMax
+    }
 
     /// Returns the count in a word of another member's counter row; 0 while the word belongs to another view.
     @inline(__always)

@@ -7,10 +7,11 @@ struct RingReader {
     private let tag: ViewTag
     /// The place of the next header.
     private var head = 0
-    /// The bytes of the ring that may have become free since the last ``takePassedBytes()``.
-    private var passedBytes = 0
+    /// The bytes of the ring that may have become free since the view began.
+    private(set) var passedBytes = 0
     /// The number of messages not yet taken from the current record. A counter has vouched for all of them.
     private(set) var left = 0
+    /// The round of the next message of the current record; between two records, a lower bound of the next one's round.
     private var round: UInt64 = 0
     private var payload = 0
     private var length = 0
@@ -30,7 +31,7 @@ struct RingReader {
     @inline(__always)
     mutating func nextRound(below sent: UInt64) throws(ProtocolError) -> UInt64? {
         if left > 0 { return round }
-        // The next record has no earlier round. Its sender may be about to write there, so avoid a needless read.
+        // The sender may be about to write the next header, so avoid a needless read.
         return round < sent ? try readHeader(below: sent) : nil
     }
 
@@ -59,6 +60,8 @@ struct RingReader {
             passedBytes &+= header.step
             paddedBelow = header.round + 1
         }
+        // The remaining rounds below `sent` are nulls: a counter arrives after the headers that it vouches for.
+        round = sent
         return nil
     }
 
@@ -78,12 +81,6 @@ struct RingReader {
     /// The next message of the current record, without taking it; nil if none is left.
     var next: UnsafeRawBufferPointer? {
         left > 0 ? mirror.bytes(Range(uncheckedBounds: (payload, payload &+ length))) : nil
-    }
-
-    /// Returns the number of bytes of the ring that may have become free since the last call.
-    mutating func takePassedBytes() -> Int {
-        defer { passedBytes = 0 }
-        return passedBytes
     }
 
     private mutating func step(_ count: Int) {

@@ -73,7 +73,8 @@ struct RingWriter {
         return true
     }
 
-    /// Calls ``mark(_:)``, unless so few bytes are unmarked that they can wait for the next mark.
+    /// Calls ``mark(_:)``, unless less than 1/64 of the ring is unmarked. Those bytes are freed with the next mark, and
+    /// the longest message fits while they are in use.
     @inline(__always)
     private mutating func markMuch(_ round: UInt64) {
         if vouchedBelow - markedBelow >= UInt64(ring.count / 64) { mark(round) }
@@ -152,11 +153,14 @@ struct RingWriter {
 
     // MARK: - Publishing
 
-    /// Padding that no message vouches for yet: it is not released before one does, or a null.
+    /// The bytes of padding behind the last message. They are not released before a message or a null follows.
     var trailingPadding: Int { Int(written - vouchedBelow) }
 
+    /// True if the ring cannot spare its trailing padding until the next message.
+    var hasMuchPadding: Bool { trailingPadding >= ring.count / 16 }
+
     /// The ring is free up to the last message once this round, the message's own or a later one, is released.
-    mutating func mark(_ round: UInt64) {
+    private mutating func mark(_ round: UInt64) {
         guard vouchedBelow > markedBelow else { return }
         marks.append(Mark(end: vouchedBelow, round: round))
         markedBelow = vouchedBelow
@@ -200,6 +204,9 @@ struct RingWriter {
     private static let preparedSize = 192
 
     // MARK: - Using space again
+
+    /// True if ``free(released:of:among:)`` may free any space.
+    var awaitsRelease: Bool { !marks.isEmpty || !gaps.isEmpty }
 
     /// Frees the ring space below `released`, the position up to which all members have released messages.
     mutating func free(released: UInt64, of sender: Int, among senders: Int) {

@@ -33,7 +33,8 @@ extension Scenario {
         let nodes = number == 0 ? all : Array(all.prefix(random.pick(1...all.count)))
         let senders = drawSenders(nodes.count, &random)
         let members = nodes.indices.map { place in
-            let size = senders.contains(place) ? Record.ringSizeMin << random.pick([0, 0, 0, 1, 2]) : 0
+            // Small rings wrap often. In the largest, several short records share one mark.
+            let size = senders.contains(place) ? Record.ringSizeMin << random.pick([0, 0, 1, 2, 4]) : 0
             return drawMember(Peer(nodes[place]), ringSize: size, &ends[nodes[place]], &random)
         }
         return Group(

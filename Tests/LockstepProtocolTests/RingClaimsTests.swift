@@ -262,7 +262,6 @@ struct RingOrderTests {
     /// Sends, reads and releases everything; a null vouches for padding behind the last message.
     private func drain(_ ring: TestRing, _ state: inout State) throws {
         state.round = ring.send(from: state.round)
-        if state.round > 0 { ring.writer.mark(state.round - 1) }
         if ring.writer.trailingPadding > 0 { state.round = max(state.round, ring.writer.vouchForPadding()) }
         _ = ring.publish()
         while try ring.reader.nextRound(below: state.round) != nil { state.read.append(Array(ring.reader.take())) }

@@ -12,13 +12,15 @@ struct RingTests {
         let ring = TestRing()
         let sizes = [0, 1, 15, 16, 17, Record.payloadMax(ring: ring.range.count)]
         for (round, size) in sizes.enumerated() { #expect(ring.append(size, UInt64(round))) }
+        var passedBytes = 0
         for (round, size) in sizes.enumerated() {
             #expect(try ring.reader.nextRound(below: 100) == UInt64(round))
             #expect(Array(ring.reader.take()) == filler(size, UInt64(round)))
-            #expect(ring.reader.takePassedBytes() == Record.size(payload: size))
+            passedBytes += Record.size(payload: size)
+            #expect(ring.reader.passedBytes == passedBytes)
         }
         #expect(try ring.reader.nextRound(below: 100) == nil)
-        #expect(ring.reader.takePassedBytes() == 0)
+        #expect(ring.reader.passedBytes == passedBytes)
     }
 
     @Test("A reader sees no record of a round that has not been sent")
@@ -127,6 +129,15 @@ struct RingTests {
         #expect(try ring.reader.nextRound(below: 9) == 5)
         #expect(ring.reader.take(upTo: 1) { _ in } == 1)
         #expect(throws: ProtocolError.self) { try ring.reader.nextRound(below: 9) }
+    }
+
+    @Test("A reader rejects a record of a round that it has taken for a null")
+    func roundOfNull() throws {
+        let ring = TestRing()
+        #expect(try ring.reader.nextRound(below: 5) == nil)
+        #expect(ring.append(8, 4))
+        #expect(try ring.reader.nextRound(below: 5) == nil)
+        #expect(throws: ProtocolError.self) { try ring.reader.nextRound(below: 6) }
     }
 
     @Test("A reader ignores the length of a record that is still arriving")

@@ -219,6 +219,22 @@ struct ShardTests {
         #expect(shard[0].post(200, size: 240))
     }
 
+    @Test(
+        "The longest message finds room after any number of short ones",
+        arguments: [OrderedMulticast.DeliveryOrder.total, .senders]
+    )
+    func longestAfterShort(delivery: OrderedMulticast.DeliveryOrder) throws {
+        // Short messages of 32 bytes are freed in eights here, and the counts move them through all parts of the ring.
+        let ringSize = 16 << 10
+        let shard = TestShard(rings: [ringSize, 0], delivery: delivery)
+        for count in 0..<100 {
+            for size in Array(repeating: 8, count: count) + [Record.payloadMax(ring: ringSize)] {
+                try #require(shard[0].post(1, size: size), "\(size) bytes in a run of \(count) short messages")
+                try shard.settle()
+            }
+        }
+    }
+
     // MARK: - Wake-ups
 
     @Test("The last member to receive a message wakes the others once")

@@ -29,7 +29,7 @@ struct ClusterSimulationTests {
         ("hearing", 1959), ("stop", 11), ("majority", 2), ("wedge", 1), ("promise", 1613), ("quorum", 19), ("trim", 1),
         ("same-ballot", 240), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 1447), ("grant", 2129),
         ("query", 7),
-        ("votes", 85), ("state", 370), ("place", 560), ("canary", 25), ("clear", 53), ("announce", 27), ("screen", 2),
+        ("votes", 85), ("state", 370), ("place", 718), ("canary", 25), ("clear", 53), ("announce", 27), ("screen", 2),
     ]
 
     @Test("The cluster simulation finds a violation when a rule is disabled", arguments: brokenRules)
