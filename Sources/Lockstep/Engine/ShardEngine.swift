@@ -63,7 +63,7 @@ struct ShardEngine: ~Copyable {
         var isHeld = false
         /// True if the next turn is known to have work: polling has seen news, or a task that turned the loop has left
         /// work that may not be short.
-        var isMoreLeft = false
+        var isTurnDue = false
     }
 
     init(
@@ -122,7 +122,7 @@ struct ShardEngine: ~Copyable {
     /// Polls up to `looks` times for news from other members.
     mutating func seesNews(looks: Int) -> Bool {
         guard !hasFailed, let active = active?.place, active.value.core.seesNews(looks: looks) else { return false }
-        active.value.isMoreLeft = true
+        active.value.isTurnDue = true
         return true
     }
 
@@ -250,7 +250,7 @@ struct ShardEngine: ~Copyable {
 // MARK: - A turn
 
 extension ShardEngine.Active {
-    func hasNews(_ queue: SendQueue) -> Bool { isMoreLeft || queue.hasNews || core.hasNews }
+    func hasNews(_ queue: SendQueue) -> Bool { isTurnDue || queue.hasNews || core.hasNews }
 
     mutating func turn(
         _ fabric: any Fabric, _ queue: SendQueue, _ replica: any Replica, _ backlog: inout Backlog?,
@@ -258,10 +258,10 @@ extension ShardEngine.Active {
     ) throws(ProtocolError) -> (hasWorked: Bool, hasDelivered: Bool) {
         // Read once: a task may commit a message at any time, and taking and forgetting must use the same answer.
         let mustExchange = hasWaiters || queue.hasNews
-        guard mustExchange || isMoreLeft || isHeld || core.hasNews else {
+        guard mustExchange || isTurnDue || isHeld || core.hasNews else {
             return (hasWorked: false, hasDelivered: false)
         }
-        isMoreLeft = false
+        isTurnDue = false
         if mustExchange, mayChange {
             hasWaiters = queue.exchange(
                 core.takeProgress(), received: core.received, commits: &commits, own: &own)
@@ -292,13 +292,13 @@ extension ShardEngine.Active {
         var hasAnswered = false
         if !own.unordered.isEmpty, !isHeld {
             if isLent, !own.unordered.allSatisfy(replica.isShort) {
-                isMoreLeft = true
+                isTurnDue = true
             } else {
                 hasAnswered = answer(queue, replica)
             }
         }
         return (
-            hasDelivered || hasPushed || hasSent || hasAnswered || isMoreLeft || core.owesRelease,
+            hasDelivered || hasPushed || hasSent || hasAnswered || isTurnDue || core.owesRelease,
             hasDelivered
         )
     }
@@ -308,7 +308,7 @@ extension ShardEngine.Active {
     private mutating func deliver(to replica: any Replica, _ isLent: Bool) throws(ProtocolError) -> Bool {
         guard isLent else { return try replica.deliver(from: &core, own: &own) }
         let hasDelivered: Bool
-        (hasDelivered, isMoreLeft) = try replica.deliverShort(from: &core, own: &own)
+        (hasDelivered, isTurnDue) = try replica.deliverShort(from: &core, own: &own)
         return hasDelivered
     }
 

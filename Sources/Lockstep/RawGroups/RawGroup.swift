@@ -63,13 +63,9 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
         -> UInt64
     {
         // The usual case stands apart, because choosing between two groups counts references.
-        if let space = try claimNow(byteCount, upTo: 1) {
-            try write(space) { try fill(&$1) }
-            return try await commitAwaiting(space).value()
-        }
+        if let space = try claimNow(byteCount, upTo: 1) { return try await commit(space, filledBy: fill).value() }
         let (group, space) = try await claim(byteCount, upTo: 1)
-        try group.write(space) { try fill(&$1) }
-        return try await group.commitAwaiting(space).value()
+        return try await group.commit(space, filledBy: fill).value()
     }
 
     /// Looks at this node's receiver, or changes it, between two messages.
@@ -115,6 +111,13 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
                 throw error
             }
         }
+    }
+
+    /// Fills and commits the one message of a claim, for a task that awaits the reply.
+    @inlinable @inline(__always)
+    func commit(_ space: RingSpace, filledBy fill: (inout MutableRawSpan) throws -> Void) throws -> PendingReply {
+        try write(space) { try fill(&$1) }
+        return try commitAwaiting(space)
     }
 
     @usableFromInline
