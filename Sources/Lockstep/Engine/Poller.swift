@@ -88,7 +88,7 @@ final class Poller: SerialExecutor {
         let mayRest = loop._withUnsafeGuaranteedRef { loop in
             loop.beginBorrowing()
             if !loop.turn(shard, until: reply) { loop.mark(shard) }
-            return loop.endBorrowing(for: shard, sayingSo: waker.noteAsleep)
+            return loop.endBorrowing(for: shard) { waker.noteAsleep() }
         }
         thread.store(sleeping, ordering: .relaxed)
         loopLock.letGo()

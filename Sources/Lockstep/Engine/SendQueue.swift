@@ -132,9 +132,9 @@ final class SendQueue: Sendable {
 
         /// Commits the messages of a claim as the next in order; `reply` waits for the last of them.
         @inline(__always)
-        mutating func commit(_ claim: Claim, _ reply: PendingReply?) {
+        mutating func commit(_ claim: Claim, _ reply: consuming PendingReply?) {
             let last = claims.commit(claim) + UInt64(claim.count - 1)
-            if let reply { add(.reply(reply), of: last) }
+            if let reply = consume reply { add(.reply(reply), of: last) }
         }
 
         /// Hands the commits and their callers to the poller.
@@ -145,11 +145,11 @@ final class SendQueue: Sendable {
 
         /// Adds the callers of message `number`, which is the next in order.
         @inline(__always)
-        mutating func add(_ waiting: InFlight, of number: UInt64) {
+        mutating func add(_ waiting: consuming InFlight, of number: UInt64) {
             if case .reply(let reply) = waiting {
                 reply.id = MessageID(view: view, rank: rank, sender: sender, number: number)
             }
-            callers.append((number, waiting))
+            callers.append((number, consume waiting))
         }
     }
 
@@ -203,7 +203,8 @@ final class SendQueue: Sendable {
             return try commit(message, into: space, for: caller)
         }
         try checkSize(message.byteCount)
-        let commit = try state.withLock { state throws(LockstepError) -> (reply: PendingReply?, isFirst: Bool)? in
+        var isFirst: Bool?
+        let reply = try state.withLock { state throws(LockstepError) -> PendingReply? in
             guard try canClaim(state), let ring = state.ring?.range else { return nil }
             if !state.unavailableMethods.isEmpty { try message.withBytes(state.unavailableMethods.check) }
             guard let claim = state.ring?.claims.claim(payloadSize: message.byteCount) else { return nil }
@@ -211,10 +212,11 @@ final class SendQueue: Sendable {
             clock?.stamp(region.region.bytes(claim.payload(0, in: ring)))
             let reply = state.reply(for: caller)
             state.ring?.commit(claim, reply)
-            return (reply, noteCommit())
+            isFirst = noteCommit()
+            return reply
         }
-        guard let (reply, isFirst) = commit else { return nil }
-        return handOver(reply, for: caller, isFirst: isFirst) ?? .unawaited
+        guard let isFirst else { return nil }
+        return handOver(consume reply, for: caller, isFirst: isFirst) ?? .unawaited
     }
 
     /// Sends a message as soon as the ring has room for it, and returns the reply that the caller waits for.

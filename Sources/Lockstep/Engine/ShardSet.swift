@@ -22,9 +22,7 @@ struct ShardSet: Sequence {
     func isEmpty(but shard: Int) -> Bool { list.allSatisfy { $0 == shard } }
 
     mutating func removeAll() {
-        guard !list.isEmpty else { return }
-        for shard in list { isIn[shard] = false }
-        list.removeAll(keepingCapacity: true)
+        while let shard = list.popLast() { isIn[shard] = false }
     }
 
     /// Removes the shards for which `isKept` returns false.

@@ -240,10 +240,10 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     /// Runs an update on every replica, or the queries of this node at their place.
-    func run(_ message: OrderedMulticast.Message, _ own: InFlight?, on actor: isolated Actor) {
+    func run(_ message: OrderedMulticast.Message, _ own: consuming InFlight?, on actor: isolated Actor) {
         counts.value.executed[message.sender] += 1
         var pending: PendingReply?
-        switch own {
+        switch consume own {
         case nil:
             break
         case .reply(let reply):
@@ -265,7 +265,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         case .call where header.baggageSize == 0:
             // Nearly all messages are such calls, so they take the shortest path.
             system.begin(header, position: message.position, from: message.sender)
-            var delivery = Delivery(header.method, header.arguments(in: message.payload), pending)
+            var delivery = Delivery(header.method, header.arguments(in: message.payload), pending.take())
             actor.deliver(&delivery)
             return noteUpdate(header.method, on: actor)
         case .call, .askedUpdate, .forwarded, .timer, .done, .clientCall, .session, .tick: break
