@@ -73,6 +73,11 @@ package struct Scenario: Sendable {
     /// The scenario's total numbers of messages and members.
     package var messageCount: Int { bursts.reduce(0) { $0 + $1.sizes.count } }
     package var memberCount: Int { groups.reduce(0) { $0 + $1.nodes.count } }
+
+    /// The number of times that the payloads of a burst fill their ring, summed over all bursts.
+    var lapCount: Int {
+        bursts.reduce(0) { $0 + $1.sizes.reduce(0, +) / groups[$1.group].members[$1.member].ring.count }
+    }
 }
 
 extension Scenario.Group: CustomStringConvertible {

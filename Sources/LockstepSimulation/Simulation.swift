@@ -101,9 +101,10 @@ package struct Simulation {
         return nil
     }
 
-    /// Returns the limit of events after the end of all faults: enough for every message to go round by itself.
+    /// Returns the limit of events after the end of all faults: enough for every message to go round by itself, and for
+    /// the null that releases the padding at each end of a ring (seed 27393).
     private static func eventMax(_ scenario: Scenario) -> Int {
-        let turnsPerMessage = 8 * scenario.nodeCount * scenario.nodeCount
-        return 2_000 + scenario.messageCount * turnsPerMessage + scenario.memberCount * 100
+        let turnsPerRound = 8 * scenario.nodeCount * scenario.nodeCount
+        return 2_000 + (scenario.messageCount + scenario.lapCount) * turnsPerRound + scenario.memberCount * 100
     }
 }

@@ -13,6 +13,11 @@ struct SimulationTests {
         }
     }
 
+    @Test("Seven members come to rest after messages that wrap their ring five times")
+    func restAfterPadding() {
+        #expect(Simulation(seed: 27_393).run().violation == nil)
+    }
+
     @Test("The multicast simulation finds a violation when any rule is disabled", arguments: Rules.multicast.names)
     func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
