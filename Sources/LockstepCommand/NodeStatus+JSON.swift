@@ -148,7 +148,8 @@ extension JoinProgress {
             "present": .list(present.map(JSONText.text)),
             "expected": .integer(UInt64(expected)),
             "missing": .list(missing.map(JSONText.text)),
-            "awaitedSeed": awaitedSeed.map(JSONText.text) ?? .null,
+            "missingSeeds": .list(missingSeeds.map(JSONText.text)),
+            "withoutMajority": .list(withoutMajority.map(JSONText.text)),
         ])
         return .object(["cluster": .text(address.cluster), "node": .text(address.node), "joining": joining])
     }

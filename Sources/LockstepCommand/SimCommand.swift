@@ -18,6 +18,7 @@ struct SimCommand: AsyncParsableCommand {
             With --raw their programs send bytes; with --coordination members and clients use locks, barriers,
             elections and values, and what these are told must be what they promise.
             With --durable disks fail too, and all nodes crash and restart; no result may be taken back.
+            With --recovery the nodes find each other through seeds, and any majority must come back by itself.
 
             Exit status: 0 if all seeds pass, 1 if one fails. With --break it is the other way round: 0 if \
             the checkers notice that the rule is gone, 1 if they do not.
@@ -53,6 +54,9 @@ struct SimCommand: AsyncParsableCommand {
     @Flag(help: "Simulate a durable group in such clusters, with restarts of all nodes and faults of their disks.")
     var durable = false
 
+    @Flag(help: "Simulate hosts with a durable group that found, leave and join clusters without an operator.")
+    var recovery = false
+
     @Option(
         help: ArgumentHelp(
             """
@@ -73,8 +77,8 @@ struct SimCommand: AsyncParsableCommand {
         guard json == false || replay == nil else {
             throw ValidationError("--replay prints text. Leave out --json.")
         }
-        guard [raw, coordination, durable].count(where: \.self) <= 1 else {
-            throw ValidationError("Choose one of --raw, --coordination and --durable.")
+        guard [raw, coordination, durable, recovery].count(where: \.self) <= 1 else {
+            throw ValidationError("Choose one of --raw, --coordination, --durable and --recovery.")
         }
         _ = try subject()
     }
@@ -91,6 +95,7 @@ struct SimCommand: AsyncParsableCommand {
         case cluster(Rules, ClusterFaults)
         case raw(Rules, ClusterFaults)
         case durable(Rules, ClusterFaults)
+        case recovery(Rules, ClusterFaults)
         case coordination(CoordinationFlaw?, ClusterFaults)
     }
 
@@ -98,6 +103,7 @@ struct SimCommand: AsyncParsableCommand {
         guard !coordination else { return .coordination(try flaw(), try clusterFaults() ?? .all) }
         let rules = try rules()
         guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
+        if recovery || !Rules.founding.isSubset(of: rules) { return .recovery(rules, try clusterFaults() ?? .all) }
         if durable || !Rules.durability.isSubset(of: rules) { return .durable(rules, try clusterFaults() ?? .all) }
         let isOfCluster = !Rules.membership.isSubset(of: rules)
         guard let faults = try clusterFaults() ?? (isOfCluster ? .all : nil) else { return .multicast(rules) }
@@ -153,6 +159,9 @@ struct SimCommand: AsyncParsableCommand {
         case .durable(let rules, let faults):
             let result = DurableSimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
+        case .recovery(let rules, let faults):
+            let result = RecoverySimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
         case .coordination(let flaw, let faults):
             let result = CoordinationSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
@@ -170,6 +179,7 @@ struct SimCommand: AsyncParsableCommand {
             case .cluster(let rules, let faults): SimulationCampaign(seeds: range, faults: faults, rules: rules)
             case .raw(let rules, let faults): SimulationCampaign(seeds: range, rawWith: faults, rules: rules)
             case .durable(let rules, let faults): SimulationCampaign(seeds: range, durableWith: faults, rules: rules)
+            case .recovery(let rules, let faults): SimulationCampaign(seeds: range, recoveryWith: faults, rules: rules)
             case .coordination(let flaw, let faults):
                 SimulationCampaign(seeds: range, coordinationWith: faults, flaw: flaw)
             }
@@ -209,7 +219,8 @@ struct SimCommand: AsyncParsableCommand {
     }
 
     private func replayCommand(_ seed: UInt64) -> String {
-        let flag = raw ? " --raw" : coordination ? " --coordination" : durable ? " --durable" : ""
+        let flag =
+            raw ? " --raw" : coordination ? " --coordination" : durable ? " --durable" : recovery ? " --recovery" : ""
         return "lockstep sim --replay \(seed)\(flag)"
             + (faults.map { " --faults \($0)" } ?? "")
             + (brokenRule.map { " --break \($0)" } ?? "")

@@ -55,6 +55,7 @@ package final class TCPNetwork: StreamNetwork {
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    socket.noteAttempt(on: channel)
                     try channel.closeOnExec()
                     try Self.prepare(channel, to: address, node, security, socket)
                 }

@@ -105,13 +105,22 @@ package struct Rules: OptionSet, Sendable {
         .deadPromise, .deadValue, .halfWritten, .state, .place, .canary, .clear, .announce, .echo, .screen,
     ]
 
-    package static let all = multicast.union(membership).union(durability)
+    /// Found a cluster only after two periods without a call of another.
+    package static let listen = Rules(rawValue: 1 << 44)
+    /// Leave a view without a majority when a majority of the seeds could found a new cluster.
+    package static let giveWay = Rules(rawValue: 1 << 45)
+    /// Leave a cluster that another has superseded.
+    package static let merge = Rules(rawValue: 1 << 46)
+
+    package static let founding: Rules = [.listen, .giveWay, .merge]
+
+    package static let all = multicast.union(membership).union(durability).union(founding)
 
     /// Each rule by the name that the command line uses.
     package static let named: [(name: String, rule: Rules)] = [
         ("order", .order), ("null", .null), ("stability", .stability), ("ring-reuse", .ringReuse),
         ("push-order", .pushOrder), ("claim-order", .claimOrder), ("view-tag", .viewTag), ("wake", .wake),
-        ("end-marker", .endMarker),
+        ("end-marker", .endMarker), ("listen", .listen), ("give-way", .giveWay), ("merge", .merge),
         ("hearing", .hearing), ("majority", .majority), ("wedge", .wedge), ("promise", .promise), ("adopt", .adopt),
         ("trim", .trim), ("same-ballot", .sameBallot), ("drop", .drop), ("slots", .slots),
         ("transfer", .transfer), ("stop", .stop), ("quorum", .quorum), ("channel", .channel),

@@ -56,7 +56,7 @@ package struct Setting: Sendable {
             "A witness only votes, and a reader only holds replicas."),
         Setting("labels", \.labels, Formats.labels, "The node's `zone`, `rack`, `host` and others, for placement."),
         Setting(
-            "rejoin", \.rejoin, .choice(["never": .never, "automatically": .automatically]), default: "never",
+            "rejoin", \.rejoin, .choice(["never": .never, "automatically": .automatically]), default: "automatically",
             "Whether an excluded node comes back without a restart."),
         Setting("joinTimeout", \.joinTimeout, Formats.duration, default: "30s", "The longest wait for the cluster."),
         Setting("leaveTimeout", \.leaveTimeout, Formats.duration, default: "25s", "The longest time to hand over."),

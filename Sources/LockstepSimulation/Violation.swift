@@ -9,6 +9,7 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case completeness = "completeness"
         case rest = "rest"
         case oneView = "one view per number"
+        case oneCluster = "one cluster"
         case sameHistory = "the same messages between the same views"
         case exactlyOnce = "exactly once"
         case nothingLost = "nothing lost"

@@ -13,8 +13,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var name: String
     /// The number of nodes that make the first view: 1 to 64. All of them must expect the same number.
     ///
-    /// After a restart, a majority of the last holders of each durable group is enough. These nodes wait 3 seconds for the rest,
-    /// or a quarter of the remaining ``joinTimeout`` if that is less. The rule for ``seeds`` holds all the same.
+    /// Nodes that restart with durable groups need not all arrive: more than half of this number are enough. They wait
+    /// a moment for the rest, 200 milliseconds by default. The rule for ``seeds`` holds all the same.
     public var expecting: Int
     /// The key that all nodes of the cluster must know: a node without it is refused.
     public var key = ClusterKey.ofThisUser
@@ -23,9 +23,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The address at which this node listens for nodes of other hosts: an address of this host that they can reach.
     /// Port 0 is one that the system chooses.
     public var listen: NodeAddress?
-    /// The addresses at which nodes of other hosts ask for the cluster; the same on all nodes, in the same order. The
-    /// first of these nodes gathers the first view, which more than half of them must be in. Later any of them that is
-    /// a member lets others in, so name three.
+    /// The addresses at which nodes of other hosts ask for the cluster; the same on all nodes, in the same order. A
+    /// first view needs more than half of the seeds, whichever they are, so make every voting node a seed.
     public var seeds: [NodeAddress] = []
     /// The HTTP port for health checks, metrics and the live page; nil for none. It is open while the node joins, too.
     public var monitoring: Monitoring?
@@ -48,7 +47,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The node's location and other attributes for placement: at most ``NodeLabels/countMax`` labels.
     public var labels = NodeLabels()
     /// The node's behavior when the other members have gone on without it.
-    public var rejoin: Rejoin = .never
+    public var rejoin: Rejoin = .automatically
     /// The size of each group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message
     /// is a quarter of it.
     public var ringBytes = 1 << 20
@@ -81,8 +80,9 @@ public struct NodeConfiguration: Sendable, Hashable {
         /// ``LockstepError/Code/excluded``. The log says so, and ``Node/views`` go on with the view that includes the
         /// node again.
         ///
-        /// If all members have ended meanwhile, a witness, or a node whose groups are all durable, forms a new cluster with the
-        /// restarted nodes. The numbers of its views begin at 1 again. Any other node does not count for a first view.
+        /// If no view has a majority any more, a witness or a node with durable groups founds a new cluster with the
+        /// restarted nodes. The numbers of its views begin at 1 again, and groups in memory begin empty. A node that has
+        /// only groups in memory does not count for a first view.
         case automatically
     }
 

@@ -51,10 +51,10 @@ final class Pollers: Sendable {
     /// The poller of a group; the first if the node does not host it.
     func poller(of group: GroupID) -> Poller { placed.withLock { $0.groups[group] } ?? first }
 
-    /// True if the node hosts groups, and all are durable.
-    var hasOnlyDurableGroups: Bool {
-        let groups = placed.withLock { Array($0.groups.keys) }
-        return !groups.isEmpty && groups.allSatisfy { log?[$0] != nil }
+    /// The state that this node would give up if it left its view.
+    var stake: Stake {
+        if log?.votes.isEmpty == false { return .durable }
+        return placed.withLock { Array($0.groups.keys) }.contains { log?[$0] == nil } ? .memory : .nothing
     }
 
     func poller(ofShard shard: Int) -> Poller { placed.withLock { $0.shards[shard] } ?? first }

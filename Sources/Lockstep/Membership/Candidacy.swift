@@ -5,17 +5,18 @@ import LockstepProtocol
 /// of them know it.
 struct Candidacy {
     let inbox: MeshInbox
-    let mesh: Mesh
+    let rendezvous: Rendezvous
     /// The members of the cluster when this node found it.
     let members: [MeshNode]
     let deadline: Int64
+
+    private var mesh: Mesh { rendezvous.mesh }
 
     /// The interval between checks of the members' messages.
     private static let pause = Duration.milliseconds(2)
     private static let looksPerQuestion = 25
 
-    /// The node must start over: another node has its place, or the members that it followed are gone.
-    struct TryAgain: Error {}
+    private typealias TryAgain = Rendezvous.TryAgain
 
     /// Learns the view, and takes a place that none of its members has.
     func begin() async throws -> (me: MemberRecord, view: MembershipView) {
@@ -99,7 +100,7 @@ struct Candidacy {
                 """
             )
         }
-        if inbox.isAlone { throw TryAgain() }
+        if inbox.isAlone || rendezvous.seeds?.news.isAbandoned == true { throw TryAgain() }
         try await sleep(for: Self.pause)
     }
 

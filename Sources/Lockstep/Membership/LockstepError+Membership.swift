@@ -34,7 +34,29 @@ extension LockstepError {
         }
     }
 
-    private static let howToComeBack = "Join again, or let `NodeConfiguration.rejoin` do so."
+    /// Creates the error that says why a member has left a view that has no future.
+    init(_ departure: Discovery.Departure, from view: UInt64) {
+        switch departure {
+        case .excluded(let later):
+            self.init(Exclusion.replaced(view: later))
+        case .superseded(let members):
+            self.init(
+                .excluded,
+                """
+                This node has left view \(view), because \(listed(members)) have founded another cluster meanwhile. Its \
+                groups in memory take the state of that cluster. \(Self.howToComeBack)
+                """)
+        case .givesWay(let nodes):
+            self.init(
+                .excluded,
+                """
+                This node has left view \(view), which has no majority, to found a new cluster with \(listed(nodes)). \
+                Durable groups are recovered from the disks, and groups in memory begin empty. \(Self.howToComeBack)
+                """)
+        }
+    }
+
+    private static let howToComeBack = "The node joins again by itself, unless `NodeConfiguration.rejoin` is `.never`."
 
     /// The reason why a node has not found its cluster.
     init(_ error: RendezvousError) {

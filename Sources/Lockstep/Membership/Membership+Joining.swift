@@ -7,7 +7,7 @@ extension Membership {
     /// Finds the other nodes, and forms the first view with them or is taken into theirs. Nothing is left open if it throws.
     ///
     /// - Parameter feed: The views of the node's earlier incarnations, if it had any.
-    /// - Throws: ``Candidacy/TryAgain`` if it has to be tried again, with new resources.
+    /// - Throws: ``Rendezvous/TryAgain`` if it has to be tried again, with new resources.
     static func join(
         _ configuration: NodeConfiguration, _ resources: NodeResources, feed: ViewFeed? = nil,
         founding: Founding = Founding(), deadline: Int64,
@@ -25,7 +25,7 @@ extension Membership {
                 let view = MembershipView(number: 1, members: nodes.enumerated().map { MemberRecord(Peer($0), $1) })
                 membership = try start(view.members[rank], in: view)
             case .candidate(_, let members):
-                let candidacy = Candidacy(inbox: inbox, mesh: rendezvous.mesh, members: members, deadline: deadline)
+                let candidacy = Candidacy(inbox: inbox, rendezvous: rendezvous, members: members, deadline: deadline)
                 let (me, view) = try await candidacy.begin()
                 membership = try start(me, in: view)
                 do {
@@ -46,14 +46,8 @@ extension Membership {
     /// Begins the cluster's first view, in which every member has the empty catalogue.
     func found() throws {
         for member in machine.view.members where member != me {
-            guard let mirror = inbox.mirror(of: member.incarnation) else {
-                throw LockstepError(
-                    .joinTimedOut,
-                    """
-                    The node "\(member.name)" died while the first view was formed. Restart both that node and this \
-                    one.
-                    """)
-            }
+            // The member has died while the view was formed.
+            guard let mirror = inbox.mirror(of: member.incarnation) else { throw Rendezvous.TryAgain() }
             connect(member, mirror)
         }
         try begin(machine.view, by: nil)
@@ -77,6 +71,7 @@ extension Membership {
             key: try configuration.key.load(), logger: logger
         )
         (request.traits, request.founding) = (configuration.traits, founding)
+        request.period = Discovery.period(for: configuration.failureTimeout)
         do {
             request.network = try await openNetwork(configuration, region, deadline: deadline, logger)
             request.traits.pollers = region.pollers
@@ -86,7 +81,10 @@ extension Membership {
                 waiting: { progress in
                     var metadata: Logger.Metadata = ["present": "\(progress.present)"]
                     if !progress.missing.isEmpty { metadata["missing"] = "\(progress.missing)" }
-                    metadata["seed"] = progress.awaitedSeed.map { .string($0) }
+                    if !progress.missingSeeds.isEmpty { metadata["missing seeds"] = "\(progress.missingSeeds)" }
+                    if !progress.withoutMajority.isEmpty {
+                        metadata["without a majority"] = "\(progress.withoutMajority)"
+                    }
                     logger.info("waiting for nodes", metadata: metadata)
                     founding.report(progress)
                 }

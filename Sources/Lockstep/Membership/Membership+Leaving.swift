@@ -79,6 +79,7 @@ extension Membership {
         ending = error
         leaveAlarm?.cancel()
         asking?.cancel()
+        rendezvous.seeds?.tell(.stop)
         exchange.close()
         handedOver.succeed(())
         guard installed != nil else { return joined.fail(error) }

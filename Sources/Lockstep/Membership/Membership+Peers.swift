@@ -24,6 +24,7 @@ extension Membership {
         if let other = places[record.peer] {
             guard !isMember(other) else { return }
             _ = fabric.disconnect(other.peer)
+            displaced.append(other)
         }
         mirrors[record.incarnation] = mirror
         places[record.peer] = record
@@ -50,14 +51,20 @@ extension Membership {
     func releaseDeparted(after installation: Installation) {
         let kept = Set((installation.view.members + installation.previous.members).map(\.incarnation))
         for (peer, record) in places where !kept.contains(record.incarnation) && isGone(record) {
-            noteEnd(of: record.incarnation)
-            machine.noteForgotten(peer, incarnation: record.incarnation)
             _ = fabric.disconnect(peer)
             places[peer] = nil
-            mirrors[record.incarnation] = nil
-            dead.remove(record.incarnation)
-            renewed.remove(record.incarnation)
+            release(record)
         }
+        for record in displaced where !kept.contains(record.incarnation) { release(record) }
+        displaced.removeAll { !kept.contains($0.incarnation) }
+    }
+
+    private func release(_ record: MemberRecord) {
+        noteEnd(of: record.incarnation)
+        machine.noteForgotten(record.peer, incarnation: record.incarnation)
+        mirrors[record.incarnation] = nil
+        dead.remove(record.incarnation)
+        renewed.remove(record.incarnation)
     }
 
     /// Returns true if a node is dead or its connection is lost.
@@ -145,31 +152,37 @@ extension Membership {
     /// Asks the other members again and again whether they have gone on without this node. The fabric may be broken for good, and
     /// then their rows do not show it.
     func askForLaterViews() async throws {
+        var unreached: Set<UInt64> = []
         while let installed, ending == nil {
             for member in installed.members where member != me {
                 rendezvous.mesh.send(.whichView, to: member.incarnation)
             }
-            try await sleep(for: .milliseconds(100))
-            await makeWayForRestarted(in: installed)
+            reopenStalledConnections(&unreached)
+            try await sleep(for: .milliseconds(50))
         }
     }
 
-    /// Ends this node if so many silent members have started again that its view can have no majority any more. They
-    /// cannot be admitted, but can recover the groups once this node is gone. With groups in memory, whose state would
-    /// be lost, an operator decides.
-    private func makeWayForRestarted(in view: MembershipView) async {
-        guard ending == nil, !Task.isCancelled, resources.pollers.hasOnlyDurableGroups else { return }
-        let candidates = places.values.filter { followers[$0.peer] == $0.incarnation && !isMember($0) }.map(\.name)
-        let voters = view.members.filter(\.votes)
-        let restarted = voters.filter { machine.suspects.contains($0.peer) && candidates.contains($0.name) }.map(\.name)
-        guard 2 * restarted.count >= voters.count else { return }
-        reasonToLeave = LockstepError(
-            .excluded,
-            """
-            This node has left view \(view.number), which has no majority since \(restarted.joined(separator: ", ")) started again. Its \
-            groups are recovered from the disks. Join again, or let `NodeConfiguration.rejoin` do so.
-            """)
-        end(.forgotten(view: view.number))
-        await leave()
+    /// Ends the connections to silent members that answer on a new connection. After a partition of some seconds, TCP waits
+    /// as long again before it repeats a lost packet.
+    private func reopenStalledConnections(_ unreached: inout Set<UInt64>) {
+        guard let reached = rendezvous.seeds?.news.steadyContacts else { return }
+        for member in machine.view.members where machine.suspects.contains(member.peer) {
+            let node = member.incarnation
+            guard reached.contains(node) else {
+                unreached.insert(node)
+                continue
+            }
+            // Only a member that was out of reach: one that is merely slow gains nothing from a new connection.
+            guard unreached.remove(node) != nil else { continue }
+            (mirrors[node] as? any StreamMemory)?.close()
+        }
+    }
+
+    /// Ends this member, because the seeds have shown that its view has no future.
+    func depart(because departure: Discovery.Departure) {
+        let error = LockstepError(departure, from: machine.view.number)
+        logger.warning("this node leaves its view", metadata: ["reason": "\(error.message)"])
+        reasonToLeave = reasonToLeave ?? error
+        end(.forgotten(view: machine.view.number))
     }
 }

@@ -42,6 +42,7 @@ extension Membership {
 
     private func noteMajority(_ isHeard: Bool) {
         asking.take()?.cancel()
+        rendezvous.seeds?.tell(.majority(isHeard, resources.pollers.stake))
         guard !isHeard else { return logger.info("a majority of the view is heard again") }
         logger.error(
             """

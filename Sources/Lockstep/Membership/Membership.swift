@@ -51,6 +51,8 @@ public actor Membership {
     var mirrors: [UInt64: any PeerMemory] = [:]
     /// The node at each place in the fabric's tables.
     var places: [Peer: MemberRecord] = [:]
+    /// Former members and candidates whose places newcomers have taken, and whose memory is not released yet.
+    var displaced: [MemberRecord] = []
     var dead: Set<UInt64> = []
     /// Members whose memory is out of reach, and asked for again.
     var renewed: Set<UInt64> = []
@@ -115,11 +117,14 @@ public actor Membership {
     /// Turns and sleeps until this node is out of the cluster. The actor's other methods run between two steps.
     private func run() {
         inbox.serve(self)
+        rendezvous.seeds?.onDeparture { [weak self] reason in self?.tell { $0.depart(because: reason) } }
         do {
             let life = try resources.holdLife(resources.region)
             if machine.view.rank(of: me) != nil { try found() }
             while ending == nil { fabric.park(until: machine.deadline, unless: turn) }
             _ = consume life
+        } catch let error as Rendezvous.TryAgain {
+            failJoining(error)
         } catch {
             failJoining(error as? LockstepError ?? LockstepError(.unsupportedHost, "\(error)", cause: error))
         }

@@ -32,6 +32,8 @@ extension MeshLoop {
     }
 
     func object(to flaw: ControlFlaw, of connection: MeshConnection) {
+        // The proof names the called incarnation. Between hosts, a process that has restarted answers at the same port.
+        if flaw == .otherKey, connection.socket?.isOnOneHost == false { return close(connection) }
         guard flaw == .otherKey, let called = connection.called else { return reject(connection, for: flaw) }
         drop(connection)
         plan.handler(.failed(called, .refused(RendezvousError.otherKey(in: plan.cluster, than: connection.process))))

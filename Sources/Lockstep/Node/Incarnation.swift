@@ -33,7 +33,7 @@ final class Incarnation: Sendable {
     ///
     /// - Parameters:
     ///   - feed: The view feed of the node's earlier incarnations, if it had any.
-    ///   - mayFound: See ``Founding/isAllowed``.
+    ///   - mayFound: See ``Founding/isAllowed``. A node with durable groups may found a cluster in any case.
     static func join(
         _ configuration: NodeConfiguration, feed: ViewFeed? = nil, mayFound: Bool = true, logger: Logger,
         progress: (@Sendable (JoinProgress) -> Void)? = nil
@@ -47,14 +47,15 @@ final class Incarnation: Sendable {
         }
         let server = log == nil ? nil : JoinStatusServer(configuration, logger: logger)
         defer { server?.stop() }
-        let founding = Founding(votes: log.map { VoteSummary.all(in: $0.store.manifest) } ?? [], isAllowed: mayFound) {
+        let votes = log?.votes ?? []
+        let founding = Founding(votes: votes, isAllowed: mayFound || !votes.isEmpty) {
             server?.note($0)
             progress?($0)
         }
         while true {
             do {
                 return try await joinOnce(configuration, log, feed, founding, deadline: deadline, logger)
-            } catch is Candidacy.TryAgain {
+            } catch is Rendezvous.TryAgain {
                 logger.debug("joining again")
             } catch {
                 await log?.close()

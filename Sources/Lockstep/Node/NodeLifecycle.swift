@@ -105,7 +105,13 @@ final class NodeLifecycle: Sendable {
     func host(_ open: @escaping @Sendable (Incarnation) async throws -> CallChannel) async throws -> CallChannel {
         while true {
             let incarnation = incarnation
-            let channel = try await open(incarnation)
+            let channel: CallChannel
+            do {
+                channel = try await open(incarnation)
+            } catch {
+                guard await isSucceeded(incarnation) else { throw error }
+                continue
+            }
             let isPresent = state.withLock { state in
                 guard state.incarnation === incarnation else { return false }
                 state.hosted.append(Hosted(channel: channel, open: open))
@@ -113,6 +119,18 @@ final class NodeLifecycle: Sendable {
             }
             if isPresent { return channel }
         }
+    }
+
+    /// Returns true if an incarnation was excluded, and the next one has begun within the time that a join may take.
+    private func isSucceeded(_ former: Incarnation) async -> Bool {
+        guard configuration.rejoin == .automatically, await former.membership.ending?.code == .excluded else {
+            return false
+        }
+        let deadline = configuration.joinTimeout.deadline
+        while incarnation === former, !state.withLock(\.isLeaving), now() < deadline {
+            guard (try? await sleep(for: .milliseconds(10))) != nil else { break }
+        }
+        return incarnation !== former
     }
 
     /// Leaves, and does not come back. Nothing happens the second time.
@@ -167,24 +185,22 @@ final class NodeLifecycle: Sendable {
         }
     }
 
-    /// True if a new cluster would lose no state of this node: it is a witness, or hosts durable groups and no others.
-    private var mayFound: Bool {
-        let hosted = state.withLock(\.hosted)
-        return hosted.isEmpty
-            ? !configuration.role.hosts : hosted.allSatisfy { $0.channel.options.durability != .inMemory }
-    }
+    /// True if a new cluster would lose no state of this node, because it hosts no group in memory.
+    private var mayFound: Bool { state.withLock(\.hosted).allSatisfy { $0.channel.options.durability != .inMemory } }
 
     /// Joins again, until that succeeds; nil if the node is to leave.
     private func comeBack() async -> Incarnation? {
         while !Task.isCancelled {
             do {
                 return try await Incarnation.join(
-                    configuration, feed: incarnation.membership.feed, mayFound: mayFound, logger: logger)
+                    configuration, feed: incarnation.membership.feed, mayFound: mayFound, logger: logger
+                ) { [monitor] in monitor.note($0) }
             } catch is CancellationError {
                 return nil
             } catch {
                 logger.error("this node has not come back yet", metadata: ["reason": "\(error)"])
-                try? await sleep(for: Self.pause)
+                // A node that has only waited in vain must be there when the others come.
+                if (error as? LockstepError)?.code != .joinTimedOut { try? await sleep(for: Self.pause) }
             }
         }
         return nil

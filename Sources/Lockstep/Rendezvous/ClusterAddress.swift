@@ -1,11 +1,11 @@
 import Synchronization
 
-/// A node's hold on its cluster's address.
+/// A node's hold on the address of a cluster of one host.
 final class ClusterAddress: Sendable {
     private enum State {
         case free
         /// The node keeps the address taken, but does not answer there.
-        case held(any ControlListener)
+        case held(LocalListener)
         case answered(OrderQueue<Registrar.Order>, BlockingThread)
     }
 
@@ -14,12 +14,10 @@ final class ClusterAddress: Sendable {
 
     init(_ request: RendezvousRequest) { self.request = request }
 
-    /// Holds the copy of the address that came with a proposal or from a running cluster, or else this node's own port.
-    /// The registrar holds the address already. Returns false if there is nothing to hold.
+    /// Holds the copy of the address that came with a proposal or from a running cluster. The registrar holds the
+    /// address already. Returns false if there is nothing to hold.
     func hold(_ copy: Descriptor?) -> Bool {
-        let network = request.network
-        guard let listener: any ControlListener = network?.endpoint.visitors ?? copy.map({ LocalListener($0) })
-        else { return false }
+        guard let listener = copy.map({ LocalListener($0) }) else { return false }
         state.withLock { state in
             if case .answered = state { return }
             state = .held(listener)
@@ -37,24 +35,17 @@ final class ClusterAddress: Sendable {
     /// Becomes the registrar of a cluster that is to be gathered. Returns false if another node is faster.
     func gather() throws(RendezvousError) -> Bool {
         giveUp()
-        guard let listener = try listen() else { return false }
+        guard let listener = try LocalListener(at: request.place) else { return false }
         guard request.founding.isAllowed else { throw .rejected(Founding.refusal) }
         try state.withLock { state throws(RendezvousError) in state = try answer(at: listener) }
         return true
     }
 
-    private func listen() throws(RendezvousError) -> (any ControlListener)? {
-        if let network = request.network { return network.gathers ? network.endpoint.visitors : nil }
-        return try LocalListener(at: request.place)
-    }
-
     private func answer(
-        at listener: any ControlListener, with running: RunningCluster? = nil
+        at listener: LocalListener, with running: RunningCluster? = nil
     ) throws(RendezvousError) -> State {
         let registrar = try Registrar(at: listener, for: request, running: running)
-        let state = State.answered(registrar.sockets.orders, try registrar.start(thread: "registrar"))
-        request.network?.endpoint.visitors.setOpen(true)
-        return state
+        return .answered(registrar.sockets.orders, try registrar.start(thread: "registrar"))
     }
 
     /// Answers for a cluster that this node is in.
@@ -74,7 +65,6 @@ final class ClusterAddress: Sendable {
             defer { state = .free }
             return state
         }
-        request.network?.endpoint.visitors.setOpen(false)
         guard case .answered(let orders, let thread) = former else { return }
         orders.give(.stop)
         thread.finish()

@@ -2,7 +2,7 @@
 struct Founding: Sendable {
     /// The votes in the node's data directory.
     var votes: [VoteSummary] = []
-    /// False for a node that rejoins with groups in memory: in a first view they would silently begin empty.
+    /// False for a node that rejoins with groups in memory alone: in a first view they would silently begin empty.
     var isAllowed = true
     /// Called when the nodes that this one waits for change.
     var report: @Sendable (JoinProgress) -> Void = { _ in }
@@ -12,4 +12,33 @@ struct Founding: Sendable {
         This node cannot rejoin: no member of its cluster answers. If all members have ended, the state of the groups \
         in memory is gone: end this process, and restart all nodes.
         """
+}
+
+extension [RendezvousHello] {
+    /// Returns true if these nodes may form a first view although fewer are here than the first of them expects, because
+    /// they have durable groups to recover. A group whose voters are missing then waits alone, and delays no other group.
+    ///
+    /// - Parameter onOneHost: True if the kernel guarantees that no former member runs. Between hosts the missing nodes
+    ///   may still run, and no vote protects their groups in memory.
+    func mayRestart(onOneHost: Bool) -> Bool {
+        let votes = flatMap(\.votes)
+        guard let expected = first?.expected, !votes.isEmpty, contains(where: \.node.traits.role.votes) else {
+            return false
+        }
+        return count > expected / 2 || votes.contains(where: \.acceptsLoss)
+            || onOneHost && votes.mayRecover(with: map(\.node.name))
+    }
+}
+
+extension [MeshNode] {
+    /// The nodes in the order of a first view. Names are compared by bytes, so that all nodes agree whatever their locale.
+    var inRankOrder: [MeshNode] { sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) } }
+}
+
+extension JoinProgress {
+    /// Creates the progress of nodes that have these votes in their data directories.
+    init(present: [String], expected: Int, votes: [VoteSummary]) {
+        let missing = votes.contains(where: \.acceptsLoss) ? [] : votes.missingHolders(among: present)
+        self.init(present: present, expected: expected, missing: missing)
+    }
 }

@@ -8,13 +8,8 @@ extension Registrar {
         switch message {
         case .hello(let hello):
             guard connection.hello == nil else { throw .malformed("it says hello twice") }
-            guard (region != nil) == connection.socket?.isOnOneHost else {
-                throw .malformed("its hello came without memory")
-            }
-            guard connection.socket?.mayBe(hello.node.name) == true else {
-                throw .malformed("it says that it is \"\(hello.node.name)\", and its certificate says another")
-            }
-            if let (code, sentence) = objection(to: hello) ?? region.flatMap({ objection(to: $0, of: hello) }) {
+            guard let region else { throw .malformed("its hello came without memory") }
+            if let (code, sentence) = objection(to: hello) ?? objection(to: region, of: hello) {
                 return reject(connection, code, sentence)
             }
             connection.hello = hello
@@ -62,13 +57,7 @@ extension Registrar {
                     + "end it or give this node another name."
             )
         }
-        if let expected = expected, expected != hello.expected {
-            return (
-                .expected,
-                "This node expects \(hello.expected) nodes in cluster \"\(host.cluster)\" and those already "
-                    + "waiting expect \(expected): give all nodes the same number."
-            )
-        }
+        if let expected, expected != hello.expected { return (.expected, hello.mismatch(with: expected)) }
         return nil
     }
 
@@ -108,52 +97,34 @@ extension Registrar {
         guard case .gathering = phase, isPresenceNews, let expected else { return }
         isPresenceNews = false
         let waiting = candidates
-        let names = Array(waiting.compactMap(\.node?.name).sorted(by: precedes).prefix(ControlLimit.membersMax))
-        let message = RendezvousMessage.waiting(
-            present: names, expected: expected, missing: votes.missingHolders(among: names))
+        let names = waiting.compactMap(\.node).inRankOrder.prefix(ControlLimit.membersMax).map(\.name)
+        let missing = JoinProgress(present: names, expected: expected, votes: votes).missing
+        let message = RendezvousMessage.waiting(present: names, expected: expected, missing: missing)
         for connection in waiting { send(message, on: connection) }
     }
 
     // MARK: - Proposing
 
-    /// The longest time for which nodes that may recover their durable groups wait for the other expected nodes.
-    private static let patienceNanoseconds: Int64 = 3_000_000_000
-
-    /// Chooses the members: the registrar's own node, then the seeds, and then the others in order of arrival.
+    /// Chooses the members: the registrar's own node, and then the others in order of arrival.
     func proposeIfComplete() {
         let waiting = candidates
         let formerEnd = patienceEnd.take()
-        guard let expected, let own = waiting.first(where: isHost), hasSeeds(waiting) else { return }
+        guard let expected, let own = waiting.first(where: isHost) else { return }
         if waiting.count < expected {
-            let (nodes, now) = (waiting.compactMap(\.node), lockstep_monotonic_ns())
-            guard nodes.contains(where: \.traits.role.votes), votes.mayRecover(with: nodes.map(\.name)) else { return }
-            // Between hosts the rest may still run, and no vote protects their groups in memory.
-            guard host.network == nil || nodes.count > expected / 2 || votes.contains(where: \.acceptsLoss) else {
-                return
-            }
-            let end = formerEnd ?? now + min(Self.patienceNanoseconds, (host.deadline - now) / 4)
+            guard waiting.compactMap(\.hello).mayRestart(onOneHost: true) else { return }
+            let now = lockstep_monotonic_ns()
+            let end = formerEnd ?? now + min(host.period, (host.deadline - now) / 4)
             guard now >= end else { return patienceEnd = end }
         }
-        let others = waiting.filter { $0 !== own }
-        let chosen = [own] + (others.filter(isSeed) + others.filter { !isSeed($0) }).prefix(expected - 1)
-        let members = chosen.sorted { precedes($0.node?.name ?? "", $1.node?.name ?? "") }
+        let chosen = [own] + waiting.filter { $0 !== own }.prefix(expected - 1)
+        let nodes = chosen.compactMap(\.node).inRankOrder
+        let members = nodes.compactMap { node in chosen.first { $0.node?.name == node.name } }
         attempt += 1
         phase = .proposed(members)
-        let nodes = members.compactMap(\.node)
         for (rank, member) in members.enumerated() {
             member.isReady = false
             send(.propose(attempt: attempt, rank: rank, members: nodes), with: address, on: member)
         }
-    }
-
-    private func hasSeeds(_ waiting: [RegistrarConnection]) -> Bool {
-        guard let seeds = host.network?.seeds else { return true }
-        return waiting.filter(isSeed).count >= NodeConfiguration.quorum(of: seeds)
-    }
-
-    private func isSeed(_ connection: RegistrarConnection) -> Bool {
-        guard let address = connection.node?.address else { return false }
-        return host.network?.seeds.contains(address) ?? false
     }
 
     func install(_ members: [RegistrarConnection]) {
@@ -176,9 +147,4 @@ extension Registrar {
         let sentence = "Node \"\(node.name)\" (process \(lost.process)) was lost before the view was installed."
         for member in members { send(.abandon(attempt: attempt, sentence: sentence), on: member) }
     }
-}
-
-/// Compares by bytes, so that all nodes agree whatever their locale.
-private func precedes(_ first: String, _ second: String) -> Bool {
-    first.utf8.lexicographicallyPrecedes(second.utf8)
 }

@@ -24,7 +24,7 @@ final class RegistrarConnection: Connection<RendezvousMessage> {
     override var expiry: Int64 { hello == nil ? silentUntil : .max }
 }
 
-/// The thread that gathers the nodes of a new cluster, or answers for a running one.
+/// The thread that gathers the nodes of a new cluster on one host, or answers for a running one.
 final class Registrar: SocketLoop {
     enum Order: Sendable {
         case answer(RunningCluster)
@@ -52,7 +52,7 @@ final class Registrar: SocketLoop {
     /// The turns that remain after the order to stop, in which earlier messages are still answered.
     private var turnsLeft: Int?
 
-    init(at listener: any ControlListener, for host: RendezvousRequest, running: RunningCluster?)
+    init(at listener: LocalListener, for host: RendezvousRequest, running: RunningCluster?)
         throws(RendezvousError)
     {
         self.host = host
@@ -60,7 +60,7 @@ final class Registrar: SocketLoop {
         sockets = try SocketSet(of: host.name, in: host.cluster, listeners: [listener], logger: host.logger)
     }
 
-    /// The listening socket, which members hand each other to keep the address taken; nil between hosts.
+    /// The listening socket, which members hand each other to keep the address taken.
     var address: Descriptor? { (sockets.listeners.first as? LocalListener)?.descriptor }
 
     var deadline: Int64? { turnsLeft == nil ? patienceEnd : 0 }

@@ -9,6 +9,9 @@ import LockstepFabric
 /// the view. A node that comes later is told the members, connects to all of them, and is a **candidate**.
 /// After a restart, fewer nodes form the first view if they may recover their durable groups (``VoteSummary``).
 ///
+/// Nodes of several hosts have no such address. They find each other through the seeds (``Discovery``), and the rest of
+/// this comment is about one host.
+///
 /// **No other first view forms under a cluster's name while a member of that cluster lives.** A proposal hands over the
 /// listening socket itself: a node holds a copy of it from before it says that it is ready until it leaves, dies, or
 /// finds that the proposal came to nothing. The kernel keeps the address taken as long as any node holds a copy. So:
@@ -36,12 +39,18 @@ package final class Rendezvous: Sendable {
         case candidate(view: UInt64, members: [MeshNode])
     }
 
+    /// The node must start over as another incarnation: another node has its place, or the nodes that it followed are gone.
+    struct TryAgain: Error {}
+
     package let outcome: Outcome
     package let mesh: Mesh
     private let address: ClusterAddress
     let network: NodeNetwork?
+    /// Nil if all nodes are on this host.
+    let seeds: SeedCalls?
 
-    private init(_ outcome: Outcome, mesh: Mesh, address: ClusterAddress, network: NodeNetwork?) {
+    private init(_ outcome: Outcome, mesh: Mesh, address: ClusterAddress, network: NodeNetwork?, seeds: SeedCalls?) {
+        self.seeds = seeds
         self.outcome = outcome
         self.mesh = mesh
         self.address = address
@@ -72,21 +81,25 @@ package final class Rendezvous: Sendable {
                 control.note(event)
             }
         )
+        var seeds: SeedCalls?
         do {
+            seeds = try request.network.map { try SeedCalls(request, $0, own: mesh.own) { control.wake.wake() } }
             let outcome = try await withTaskCancellationHandler {
                 try await withCheckedThrowingContinuation { joined in
-                    control.start(resuming: joined) {
-                        RendezvousClient(request, control, mesh, address, waiting: waiting)
+                    control.start(resuming: joined) { [seeds] in
+                        RendezvousClient(request, control, mesh, address, seeds, waiting: waiting)
                     }
                 }
             } onCancel: {
                 control.cancel()
             }
             control.finish()
-            return Rendezvous(outcome, mesh: mesh, address: address, network: request.network)
+            return Rendezvous(outcome, mesh: mesh, address: address, network: request.network, seeds: seeds)
         } catch {
             control.finish()
+            seeds?.stop()
             mesh.close()
+            request.network?.endpoint.close()
             throw error
         }
     }
@@ -94,11 +107,13 @@ package final class Rendezvous: Sendable {
     /// Sets the members that are reported to joining nodes. Call it for each installed view; the node answers at the
     /// cluster's address from its first view on.
     package func setMembers(_ members: [MeshNode], view: UInt64) throws(RendezvousError) {
-        try address.answer(with: RunningCluster(view: view, members: members))
+        let cluster = RunningCluster(view: view, members: members)
+        if let seeds { seeds.tell(.view(cluster)) } else { try address.answer(with: cluster) }
     }
 
     /// Says goodbye to all nodes, ends the threads and closes everything.
     package func leave() {
+        seeds?.stop()
         mesh.close()
         address.giveUp()
         network?.endpoint.close()

@@ -9,7 +9,7 @@ private enum NextStep {
 extension RendezvousClient {
     /// Follows the registrar's messages, and returns the outcome; nil if the connection ended before there was one.
     func converse(over link: Link) throws -> Rendezvous.Outcome? {
-        while case .message(let message, let copy) = try nextWhileAskingSeeds(from: link) {
+        while case .message(let message, let copy) = try next(from: link) {
             switch try follow(message, copy) {
             case .goOn: continue
             case .startOver: return nil
@@ -35,7 +35,7 @@ extension RendezvousClient {
         case .formed(let view, let members):
             return try meet(members, of: view, copy).map { .joined($0) } ?? .startOver
         case .reject(let code, let sentence):
-            throw error(code, sentence)
+            throw RendezvousError(code, sentence)
         default:
             return .startOver
         }
@@ -97,29 +97,38 @@ extension RendezvousClient {
         _ members: [MeshNode], of view: UInt64, _ copy: Descriptor?
     ) throws -> Rendezvous.Outcome? {
         proposal = nil
-        let others = members.filter { $0.id != request.incarnation }
-        let ids = Set(others.map(\.id))
         guard address.hold(copy) else { return nil }
-        control.forgetFailures()
-        others.forEach(mesh.connect)
-        while !ids.isSubset(of: control.connected.union(control.failures.keys)) {
-            try checkOrders()
-            wait(for: nil, until: request.deadline)
-        }
-        if case .unmappable(let error)? = control.failures.values.first(where: \.isUnmappable) {
-            throw RendezvousError.mappingFailed(error)
-        }
+        let isReached = try connect(to: members) { _ in false }
         // The first view was installed while this node lost its registrar: the node is a member of that view.
         if view == 1, let rank = members.firstIndex(where: { $0.id == request.incarnation }) {
             return try found(rank: rank, members)
         }
-        return try ids.isDisjoint(with: control.connected) ? refused() : .candidate(view: view, members: members)
+        return isReached ? .candidate(view: view, members: members) : nil
     }
 
-    /// Returns nil if the members are gone, and throws if they refuse this node.
-    private func refused() throws -> Rendezvous.Outcome? {
+    /// Connects to the members of a cluster, and waits until each call has ended or `isDone` holds.
+    ///
+    /// - Parameter isDone: Receives whether some member is connected.
+    /// - Returns: False if no member is connected.
+    func connect(to members: [MeshNode], until isDone: (Bool) -> Bool) throws -> Bool {
+        let others = members.filter { $0.id != request.incarnation }
+        let ids = Set(others.map(\.id))
+        var isReached: Bool { !ids.isDisjoint(with: control.connected) }
+        control.forgetFailures()
+        others.forEach(mesh.connect)
+        while !ids.isSubset(of: control.connected.union(control.failures.keys)), !isDone(isReached) {
+            try checkOrders()
+            wait(for: nil, until: request.deadline)
+        }
+        try checkMappings()
+        guard !isReached else { return true }
         for case .refused(let sentence) in control.failures.values { throw RendezvousError.rejected(sentence) }
-        return nil
+        return false
+    }
+
+    /// Throws if the memory of another node cannot be mapped.
+    func checkMappings() throws {
+        for case .unmappable(let error) in control.failures.values { throw RendezvousError.mappingFailed(error) }
     }
 }
 

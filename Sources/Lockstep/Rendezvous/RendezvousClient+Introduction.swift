@@ -11,13 +11,9 @@ extension RendezvousClient {
         // The kernel accepts connections for a stopped process too.
         switch try next(from: link, until: lockstep_monotonic_ns() + request.silenceNanoseconds) {
         case .proven:
-            let hello = RendezvousHello(
-                cluster: request.cluster, expected: request.expected, node: mesh.own, votes: request.founding.votes,
-                mayFound: request.founding.isAllowed)
-            let region = socket.isOnOneHost ? try Descriptor(copying: request.region.descriptor) : nil
-            _ = link.send(.hello(hello), with: region)
+            _ = link.send(.hello(request.hello(of: mesh.own)), with: try Descriptor(copying: request.region.descriptor))
             return link
-        case .message(.reject(let code, let sentence), _): throw error(code, sentence)
+        case .message(.reject(let code, let sentence), _): throw RendezvousError(code, sentence)
         default: return nil
         }
     }
@@ -40,21 +36,24 @@ extension RendezvousClient {
             case .end(.otherVersion(let theirs)):
                 throw RendezvousError.versionMismatch(ours: Int(ControlLimit.wireVersion), theirs: Int(theirs))
             case .end(.otherKey):
-                throw error(.otherKey, RendezvousError.otherKey(in: request.cluster, than: link.process))
+                throw RendezvousError(.otherKey, RendezvousError.otherKey(in: request.cluster, than: link.process))
             case let arrival:
                 return arrival
             }
         }
     }
+}
 
-    /// Returns the error for a rejection.
-    func error(_ code: RejectCode, _ sentence: String) -> RendezvousError {
-        switch code {
-        case .nameTaken: .nameTaken(detail: sentence)
-        case .expected: .expectedMismatch(detail: sentence)
-        case .otherUser: .otherUser(detail: sentence)
-        case .otherKey: .otherKey(detail: sentence)
-        case .version, .malformed, .cluster, .tooMany, .crossed, .refused: .rejected(sentence)
-        }
+extension RendezvousError {
+    /// Creates the error for a rejection.
+    init(_ code: RejectCode, _ sentence: String) {
+        self =
+            switch code {
+            case .nameTaken: .nameTaken(detail: sentence)
+            case .expected: .expectedMismatch(detail: sentence)
+            case .otherUser: .otherUser(detail: sentence)
+            case .otherKey: .otherKey(detail: sentence)
+            case .version, .malformed, .cluster, .tooMany, .crossed, .refused: .rejected(sentence)
+            }
     }
 }

@@ -16,26 +16,30 @@ final class RendezvousClient {
     let control: RendezvousControl
     let mesh: Mesh
     let address: ClusterAddress
+    /// Nil if all nodes are on this host.
+    private let seeds: SeedCalls?
     let waiting: @Sendable (JoinProgress) -> Void
     var proposal: Proposal?
     var progress: JoinProgress?
     /// A problem that must be fixed before this node can talk to a seed.
-    private var flaw: String?
+    var flaw: String?
 
     init(
         _ request: RendezvousRequest, _ control: RendezvousControl, _ mesh: Mesh, _ address: ClusterAddress,
-        waiting: @escaping @Sendable (JoinProgress) -> Void
+        _ seeds: SeedCalls?, waiting: @escaping @Sendable (JoinProgress) -> Void
     ) {
         self.request = request
         self.control = control
         self.mesh = mesh
         self.address = address
+        self.seeds = seeds
         self.waiting = waiting
     }
 
     func run(resuming joined: CheckedContinuation<Rendezvous.Outcome, any Error>) {
         do {
-            let outcome = try join()
+            let outcome = try seeds.map(join(through:)) ?? join()
+            try control.join()
             control.wake.close()
             joined.resume(returning: outcome)
         } catch {
@@ -50,10 +54,7 @@ final class RendezvousClient {
         var pause = ControlLimit.retryNanoseconds
         while true {
             try checkOrders()
-            if let link = try connect(), let outcome = try converse(over: link) {
-                try control.join()
-                return outcome
-            }
+            if let link = try connect(), let outcome = try converse(over: link) { return outcome }
             withdraw()
             try rest(pause)
             pause = min(pause * 2, ControlLimit.retryNanosecondsMax)
@@ -72,7 +73,6 @@ final class RendezvousClient {
 extension RendezvousClient {
     /// A connection on which this node has introduced itself, or nil to try again in a moment.
     private func connect() throws -> Link? {
-        if let network = request.network { return try connect(through: network) }
         let place = request.place
         var result = LocalSocket.connect(to: place)
         if case .failure(let failure) = result, failure.errno == ECONNREFUSED {
@@ -91,47 +91,6 @@ extension RendezvousClient {
         }
     }
 
-    /// A connection to the first of the seeds that answers, which may be this node itself.
-    private func connect(through network: NodeNetwork) throws -> Link? {
-        var found: String?
-        for seed in network.others {
-            let socket = try network.endpoint.caller.connect(to: seed, for: .rendezvous)
-            if let link = try introduce(over: socket) { return link }
-            found = socket.flaw ?? found
-        }
-        flaw = found ?? flaw
-        guard try address.gather() else {
-            // Only the gathering node goes on despite a flaw: the fault may lie with just some of the other seeds.
-            if let found { throw RendezvousError.untrusted(detail: found) }
-            var alone = request.progressAlone
-            alone.awaitedSeed = network.seeds.first.map { "\($0)" }
-            report(alone)
-            return nil
-        }
-        let socket = try network.endpoint.caller.connect(
-            to: network.endpoint.address, for: .rendezvous, node: request.name)
-        return try introduce(over: socket)
-    }
-
-    /// Waits for the next arrival from the registrar. A first seed that gathers a minority asks the other seeds again each second,
-    /// and ends its gathering if one answers: their cluster may have been unreachable when this node started.
-    func nextWhileAskingSeeds(from link: Link) throws -> Link.Arrival {
-        guard let network = request.network, network.gathers, proposal == nil,
-            let progress, progress.present.count <= request.expected / 2
-        else { return try next(from: link) }
-        while true {
-            let arrival = try next(from: link, until: lockstep_monotonic_ns() + 1_000_000_000)
-            guard case .nothing = arrival else { return arrival }
-            for seed in network.others {
-                guard try introduce(over: network.endpoint.caller.connect(to: seed, for: .rendezvous)) != nil else {
-                    continue
-                }
-                address.giveUp()
-                return .end(nil)
-            }
-        }
-    }
-
     private func foreign(_ owner: (user: UInt32, process: Int32)) -> RendezvousError {
         .otherUser(
             detail: "Process \(owner.process) of user \(owner.user) holds the address of cluster "
@@ -146,7 +105,8 @@ extension RendezvousClient {
         if control.isCancelled { throw CancellationError() }
         guard lockstep_monotonic_ns() < request.deadline else {
             let progress = progress ?? request.progressAlone
-            let advice = progress.advice + [flaw].compactMap(\.self)
+            let refusal = request.founding.isAllowed ? nil : Founding.refusal
+            let advice = progress.advice + [flaw, refusal].compactMap(\.self)
             throw RendezvousError.timedOut(
                 present: progress.present, expected: request.expected,
                 flaw: advice.isEmpty ? nil : advice.joined(separator: " "))

@@ -57,6 +57,8 @@ final class RendezvousControl: Sendable {
 extension RendezvousControl {
     func note(_ event: MeshEvent) {
         state.withLock { state in
+            // The mesh outlives the join, and would add an entry for every node that ever ends.
+            guard state.phase == .joining else { return }
             switch event {
             case .connected(let node, _, _): state.connected.insert(node.id)
             case .disconnected(let node, _):

@@ -8,9 +8,15 @@ struct RendezvousHello: Equatable, Sendable, Codable {
     var votes: [VoteSummary] = []
     /// False if the node only joins a cluster that runs.
     var mayFound: Bool = true
+
+    /// Returns the message for this node if the nodes that wait already expect another number.
+    func mismatch(with others: Int) -> String {
+        "This node expects \(expected) nodes in cluster \"\(cluster)\" and those already waiting expect \(others): "
+            + "give all nodes the same number."
+    }
 }
 
-/// One message between a node and the registrar.
+/// One message between a node and the registrar of its host, or a seed.
 @Wire
 enum RendezvousMessage: Equatable, Codable {
     /// The first messages in both directions.
@@ -28,6 +34,9 @@ enum RendezvousMessage: Equatable, Codable {
     case abandon(attempt: UInt64, sentence: String)
     /// The members of a running cluster. Its address comes with them, as in ``propose(attempt:rank:members:)``.
     case formed(view: UInt64, members: [MeshNode])
+    /// Between hosts, both sides send their hello, their stage whenever it changes, and heartbeats.
+    case presence(Presence)
+    case heartbeat
 }
 
 extension RendezvousMessage: ControlMessage {
@@ -49,7 +58,8 @@ extension RendezvousMessage: ControlMessage {
                 && (present + missing).allSatisfy(\.fitsName)
         case .propose(_, let rank, let members): members.isValid && members.indices.contains(rank)
         case .formed(_, let members): members.isValid
-        case .ready, .install: true
+        case .presence(let presence): presence.stage.isValid
+        case .ready, .install, .heartbeat: true
         }
     }
 }

@@ -23,6 +23,8 @@ package struct RendezvousRequest: Sendable {
     var founding = Founding()
     /// The network that reaches nodes of other hosts; nil if all are on this one.
     var network: NodeNetwork?
+    /// See ``Discovery/period``. On one host, nodes that restart wait this long for the other expected nodes.
+    var period = Discovery.period(for: .milliseconds(100))
     /// The time that a connection to the registrar here may be silent; tests shorten it.
     var silenceNanoseconds = ControlLimit.silenceNanoseconds
     /// The function with which the mesh maps the memory of other nodes; tests make it fail.
@@ -47,7 +49,13 @@ package struct RendezvousRequest: Sendable {
 
     /// The progress of this node before it has met any other.
     var progressAlone: JoinProgress {
-        JoinProgress(present: [name], expected: expected, missing: founding.votes.missingHolders(among: [name]))
+        JoinProgress(present: [name], expected: expected, votes: founding.votes)
+    }
+
+    /// Returns this node's introduction.
+    func hello(of node: MeshNode) -> RendezvousHello {
+        RendezvousHello(
+            cluster: cluster, expected: expected, node: node, votes: founding.votes, mayFound: founding.isAllowed)
     }
 
     /// Throws if the registrar would reject the request, before any socket is opened.

@@ -10,9 +10,9 @@ import Logging
 package final class SimulatedMember: @unchecked Sendable {
     /// Runs the tasks of this node's program.
     package let process: SimulatedProcess
-    private let me: MemberRecord
+    let me: MemberRecord
     private let region: SharedMemoryRegion
-    private let pollers: Pollers
+    let pollers: Pollers
     private let registry: GroupRegistry
     private let catalogueQueue: SendQueue
     private let present: Present

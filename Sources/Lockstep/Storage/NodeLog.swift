@@ -54,6 +54,9 @@ final class NodeLog: Sendable {
         formerLeasesEnd = configuration.failureTimeout.deadline
     }
 
+    /// The votes in the directory, as a joining node reports them.
+    var votes: [VoteSummary] { VoteSummary.all(in: store.manifest) }
+
     /// Locks and reads a node's directory. No thread stays, and nothing is written, until a durable group is hosted.
     static func open(
         _ disk: any Disk, for configuration: NodeConfiguration, segmentBytes: Int = LogStore.usualSegmentBytes,

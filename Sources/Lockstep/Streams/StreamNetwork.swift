@@ -66,6 +66,9 @@ package protocol StreamSocket: ControlSocket, Sendable {
     /// The bytes of the messages that have arrived and were not received yet.
     var unreadBytes: Int { get }
 
+    /// Ends the connection, or the attempt to make it, without waiting for queued messages.
+    func abort()
+
     /// Turns the connection into a channel of the fabric, after a last message.
     func hand(
         to memory: any StreamMemory, for channel: FabricChannel, of own: SharedMemoryRegion, sending message: [UInt8]?)

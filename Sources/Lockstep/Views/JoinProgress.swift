@@ -6,22 +6,33 @@ public struct JoinProgress: Sendable, Hashable, Codable, CustomStringConvertible
     public let expected: Int
     /// The names of the absent nodes that hold durable groups, as far as the data directories of the present ones tell.
     public let missing: [String]
-    /// The address of the first seed, which gathers the first view, while no seed answers; otherwise nil.
-    public internal(set) var awaitedSeed: String?
+    /// The addresses of the seeds that do not answer, as long as the other seeds are no majority; otherwise empty.
+    public internal(set) var missingSeeds: [String] = []
+    /// The names of the present nodes that are still members of a view that has lost its majority. No new cluster begins
+    /// until they have left that view.
+    public internal(set) var withoutMajority: [String] = []
 
-    /// Such as `1 of 3 nodes here (a). Durable groups wait for b, c; …`.
+    /// Such as `1 of 3 nodes here (a). Durable groups wait for b, c: …`.
     public var description: String {
         (["\(present.count) of \(expected) nodes here (\(present.joined(separator: ", ")))."] + advice)
             .joined(separator: " ")
     }
 
-    /// One sentence for each thing that the node waits for, with the next step.
+    /// The advice for each thing that the node waits for. The step that loses nothing comes first.
     var advice: [String] {
-        let holders =
-            "Durable groups wait for \(missing.joined(separator: ", ")); if they are lost for good, see `lockstep log recover`."
-        let seed = awaitedSeed.map {
-            "The first seed, \($0), does not answer; if it is lost for good, put another first in `seeds` on all nodes."
-        }
-        return [missing.isEmpty ? nil : holders, seed].compactMap(\.self)
+        let seeds = """
+            More than half of the seeds must answer, and \(missingSeeds.joined(separator: ", ")) do not: start those \
+            nodes, or repair the network. Only if they are lost for good, take them out of `seeds` on all nodes.
+            """
+        let members = """
+            The nodes \(withoutMajority.joined(separator: ", ")) are in a view that has no majority. With durable groups \
+            they leave it by themselves. With only groups in memory they wait for the silent members; if those have ended \
+            for good, use `lockstep members forget`.
+            """
+        let holders = """
+            Durable groups wait for \(missing.joined(separator: ", ")): start those nodes. Only if their data directories \
+            are lost for good, see `lockstep log recover`.
+            """
+        return [(missingSeeds, seeds), (withoutMajority, members), (missing, holders)].filter { !$0.0.isEmpty }.map(\.1)
     }
 }

@@ -13,6 +13,8 @@ final class TCPSocket: StreamSocket {
 
     private struct State {
         var channel: (any Channel)?
+        /// The channels that try to connect, until one of them has.
+        var attempts: [any Channel] = []
         var inbox: Deque<[UInt8]> = []
         var inboxBytes = 0
         /// The messages that are sent next, in one piece: each write costs the connection's thread more than a short message does.
@@ -88,6 +90,11 @@ final class TCPSocket: StreamSocket {
         }
     }
 
+    func abort() {
+        end()
+        for channel in state.withLock({ $0.attempts + [$0.channel].compactMap(\.self) }) { channel.close(promise: nil) }
+    }
+
     func hand(
         to memory: any StreamMemory, for channel: FabricChannel, of own: SharedMemoryRegion, sending message: [UInt8]?
     ) {
@@ -153,10 +160,13 @@ final class TCPSocket: StreamSocket {
     /// Records the names that the other side has shown a certificate for.
     func note(names: Set<String>) { state.withLock { $0.names = names } }
 
+    /// Records a channel that tries to connect.
+    func noteAttempt(on channel: any Channel) { state.withLock { $0.attempts.append(channel) } }
+
     /// Starts using the established connection.
     func begin(on channel: any Channel) {
         let isHandedOver = state.withLock { state in
-            state.channel = channel
+            (state.channel, state.attempts) = (channel, [])
             if state.isClosed { channel.close(promise: nil) }
             beginSending(&state)
             return state.successor != nil

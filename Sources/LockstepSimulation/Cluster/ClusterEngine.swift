@@ -106,7 +106,7 @@ final class ClusterEngine: @unchecked Sendable {
     /// Tells every caller that the node is out of the cluster.
     func end(_ exclusion: Exclusion) {
         guard fabric != nil else { return }
-        if exclusion != .left { process.world.history.noteLeftOut(process.record) }
+        if exclusion != .left { process.history.noteLeftOut(process.record) }
         enter()
         member.end(exclusion)
         for _ in 0..<100 { turn() }
@@ -118,7 +118,7 @@ final class ClusterEngine: @unchecked Sendable {
         guard !isTurning else { return }
         let world = process.world
         for group in world.workload.groups where member.has(group) {
-            world.history.note(process.record, holds: group, in: view)
+            process.history.note(process.record, holds: group, in: view)
         }
     }
 
@@ -172,7 +172,7 @@ final class ClusterEngine: @unchecked Sendable {
                 process.world.report(Violation(.integrity, "\(process.name): \(damage.message)"))
             }
             guard member.isLost(group) else { continue }
-            process.world.check { try process.world.history.noteLoss(of: group) }
+            process.world.check { try process.history.noteLoss(of: group) }
         }
     }
 

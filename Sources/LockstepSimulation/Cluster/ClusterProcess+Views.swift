@@ -22,7 +22,7 @@ extension ClusterProcess {
             note("is out: \(exclusion)")
             isFormed = false
             engine.end(exclusion)
-            if let view { try world.history.note(exclusion, of: record, in: view.number) }
+            if let view { try history.note(exclusion, of: record, in: view.number) }
             world.noteExclusion(of: self)
         case .majority(let serves):
             note(serves ? "hears a majority again" : "has lost the majority, and stops")
@@ -38,7 +38,7 @@ extension ClusterProcess {
     private func install(_ installation: Installation) throws {
         let view = installation.view
         note("installs view \(view.number) of \(view.names), trims \(installation.decision.trims.map(\.position))")
-        try world.history.note(installation, by: name)
+        try history.note(installation, by: name)
         for member in view.members { world.process(member).engine.noteHoldings(in: view.number) }
         isFormed = false
         engine.install(installation)

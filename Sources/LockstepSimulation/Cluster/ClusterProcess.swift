@@ -11,6 +11,8 @@ final class ClusterProcess {
     private let member: SimulatedMember
     private(set) lazy var engine = ClusterEngine(self, member)
     private(set) var isAlive = true
+    /// The cluster that the process is in or asks for admission; nil while it searches.
+    var cluster: UInt64? = 0
     var machine: MembershipMachine?
     /// The time for which the process's clock has been stopped.
     private var stoodStill: Int64 = 0
@@ -66,6 +68,12 @@ final class ClusterProcess {
     var isMember: Bool { isAlive && machine?.role == .member }
 
     var view: MembershipView? { machine?.view }
+
+    /// The views of the process's cluster.
+    var history: ClusterHistory {
+        get { world.histories[cluster] ?? ClusterHistory() }
+        set { world.histories[cluster] = newValue }
+    }
 
     // MARK: - The outside
 

@@ -18,7 +18,16 @@ final class ClusterWorld {
     private let makeWorkload: (ClusterWorld) -> any Workload
     /// The data directories of the nodes; nil if they have none.
     var disks: ClusterDisks?
-    var history = ClusterHistory()
+    /// The seeds through which nodes found and find clusters; nil if the world has one cluster, which all nodes know.
+    var seeds: ClusterSeeds?
+    /// The time before which no link and no node is slow.
+    var calmUntil: Int64 = 0
+    /// The nodes that never start again.
+    var staysDown: Set<Int> = []
+    /// The views of each cluster.
+    var histories: [UInt64?: ClusterHistory] = [:]
+    /// The views of a world without seeds.
+    var history: ClusterHistory { histories[0] ?? ClusterHistory() }
     private(set) var violation: Violation?
     private(set) var isHealed = false
     /// The time at which an update last ended a process.
@@ -91,9 +100,10 @@ final class ClusterWorld {
     /// Starts the founders, all connected.
     func found() {
         let founders = (0..<scenario.founderCount).map { start($0) }
+        guard seeds == nil else { return workload.begin(in: self) }
         connectAll()
         let view = MembershipView(number: 1, members: founders.map(\.record))
-        do throws(Violation) { try history.note(view, by: "the founders") } catch { report(error) }
+        check { try founders[0].history.note(view, by: "the founders") }
         for founder in founders { founder.begin(in: view) }
         workload.begin(in: self)
     }
@@ -102,6 +112,7 @@ final class ClusterWorld {
     func start(_ index: Int) -> ClusterProcess {
         let process = ClusterProcess(
             index: index, incarnation: scenario.firstIncarnation + UInt64(processes.count), world: self)
+        if seeds != nil { process.cluster = nil }
         nodes[index] = process
         processes[process.record.incarnation] = process
         return process
@@ -109,6 +120,7 @@ final class ClusterWorld {
 
     /// Starts a node unless it runs, or its directory cannot be used now.
     func startIfDown(_ index: Int) {
+        guard !staysDown.contains(index) else { return }
         if nodes[index]?.isAlive != true, disks?.isAvailable(to: index) != false { start(index) }
     }
 
@@ -153,9 +165,11 @@ final class ClusterWorld {
 
     // MARK: - Channels
 
-    var delays: SimulatedNetwork.Delays { isHealed ? SimulatedNetwork.Delays() : scenario.delays }
+    private var isCalm: Bool { isHealed || clock.now < calmUntil }
 
-    func pace(of index: Int) -> Int { isHealed ? 5 : scenario.paces[index] }
+    var delays: SimulatedNetwork.Delays { isCalm ? SimulatedNetwork.Delays() : scenario.delays }
+
+    func pace(of index: Int) -> Int { isCalm ? 5 : scenario.paces[index] }
 
     func isCut(from: Int, to: Int) -> Bool { clock.now < cuts[from][to] }
 
@@ -178,11 +192,12 @@ final class ClusterWorld {
         return channels.first { $0.isOpen && $0.ends.contains { $0 === one } && $0.ends.contains { $0 === other } }
     }
 
-    /// Opens channels where there are none.
-    private func connectAll() {
-        let alive = alive
+    /// Opens the missing channels between the processes of each cluster.
+    func connectAll() {
+        let alive = alive.filter { $0.cluster != nil }
         for (place, one) in alive.enumerated() {
-            for other in alive[..<place] where canTalk(one, other) && channel(one, other) == nil {
+            for other in alive[..<place]
+            where one.cluster == other.cluster && canTalk(one, other) && channel(one, other) == nil {
                 channels.append(ClusterChannel(one, other, world: self))
                 one.tell(.connected(other))
                 other.tell(.connected(one))
@@ -198,9 +213,10 @@ final class ClusterWorld {
     func tick() {
         for channel in channels { channel.check() }
         channels.removeAll { !$0.isOpen }
+        seeds?.tick()
         connectAll()
-        for learner in alive where learner.machine == nil {
-            let members = alive.filter { $0.isMember && canTalk($0, learner) }
+        for learner in alive where learner.machine == nil && seeds?.isCandidate(learner) != false {
+            let members = alive.filter { $0.isMember && $0.cluster == learner.cluster && canTalk($0, learner) }
             guard !members.isEmpty, let view = members[random.pick(0...members.count - 1)].view else { continue }
             learner.note("learns of view \(view.number)")
             learner.begin(in: view)

@@ -74,7 +74,7 @@ struct RestartTests {
     }
 
     @Test(
-        "A rejoining node helps to form a restarted cluster only if all its groups are durable",
+        "A rejoining node with a durable group helps to form a restarted cluster, also if it has a group in memory",
         arguments: [false, true])
     func rejoining(hasGroupInMemory: Bool) async throws {
         try await DurableCluster.with { cluster in
@@ -87,13 +87,11 @@ struct RestartTests {
             former.resources.pollers.log?.end(because: .hasLeft)
             await cluster.crash("bc")
             await former.end(.forgotten(view: former.view.number))
-            if hasGroupInMemory { try await cluster.lines.wait(for: "has not come back yet", "groups in memory") }
 
-            let restarted = try await cluster.start("bc") { $0.expecting = 3 }
+            // Two of three are a majority only with "a".
+            let restarted = try await cluster.start("b") { $0.expecting = 3 }
             #expect(try await hostDiary(on: restarted)[0].add(1) == 2)
             while (try? await diary.all()) != [0, 1] { try await Task.sleep(for: .milliseconds(10)) }
-            let latecomers = try await restarted[0].status.changes.filter { $0.view > 1 }.flatMap(\.joined)
-            #expect(latecomers.contains("a") == hasGroupInMemory)
         }
     }
 

@@ -1,0 +1,49 @@
+extension RendezvousClient {
+    /// Follows the discovery between hosts until it has an outcome, and connects the mesh as that asks.
+    ///
+    /// - Throws: ``Rendezvous/TryAgain`` if the node has to search as another incarnation.
+    func join(through seeds: SeedCalls) throws -> Rendezvous.Outcome {
+        var (invitation, told): (ClusterID?, Set<UInt64>) = (nil, [])
+        while true {
+            let news = seeds.news
+            if let progress = news.progress { report(progress) }
+            flaw = news.flaw.map { "\($0)" }
+            if let event = news.outcome { return try outcome(of: event, seeds) }
+            if news.isRefused, let error = news.flaw { throw error }
+            try checkOrders()
+            if case .invited(let id, let members, _) = news.stage {
+                // The members of higher rank call this node.
+                let lower = members.prefix { $0.id != request.incarnation }
+                if exchange(&invitation, with: id) != id {
+                    control.forgetFailures()
+                    lower.forEach(mesh.connect)
+                }
+                try checkMappings()
+                for node in lower where control.takeUnreachable(node.id) { mesh.connectAgain(to: node) }
+            }
+            if case let connected = control.connected, exchange(&told, with: connected) != connected {
+                seeds.tell(.connected(connected))
+            }
+            wait(for: nil, until: request.deadline)
+        }
+    }
+
+    private func outcome(of event: Discovery.Event, _ seeds: SeedCalls) throws -> Rendezvous.Outcome {
+        switch event {
+        case .founded(let members):
+            return .founded(rank: members.firstIndex { $0.id == request.incarnation } ?? 0, members: members)
+        case .found(let cluster):
+            // A host that has vanished in silence is still in the list, and a call to it takes seconds to fail.
+            let patience = now() + request.period
+            let reached = try connect(to: cluster.members) { hasOne in
+                hasOne && now() >= patience || seeds.news.isAbandoned
+            }
+            guard reached else { throw Rendezvous.TryAgain() }
+            return .candidate(view: cluster.view, members: cluster.members)
+        case .mismatch(let expected):
+            throw RendezvousError.expectedMismatch(detail: request.hello(of: mesh.own).mismatch(with: expected))
+        case .startOver, .leave:
+            throw Rendezvous.TryAgain()
+        }
+    }
+}

@@ -1,0 +1,129 @@
+import LockstepFabric
+import LockstepProtocol
+import LockstepTesting
+import Testing
+
+@testable import Lockstep
+
+/// Hosts that know each other by TCP alone, so that the kernel does not report their deaths.
+@Suite("Founding a cluster between hosts", .timeLimit(.minutes(2)))
+struct FoundingTests {
+    private let seeds = NodeAddress.free(3)
+
+    /// Starts nodes of a cluster whose seeds are a, b and c.
+    private func start(_ names: String, in cluster: DurableCluster) async throws -> [Node] {
+        try await cluster.start(names) { configure(&$0) }
+    }
+
+    private func configure(_ configuration: inout NodeConfiguration) {
+        (configuration.fabric, configuration.seeds, configuration.expecting) = (.tcp(.plaintext), seeds, 3)
+        configuration.listen = zip(["a", "b", "c"], seeds).first { $0.0 == configuration.name }?.1 ?? "127.0.0.1:0"
+    }
+
+    private func startDiary(on names: String, in cluster: DurableCluster) async throws -> [Diary.Handle] {
+        try await hostEverywhere("diary", on: start(names, in: cluster), options: DurableCluster.options) {
+            Diary(actorSystem: $0)
+        }
+    }
+
+    private func wait(for diary: Diary.Handle, toHave numbers: [Int]) async throws {
+        while (try? await diary.all()) != numbers { try await Task.sleep(for: .milliseconds(10)) }
+    }
+
+    @Test("Two of three hosts restart without the first seed")
+    func withoutTheFirstSeed() async throws {
+        try await DurableCluster.with { cluster in
+            try await startDiary(on: "abc", in: cluster)[0].add(0)
+            await cluster.crash()
+            #expect(try await startDiary(on: "bc", in: cluster)[0].add(1) == 2)
+        }
+    }
+
+    @Test("A member that kept running recovers with one restarted host, in the same process")
+    func oneRunsAndOneRestarts() async throws {
+        try await DurableCluster.with { cluster in
+            let survivor = try await startDiary(on: "abc", in: cluster)[1]
+            try await survivor.add(0)
+            await cluster.crash("ac")
+            #expect(try await startDiary(on: "c", in: cluster)[0].add(1) == 2)
+            try await wait(for: survivor, toHave: [0, 1])
+            #expect(!cluster.lines.lines.contains { $0.contains("different keys") })
+        }
+    }
+
+    @Test("Restarted seeds join the members that are no seeds instead of founding a second cluster")
+    func seedsFindTheOthers() async throws {
+        try await DurableCluster.with { cluster in
+            let first = try await start("abc", in: cluster)
+            let others = try await start("de", in: cluster)
+            for node in first { await node.leave() }
+            for node in try await start("abc", in: cluster) {
+                let names = node.membership.view.members.map(\.name)
+                #expect(names.contains("d") && names.contains("e"), "\(names)")
+            }
+            try await others[0].wait(forMembers: 5)
+        }
+    }
+
+    @Test("A member with only groups in memory keeps its state, and restarted seeds say why they wait")
+    func memoryWaitsForAnOperator() async throws {
+        try await DurableCluster.with { cluster in
+            let nodes = try await start("abc", in: cluster)
+            let notes = try await hostEverywhere("notes", on: nodes) { Diary(actorSystem: $0) }
+            try await notes[2].add(0)
+            await cluster.crash("ab")
+            async let restarted = start("ab", in: cluster)
+            try await cluster.lines.wait(for: "waiting for nodes", "without a majority", #"["c"]"#)
+            // Both silent members must have been noticed.
+            while (try? await nodes[2].membership.forget(["a", "b"])) == nil {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            let again = try await hostEverywhere("notes", on: restarted) { Diary(actorSystem: $0) }
+            #expect(try await again[0].all() == [0])
+        }
+    }
+
+    @Test("A node that lacks a majority of the seeds names them before it names any lossy step")
+    func missingSeeds() async throws {
+        try await DurableCluster.with { cluster in
+            try await startDiary(on: "abc", in: cluster)[0].add(0)
+            await cluster.crash()
+            var configuration = cluster.configuration(of: "b", expecting: 3)
+            configure(&configuration)
+            configuration.joinTimeout = .seconds(2)
+            let message = try #require(await #expect(throws: LockstepError.self) { try await Node.join(configuration) })
+                .message
+            let safe = try #require(
+                message.firstRange(of: "\(seeds[0]), \(seeds[2]) do not: start those nodes"), "\(message)")
+            #expect(try #require(message.firstRange(of: "lockstep log recover")).lowerBound > safe.upperBound)
+        }
+    }
+
+    @Test("A seed with another key fails to join, and the other seeds found the cluster without it")
+    func seedWithAnotherKey() async throws {
+        let cluster = TestCluster(size: 2, seeds: seeds)
+        var stranger = cluster.configuration("a")
+        stranger.key = .secret(Array(repeating: 9, count: 32))
+        async let refusal = code { [stranger] in _ = try await Node.join(stranger) }
+        async let (b, c) = (cluster.join("b"), cluster.join("c"))
+        let nodes = try await [b, c]
+        #expect(await refusal == .invalidConfiguration)
+        await leave(nodes)
+    }
+
+    @Test("A member releases the memory of a former member whose place a newcomer takes")
+    func displacedMemoryIsReleased() async throws {
+        let cluster = TestCluster(size: 1)
+        let node = try await cluster.join("a")
+        let visitor = try await cluster.join("b")
+        let former = try #require(await node.membership.places.values.first)
+        await visitor.leave()
+        _ = try await node.view { $0.members.count == 1 }
+        let memory = try #require(await node.membership.mirrors[former.incarnation])
+        await node.membership.connect(MemberRecord(peer: former.peer, incarnation: 7), memory)
+        let next = try await cluster.join("c")
+        _ = try await node.view { $0.members.count == 2 }
+        #expect(await node.membership.mirrors[former.incarnation] == nil)
+        await leave([node, next])
+    }
+}
