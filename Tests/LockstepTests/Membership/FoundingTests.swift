@@ -105,7 +105,8 @@ struct FoundingTests {
         var stranger = cluster.configuration("a")
         stranger.key = .secret(Array(repeating: 9, count: 32))
         async let refusal = code { [stranger] in _ = try await Node.join(stranger) }
-        async let (b, c) = (cluster.join("b"), cluster.join("c"))
+        async let b = cluster.join("b")
+        async let c = cluster.join("c")
         let nodes = try await [b, c]
         #expect(await refusal == .invalidConfiguration)
         await leave(nodes)
