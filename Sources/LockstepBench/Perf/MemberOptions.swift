@@ -31,7 +31,7 @@ struct MemberOptions: ParsableArguments {
         var logger = Logger(label: name) { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = logLevel
         var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: expecting ?? self.expecting)
-        configuration.joinTimeout = PerfLimits.join
+        (configuration.joinTimeout, configuration.rejoin) = (PerfLimits.join, .never)
         configuration.dataDirectory = dataDirectory
         configuration.regionBytes = regionBytes
         configuration.pollers = .count(pollers)

@@ -22,8 +22,11 @@ package struct MemberArguments {
     /// - Throws: `ProgramFailure` if a value is missing, and `ProgramExit` if the parent is gone.
     package func configurationOfChild() throws -> NodeConfiguration {
         try endWithParent()
-        return NodeConfiguration(
+        var configuration = NodeConfiguration(
             cluster: try text("cluster"), name: try text("name"), expecting: try number("expecting"))
+        // The parent counts exclusions by the exits of its children.
+        configuration.rejoin = .never
+        return configuration
     }
 
     /// Lets this process end with the one that started it.

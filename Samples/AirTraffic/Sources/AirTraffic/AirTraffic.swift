@@ -9,6 +9,8 @@ struct AirTraffic {
         let arguments = CommandLine.arguments.dropFirst()
         let name = arguments.first ?? "tower"
         var configuration = NodeConfiguration(cluster: "air-traffic", name: name, expecting: 3)
+        // A process that was cut off ends here, to show what it is told. By default it would join again.
+        configuration.rejoin = .never
         let addresses = arguments.dropFirst().compactMap { NodeAddress($0) }
         if let own = addresses.first {
             configuration.fabric = .auto(.plaintext)

@@ -91,7 +91,7 @@ struct HostOptions: ParsableArguments {
         configuration.listen = try listen ?? ownAddress()
         configuration.pollers = .count(pollers)
         if let key { configuration.key = .file(key) }
-        configuration.joinTimeout = PerfLimits.joinByHand
+        (configuration.joinTimeout, configuration.rejoin) = (PerfLimits.joinByHand, .never)
         configuration.failureTimeout = .milliseconds(failureTimeout)
         return HostMember(configuration: configuration)
     }
