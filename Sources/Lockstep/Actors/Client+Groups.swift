@@ -8,9 +8,9 @@ extension Client {
     /// ``LockstepError/Code/unsupported``. A method's error arrives unchanged if it is `Codable`, and otherwise as
     /// ``LockstepError/Code/methodThrew``, with its description.
     ///
-    /// The session lasts until ``close()``, or until the group has not heard from the client for
-    /// ``ClientConfiguration/sessionTimeout``: then calls throw ``LockstepError/Code/sessionExpired``, and asking for
-    /// the group again opens another session.
+    /// The session lasts until ``close()``, until the group has not heard from the client for
+    /// ``ClientConfiguration/sessionTimeout``, or until a new history of the group begins (``HistoryID``). In the last
+    /// two cases calls throw ``LockstepError/Code/sessionExpired``, and asking for the group again opens another session.
     ///
     /// - Parameters:
     ///   - type: The actor.

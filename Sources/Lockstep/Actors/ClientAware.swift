@@ -17,8 +17,9 @@
 /// }
 /// ```
 public protocol ClientAware: ReplicatedActor {
-    /// Handles the end of a session: its client has closed it, or was silent for too long. The call is an update, at
-    /// the same position in the order on every replica, and nothing that the client has called runs after it.
+    /// Handles the end of a session: its client has closed it or was silent for too long, or a new history of the
+    /// group has begun (``HistoryID``). The call is an update, at the same position in the order on every replica, and
+    /// nothing that the client has called runs after it.
     func sessionEnded(_ session: SessionKey)
 }
 

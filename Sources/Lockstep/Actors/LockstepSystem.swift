@@ -41,6 +41,7 @@ public final class LockstepSystem: DistributedActorSystem {
         var effects = Effects()
         /// The number of effects that this update has requested.
         var leftCount = 0
+        var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var isReplaying = false
         /// The replicas of the group, and this node's place among them.
@@ -98,9 +99,8 @@ public final class LockstepSystem: DistributedActorSystem {
     func leave(_ body: (EffectID, Timestamp, inout Effects) throws -> Void) throws -> EffectID {
         checkMayLeave()
         let context = running.value.context
-        let id = EffectID(
-            group: context.group, place: EffectID.Place(version: context.version, index: running.value.leftCount)
-        )
+        let place = EffectID.Place(version: context.version, index: running.value.leftCount, history: context.history)
+        let id = EffectID(group: context.group, place: place)
         try body(id, context.now, &running.value.effects)
         running.value.leftCount += 1
         return id
@@ -116,6 +116,7 @@ public final class LockstepSystem: DistributedActorSystem {
     /// Publishes an update's change to the readers on this node.
     func publish(_ change: some Codable & Sendable, to clients: Set<SessionKey>? = nil) {
         checkMayLeave()
+        running.value.lastChanges.add(at: version)
         guard let changes, !isReplaying else { return }
         changes.append(
             change, size: WireWriter.size(of: change), version: running.value.context.version, for: clients)
@@ -147,6 +148,9 @@ public final class LockstepSystem: DistributedActorSystem {
     /// The number of the last update.
     var version: UInt64 { running.value.context.version }
 
+    /// The changes of the last update that published any.
+    var lastChanges: ChangeFeed.LastChanges { running.value.lastChanges }
+
     /// The version and the time of the last update.
     var receipt: UpdateReceipt { UpdateReceipt(version: version, time: running.value.context.now) }
 
@@ -162,6 +166,13 @@ public final class LockstepSystem: DistributedActorSystem {
         running.value.place = replicas.firstIndex { $0.rank == view.rank } ?? 0
     }
 
+    /// Enters a history. If the state is of another history, the sessions of that history end.
+    func enter(_ history: HistoryID) {
+        guard history != running.value.context.history else { return }
+        running.value.context.history = history
+        running.value.effects.sessions.endAll()
+    }
+
     /// Returns the replica at a place among the group's replicas.
     func member(_ place: Int) -> View.Member { running.value.replicas[place] }
 
@@ -170,17 +181,21 @@ public final class LockstepSystem: DistributedActorSystem {
 
     // MARK: - State of the replica beside the actor's own
 
+    private static let lastChangesName = "lockstep.changes"
+
     func hashState(into hasher: inout StateHasher) { running.value.effects.hash(into: &hasher) }
 
     func writeState(to writer: inout StateWriter) {
         running.value.context.write(to: &writer)
         running.value.effects.write(to: &writer)
+        writer.write(lastChanges, named: Self.lastChangesName)
     }
 
     func readState(from reader: StateReader) throws {
         var context = running.value.context
         try context.read(from: reader)
         running.value.effects = try Effects(from: reader)
+        running.value.lastChanges = try reader.read(Self.lastChangesName, or: .init(version: context.version))
         running.value.context = context
     }
 

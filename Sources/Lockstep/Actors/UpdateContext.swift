@@ -14,6 +14,11 @@ public struct UpdateContext: Sendable {
     /// The number of the update in its group, from 1; in a query, the number of the last update. A view change that the
     /// actor is notified of (``ViewAware``) counts as an update.
     public internal(set) var version: UInt64 = 0
+    /// The history that the update belongs to. A creation, a restore and a recovery with accepted loss each begin one.
+    ///
+    /// The value is nil in a durable group that was created before Lockstep recorded histories, until its next history
+    /// begins.
+    public internal(set) var history: HistoryID? { didSet { seedView() } }
     /// Random numbers that are the same on every replica.
     public var random = UpdateRandom(seed: 0)
     /// The session of the client that called; nil if a member did.
@@ -30,24 +35,30 @@ public struct UpdateContext: Sendable {
     private var callerPlace = 0
     /// A seed that differs for each group name.
     private let groupSeed: UInt64
-    /// A seed that differs for each group name and each view.
-    private var viewSeed: UInt64
+    private var viewNumber: UInt64
+    /// A seed that differs for each group name, each history and each view.
+    private var viewSeed: UInt64 = 0
 
     init(view: View, group: GroupID) {
         callers = view.members
         self.group = group
         groupSeed = StableHash.of(group.name)
-        viewSeed = StableHash.mix(groupSeed, view.number)
+        viewNumber = view.number
+        seedView()
+    }
+
+    private mutating func seedView() {
+        viewSeed = StableHash.mix(history.map { StableHash.mix(groupSeed, $0.value) } ?? groupSeed, viewNumber)
     }
 
     /// Enters a view with these replicas, which all support `level`.
     mutating func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
         (callers, callerPlace) = (replicas, 0)
-        viewSeed = StableHash.mix(groupSeed, view.number)
-        self.level = level
+        (viewNumber, self.level) = (view.number, level)
+        seedView()
     }
 
-    /// Returns an identifier that no other update gets.
+    /// Returns an identifier that no other update gets, not even after a restore or in a new cluster.
     public mutating func uniqueID() -> UniqueID {
         // The version and the layout of a random UUID.
         UniqueID(
@@ -83,15 +94,18 @@ public struct UpdateContext: Sendable {
 extension UpdateContext {
     private static let nowName = "lockstep.now"
     private static let versionName = "lockstep.version"
+    private static let historyName = "lockstep.history"
 
     func write(to writer: inout StateWriter) {
         writer.write(now, named: Self.nowName)
         writer.write(version, named: Self.versionName)
+        writer.write(history, named: Self.historyName)
     }
 
     mutating func read(from reader: StateReader) throws {
         now = try reader.read(Self.nowName, or: now)
         version = try reader.read(Self.versionName, or: version)
+        history = try reader.read(Self.historyName, or: history)
     }
 }
 

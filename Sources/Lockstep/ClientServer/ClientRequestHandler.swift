@@ -33,11 +33,12 @@ struct ClientRequestHandler: Sendable {
                 )
             case .query(let call): try ask(call, number, reply)
             case .all(let call): try await askAll(call, number, reply)
-            case .keep(let group, let key): try await order(.alive(key), try registry.channel(to: group), number, reply)
+            case .keep(let group, let key), .watch(let group, let key, _, _):
+                // A watch needs a living session: its version would mean nothing in another history.
+                try await order(.alive(key), try registry.channel(to: group), number, reply)
             case .close(let group, let key):
                 try await order(.close(key), try registry.channel(to: group), number, reply)
             case .outcome(let group, let call): try findOutcome(of: call, in: group, number, reply)
-            case .watch: preconditionFailure("a watch has no place in the order")
             }
         } catch {
             reply(.refusal(number, because: error))

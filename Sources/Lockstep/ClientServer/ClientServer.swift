@@ -7,12 +7,12 @@ final class ClientServer: Sendable {
     private let orders: OrderQueue<ClientServerLoop.Order>
     private let drained = PendingReply()
     private let thread: BlockingThread
-    private let watching: Task<Void, Never>
+    private let watching: [Task<Void, Never>]
 
-    /// Serves until ``stop()``, and tells clients of the views.
+    /// Serves until ``stop()``, and tells clients of the views, and whether this node has a majority.
     init(
         _ configuration: NodeConfiguration, _ registry: GroupRegistry, _ views: AsyncStream<View>,
-        comingIn streams: StreamQueue?, logger: Logger
+        majority: AsyncStream<Bool>, comingIn streams: StreamQueue?, logger: Logger
     ) throws {
         var listeners: [any ControlListener] = []
         if configuration.fabric.sharesMemory {
@@ -28,9 +28,10 @@ final class ClientServer: Sendable {
             try configuration.key.load(), listeners, logger)
         orders = loop.sockets.orders
         thread = try loop.start(thread: "lockstep-client")
-        watching = Task { [orders] in
-            for await _ in views { orders.give(.view) }
-        }
+        watching = [
+            Task { [orders] in for await _ in views { orders.give(.view) } },
+            Task { [orders] in for await hasMajority in majority { orders.give(.majority(hasMajority)) } },
+        ]
     }
 
     /// Returns the fill of the server's tables; nil if its thread is busy or has ended.
@@ -47,7 +48,7 @@ final class ClientServer: Sendable {
     /// - Parameter isOrderly: False if a client's request may have caused the stop. Clients then do not resend their
     ///   queries.
     func stop(isOrderly: Bool) {
-        watching.cancel()
+        for task in watching { task.cancel() }
         orders.give(.stop(isOrderly: isOrderly))
         thread.finish()
         drained.succeed(())

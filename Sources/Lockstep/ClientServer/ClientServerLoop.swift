@@ -5,11 +5,15 @@ final class ClientServerLoop: SocketLoop {
     enum Order: Sendable {
         /// The reply to a client's request.
         case reply(to: UInt64, ClientMessage)
+        /// The group has confirmed the session of a request to watch it.
+        case watch(ClientGuest.Job, for: UInt64)
         /// A change may be available for a client's session that watches a group.
         case news(SessionKey, for: UInt64, PendingReply)
         /// A request for the fill of the tables.
         case count(PendingReply)
         case view
+        /// This node has lost or regained the majority of its view.
+        case majority(Bool)
         /// Refuses new requests, and answers the reply once all earlier requests are answered.
         case drain(PendingReply)
         case stop(isOrderly: Bool)
@@ -23,6 +27,7 @@ final class ClientServerLoop: SocketLoop {
     private let key: SecretKey
     /// Nil until the node begins to leave.
     private var drained: PendingReply?
+    private var hasMajority = true
 
     init(
         _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [any ControlListener],
@@ -68,7 +73,9 @@ final class ClientServerLoop: SocketLoop {
         case .request(let number, let request) where guest.isKnown:
             begin(request, as: number, of: guest)
         case .ping where guest.isKnown:
-            send(.pong, on: guest)
+            send(hasMajority ? .pong : members(), on: guest)
+        case .unwatch(let session) where guest.isKnown:
+            guest.watches.removeAll { $0.session == session }
         default:
             throw .outOfTurn
         }
@@ -77,11 +84,15 @@ final class ClientServerLoop: SocketLoop {
     private func members() -> ClientMessage {
         let view = handler.registry.view
         return .members(
-            view: view.number, speaker: view.me.incarnation, view.members.map { MeshNode($0) })
+            view: view.number, speaker: view.me.incarnation, hasMajority: hasMajority, view.members.map { MeshNode($0) }
+        )
     }
 
     private func begin(_ request: ClientRequest, as number: UInt64, of guest: ClientGuest) {
         guard drained == nil else { return send(.refusal(number, because: LockstepError.isLeaving), on: guest) }
+        guard hasMajority || request.isLocal else {
+            return send(.refusal(number, because: LockstepError.withoutMajority(handler.node)), on: guest)
+        }
         guard guest.unanswered < ClientLimit.requestsMax else {
             let error = LockstepError(
                 .notExecuted,
@@ -95,14 +106,8 @@ final class ClientServerLoop: SocketLoop {
         guest.unanswered += 1
         do {
             // Looked up first, so that no client has more queues than there are groups.
-            let channel = try handler.registry.channel(to: request.group)
-            if case .watch(_, let session, let version) = request {
-                try watch(channel, for: session, after: version, guest)
-                reply(.answer(number, ClientAnswer(version: version, outcome: .result([]))), to: guest)
-            } else {
-                if case .close(_, let session) = request { guest.watches.removeAll { $0.session == session } }
-                way(to: request.group, of: guest).yield((number, request))
-            }
+            _ = try handler.registry.channel(to: request.group)
+            way(to: request.group, of: guest).yield((number, request))
         } catch {
             reply(.refusal(number, because: error), to: guest)
         }
@@ -115,11 +120,30 @@ final class ClientServerLoop: SocketLoop {
         let (handler, orders, guestNumber) = (handler, sockets.orders, guest.number)
         Task {
             for await job in jobs {
-                await handler.begin(job.request, as: job.number) { orders.give(.reply(to: guestNumber, $0)) }
+                await handler.begin(job.request, as: job.number) { message in
+                    guard case (.watch, .answer) = (job.request, message) else {
+                        orders.give(.reply(to: guestNumber, message))
+                        return
+                    }
+                    orders.give(.watch(job, for: guestNumber))
+                }
             }
         }
         guest.ways[group] = way
         return way
+    }
+
+    private func beginWatch(_ job: ClientGuest.Job, of guest: ClientGuest) {
+        guard case .watch(let group, let session, let version, let seen) = job.request else { return }
+        do {
+            let channel = try handler.registry.channel(to: group)
+            let complete = channel.queue.changes.completeVersion(after: version, and: seen)
+            try watch(channel, for: session, after: complete, guest)
+            reply(.answer(job.number, ClientAnswer(version: version, outcome: .result([]))), to: guest)
+            resumeSending(on: guest)
+        } catch {
+            reply(.refusal(job.number, because: error), to: guest)
+        }
     }
 
     private func watch(
@@ -147,6 +171,7 @@ final class ClientServerLoop: SocketLoop {
     func follow(_ order: Order) {
         switch order {
         case .reply(let number, let message): if let guest = sockets[number] { reply(message, to: guest) }
+        case .watch(let job, let number): if let guest = sockets[number] { beginWatch(job, of: guest) }
         case .news(let session, let number, let reply):
             guard let guest = sockets[number] else { return }
             guest.watches.first { $0.session == session }?.note(reply)
@@ -159,9 +184,10 @@ final class ClientServerLoop: SocketLoop {
                 ResourceUse(.clientWatches, guests.map(\.watches.count).max() ?? 0, of: ClientLimit.watchesMax),
                 ResourceUse(.clientUnsent, guests.map(\.waitingBytes).max() ?? 0, of: ClientLimit.waitingBytesMax),
             ])
-        case .view:
-            let members = members()
-            for guest in sockets.links where guest.isKnown { tell(members, to: guest) }
+        case .view: tellMembers()
+        case .majority(let hasMajority):
+            self.hasMajority = hasMajority
+            tellMembers()
         case .drain(let reply): drained = reply
         case .stop(let isOrderly):
             for guest in sockets.links where isOrderly {
@@ -170,6 +196,11 @@ final class ClientServerLoop: SocketLoop {
             for guest in sockets.links { close(guest) }
             sockets.close()
         }
+    }
+
+    private func tellMembers() {
+        let members = members()
+        for guest in sockets.links where guest.isKnown { tell(members, to: guest) }
     }
 
     private func reply(_ message: ClientMessage, to guest: ClientGuest) {

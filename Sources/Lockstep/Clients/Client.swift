@@ -10,8 +10,8 @@ import Logging
 /// await client.close()
 /// ```
 ///
-/// When its member dies the client goes on with another one, and every update runs once: the replicas know which of a
-/// client's updates have run, and their outcomes.
+/// When its member dies or loses its majority, the client goes on with another one. Every update runs once: the replicas
+/// know which of a client's updates have run, and their outcomes.
 public final class Client: Sendable {
     /// The configuration that the client connected with.
     public let configuration: ClientConfiguration

@@ -90,6 +90,8 @@ final class ClientSession: @unchecked Sendable {
     /// The time at which the group was last told that the client is alive.
     var toldAt: Int64 = 0
     var isTelling = false
+    /// True if a view has begun since the group was last told. A new history may have ended the session then.
+    var isInDoubt = false
     /// The connection over which the session's last update was sent.
     weak var updateLink: ClientLink?
     /// The connection that carries the group's published changes.

@@ -28,15 +28,16 @@ final class ClientChanges: Sendable {
         state.withLock { state in state.last = state.last ?? (version ?? state.version, .max) }
     }
 
-    /// Returns the version after which a member has to resume sending changes.
-    func resume() -> UInt64 {
+    /// Returns the version after which a member has to resume sending changes, and the number of changes of the next
+    /// version that have arrived already.
+    func resume() -> (version: UInt64, seen: Int) {
         state.withLock { state in
             guard let last = state.last, last.version > 0, last.count < .max else {
-                return state.last?.version ?? state.version
+                return (state.last?.version ?? state.version, 0)
             }
             // The last version may have more changes than have arrived.
             state.skipped = last.count
-            return last.version - 1
+            return (last.version - 1, last.count)
         }
     }
 

@@ -6,13 +6,22 @@ enum ClientPlace: Hashable {
     case remote(NodeAddress)
 }
 
+/// A member's report of its view.
+struct ClientView {
+    let number: UInt64
+    let speaker: UInt64
+    let hasMajority: Bool
+    let nodes: [MeshNode]
+}
+
 /// A client's connection with a member. It belongs to the client's thread.
 final class ClientLink: Connection<ClientMessage> {
     /// The limit of unanswered requests: below a member's limit, so that none is refused.
     private static let requestsMax = 200
 
     let place: ClientPlace
-    private(set) var member: UInt64?
+    /// The member's last report; nil until the member has introduced itself.
+    private(set) var view: ClientView?
     /// The time that it took to reach the member, in nanoseconds.
     private(set) var distance: Int64?
     private var pingedAt: Int64 = 0
@@ -22,6 +31,8 @@ final class ClientLink: Connection<ClientMessage> {
     private var usedAt = lockstep_monotonic_ns()
     /// The calls that the member has not answered, by number.
     private(set) var calls: [UInt64: ClientCall] = [:]
+    /// The sessions that have ended, and whose watches the member still keeps.
+    var endedWatches: [SessionKey] = []
 
     init(_ socket: any ControlSocket, to place: ClientPlace, in cluster: String, key: SecretKey) {
         self.place = place
@@ -29,15 +40,21 @@ final class ClientLink: Connection<ClientMessage> {
         super.init(socket, Handshake(as: .caller, at: address, key: key))
     }
 
+    /// The incarnation of the member.
+    var member: UInt64? { view?.speaker }
+
     /// True if calls can be sent.
-    var isReady: Bool { member != nil }
+    var isReady: Bool { view != nil }
+
+    /// True if the member has a majority, by its last report.
+    var serves: Bool { view?.hasMajority == true }
 
     var hasRoom: Bool { calls.count < Self.requestsMax }
 
-    /// Records the member's identity.
-    func note(member: UInt64) {
-        if self.member == nil { distance = lockstep_monotonic_ns() - openedAt }
-        self.member = member
+    /// Records the member's report.
+    func note(_ view: ClientView) {
+        if self.view == nil { distance = lockstep_monotonic_ns() - openedAt }
+        self.view = view
     }
 
     /// Records a call that is about to be sent.

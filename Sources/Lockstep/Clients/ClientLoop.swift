@@ -5,10 +5,12 @@ import Logging
 /// The thread of a client.
 ///
 /// It keeps each call until there is an answer, and sends it again, with the same number, when the connection with its
-/// member is lost. So nothing that waits depends on one member.
+/// member is lost, or the member has lost its majority. So nothing that waits depends on one member.
 final class ClientLoop: SocketLoop {
     /// Each turn goes through all open calls, so it takes all answers that have arrived.
     static let messagesPerTurn = Int.max
+    /// The time after which a search for a member tries further addresses, beside those that have not answered yet.
+    private static let searchStep: Int64 = 200_000_000
 
     let sockets: SocketSet<ClientMessage, ClientLink, ClientOrders.Order>
     let orders: ClientOrders
@@ -56,8 +58,12 @@ final class ClientLoop: SocketLoop {
             }
         }
         leaveIdle()
+        if isAdrift { explore() }
         expire()
         tellSessions()
+        for link in links {
+            for key in exchange(&link.endedWatches, with: []) { send(.unwatch(key), on: link) }
+        }
         sendWaiting()
         if let closing, isSilent || closing.deadline <= now() { end(closing.replies) }
     }
@@ -66,6 +72,9 @@ final class ClientLoop: SocketLoop {
     private var isSilent: Bool {
         waiting.isEmpty && links.allSatisfy { $0.calls.values.allSatisfy(\.reply.isAnswered) }
     }
+
+    /// True if the client has been connected, and now reaches no member that has a majority.
+    private var isAdrift: Bool { map.isKnown && closing == nil && !links.contains(where: \.serves) }
 
     private func end(_ replies: [PendingReply]) {
         let unfollowed = sockets.close()
@@ -115,6 +124,8 @@ final class ClientLoop: SocketLoop {
     private func fail(_ call: ClientCall, _ error: LockstepError) {
         settle(call)
         if case .watch = call.content { call.session?.changes.feed.end(because: error) }
+        // The client must not keep a session alive that it has failed to close.
+        if case .close = call.content, closing == nil, let session = call.session { end(session, ClientOrders.closed) }
         let isUnknown = call.mayHaveRun && call.changesSomething && error.code != .outcomeUnknown
         call.reply.fail(isUnknown ? LockstepError.unknown(after: error) : error)
     }
@@ -167,6 +178,11 @@ final class ClientLoop: SocketLoop {
                     No member of the cluster "\(configuration.cluster)" was found on this host or at the seeds. Start nodes, or \
                     name other seeds.
                     """)
+        }
+        if isAdrift, let view = links.lazy.compactMap(\.view).first,
+            let member = view.nodes.first(where: { $0.id == view.speaker })
+        {
+            return .withoutMajority(member.name)
         }
         return LockstepError(
             .notExecuted,
@@ -246,13 +262,16 @@ final class ClientLoop: SocketLoop {
         }
         // A member that is called by name need not be one that the policy would choose.
         let policy = call.target != nil ? .first : session.policy
+        var cutOff: ClientLink?
         for place in policy.order(candidates, turn: session.turn) {
             switch reach(able[place]) {
-            case .ready(let link): return link
+            case .ready(let link) where link.serves: return link
+            case .ready(let link): cutOff = cutOff ?? link
             case .connecting: return nil
             case .unreachable: continue
             }
         }
+        if let cutOff, call.isLocal { return cutOff }
         if able.isEmpty, !call.avoided.isEmpty {
             // All members have refused the call, which may be temporary.
             (call.avoided, call.retryAt) = ([], now() + ClientMap.pauseMin)
@@ -282,16 +301,18 @@ final class ClientLoop: SocketLoop {
 
     private func reach(_ member: View.Member) -> Reach {
         guard let place = map.place(of: member) else { return .unreachable }
-        if let link = link(at: place) { return link.isReady ? .ready(link) : .connecting }
-        return open(to: place) ? .connecting : .unreachable
+        guard let link = link(at: place) else { return open(to: place) ? .connecting : .unreachable }
+        guard link.isReady else { return .connecting }
+        return link.member == member.incarnation ? .ready(link) : .unreachable
     }
 
-    /// Tries to connect to any member while no link is ready.
+    /// Tries to connect to any member while no connected member has a majority.
     private func explore() {
         let attemptsMax = 3
-        guard links.allSatisfy({ !$0.isReady }) else { return }
-        for place in map.leads() where links.count < attemptsMax && link(at: place) == nil {
-            _ = open(to: place)
+        guard !links.contains(where: \.serves) else { return }
+        var attempts = links.count { !$0.isReady && now() - $0.openedAt < Self.searchStep }
+        for place in map.leads() where attempts < attemptsMax && link(at: place) == nil {
+            if open(to: place) { attempts += 1 }
         }
     }
 
@@ -318,12 +339,12 @@ final class ClientLoop: SocketLoop {
         }
     }
 
-    /// Closes idle connections, but keeps one link: a member has room for a limited number of clients.
+    /// Closes idle connections, but keeps one to a member with a majority: a member has room for a limited number of clients.
     private func leaveIdle() {
         // A policy that compares distances needs the links' measurements.
         guard links.count > 1, !sessions.contains(where: \.policy.comparesDistances) else { return }
         let time = now() - 3 * silence
-        for link in links where links.count > 1 && link.isIdle(since: time) {
+        for link in links where link.isIdle(since: time) && links.contains(where: { $0 !== link && $0.serves }) {
             guard !sessions.contains(where: { $0.watchLink === link }) else { continue }
             if sockets.remove(link) { link.close() }
         }
@@ -362,12 +383,8 @@ final class ClientLoop: SocketLoop {
 
     func receive(_ message: ClientMessage, _: Descriptor?, from link: ClientLink) {
         switch message {
-        case .members(let view, let speaker, let members):
-            if links.allSatisfy({ !$0.isReady }) { map.forget() }
-            link.note(member: speaker)
-            flaw = nil
-            map.noteSuccess(of: link.place)
-            if map.take(members, of: view, on: link.place, speaker) { noteView() }
+        case .members(let number, let speaker, let hasMajority, let nodes):
+            note(ClientView(number: number, speaker: speaker, hasMajority: hasMajority, nodes: nodes), on: link)
         case .answer(let number, let answer):
             if let call = link.end(number) { finish(call, answer, link) }
         case .refusal(let number, let code, let sentence):
@@ -387,12 +404,22 @@ final class ClientLoop: SocketLoop {
         }
     }
 
-    /// Stops using the members that are not in the new view: they may not know that yet.
-    private func noteView() {
+    private func note(_ view: ClientView, on link: ClientLink) {
+        let hasLostMajority = link.serves && !view.hasMajority
+        link.note(view)
+        flaw = nil
+        map.note(view, from: link.place)
+        // Closing moves the calls and the watches. A new connection learns when the member has a majority again.
+        if hasLostMajority { close(link, "it has no majority", isOrderly: true) } else { followMajority() }
+    }
+
+    /// Takes a new view, if there is one, and stops using the members that are not in it: they may not know that yet.
+    private func followMajority() {
+        guard map.follow(links.compactMap(\.view)) else { return }
         orders.note(map.all)
-        let present = Set(map.all.map(\.incarnation))
+        for session in sessions { session.isInDoubt = true }
         for link in links {
-            guard let member = link.member, !present.contains(member) else { continue }
+            guard let member = link.member, !map.contains(member) else { continue }
             guard link.calls.values.contains(where: \.isQuery) else {
                 close(link, "it is not in the view")
                 continue
@@ -425,6 +452,7 @@ final class ClientLoop: SocketLoop {
             }
         }
         replace(link)
+        followMajority()
     }
 
     /// Queues a call again that was sent to a member that will not answer it.
@@ -481,7 +509,10 @@ final class ClientLoop: SocketLoop {
                 session.toldAt = now()
                 sessions.append(session)
             case .update: session.toldAt = now()
-            case .watch: session.watchLink = link
+            case .watch:
+                session.watchLink = link
+                // The session may have ended while the answer was on its way.
+                if session.failure != nil { unwatch(session) }
             case .close: end(session, ClientOrders.closed)
             case .ask(let question) where question.target == .all: return call.reply.succeed(call.answers)
             case .connect, .ask, .outcome, .keep: break
@@ -515,17 +546,25 @@ final class ClientLoop: SocketLoop {
         session.failure = session.failure ?? error
         session.changes.feed.end(because: error)
         sessions.removeAll { $0 === session }
+        unwatch(session)
+    }
+
+    /// Lets the member forget the watch of a session that has ended, at the end of this turn.
+    private func unwatch(_ session: ClientSession) {
+        if let key = session.key { session.watchLink?.endedWatches.append(key) }
+        session.watchLink = nil
     }
 
     // MARK: - Time
 
-    /// Tells the groups that the client is there, before its sessions end.
+    /// Tells the groups that the client is there, before its sessions end. After a view change it does so at once, to
+    /// learn whether the sessions still exist.
     private func tellSessions() {
         guard closing == nil else { return }
         let interval = configuration.sessionTimeout.nanoseconds / 3
-        for session in sessions where session.failure == nil && !session.isTelling && session.toldAt + interval <= now()
-        {
-            session.isTelling = true
+        for session in sessions where session.failure == nil && !session.isTelling {
+            guard session.isInDoubt || session.toldAt + interval <= now() else { continue }
+            (session.isTelling, session.isInDoubt) = (true, false)
             let deadline = configuration.sessionTimeout.deadline
             add(ClientCall(.keep, PendingReply(), in: session, deadline: deadline))
         }
@@ -545,19 +584,30 @@ final class ClientLoop: SocketLoop {
         }
         let interval = configuration.sessionTimeout.nanoseconds / 3
         for session in sessions where session.failure == nil && !session.isTelling {
-            deadlines.append(session.toldAt + interval)
+            deadlines.append(session.isInDoubt && closing == nil ? present : session.toldAt + interval)
         }
+        if isAdrift { deadlines.append(present + Self.searchStep) }
         if let closing { deadlines.append(closing.deadline) }
         return deadlines.min()
     }
 }
 
 extension LockstepError {
+    /// Returns the error for a request that a member does not take, because it has no majority.
+    static func withoutMajority(_ member: String) -> LockstepError {
+        LockstepError(
+            .notExecuted,
+            """
+            The call did not run, because the member "\(member)" has no majority. Start the missing nodes or repair \
+            the network, and try again.
+            """)
+    }
+
     /// True if the request may succeed on another member.
     fileprivate var mayGoWellElsewhere: Bool {
         let codes: [Code] = [
             .groupNotHosted, .notReplica, .notSender, .notMember, .excluded, .outcomeUnknown, .notExecuted, .noAnswer,
-            .groupNotActive, .overloaded,
+            .groupNotActive, .groupSuspended, .overloaded,
         ]
         return codes.contains(code)
     }
@@ -571,8 +621,8 @@ extension ClientCall {
     /// True if the call extends the session when it runs.
     fileprivate var renews: Bool {
         switch content {
-        case .open, .update, .keep: true
-        case .connect, .ask, .outcome, .watch, .close: false
+        case .open, .update, .watch, .keep: true
+        case .connect, .ask, .outcome, .close: false
         }
     }
 
@@ -584,6 +634,9 @@ extension ClientCall {
     fileprivate var target: UInt64? {
         if case .one(let member)? = question?.target { member } else { nil }
     }
+
+    /// True if a member can answer the call without a majority.
+    fileprivate var isLocal: Bool { question?.way == .local && question?.target != .all }
 
     fileprivate var isQuery: Bool { question?.isQuery == true }
 
@@ -621,7 +674,10 @@ extension ClientCall {
             return asksAll ? .all(bytes) : .query(bytes)
         case .watch, .keep, .close:
             guard let key = session.key else { preconditionFailure("a session must be open before it goes on") }
-            if case .watch = content { return .watch(session.group, key, after: session.changes.resume()) }
+            if case .watch = content {
+                let (version, seen) = session.changes.resume()
+                return .watch(session.group, key, after: version, seen: seen)
+            }
             if case .keep = content { return .keep(session.group, key) }
             return .close(session.group, key)
         }

@@ -4,7 +4,7 @@ import LockstepFabric
 struct ClientMap {
     /// The first and the longest pause between two attempts to reach a member.
     static let pauseMin: Int64 = 50_000_000
-    private static let pauseMax: Int64 = 2_000_000_000
+    private static let pauseMax: Int64 = 500_000_000
 
     private let cluster: String
     private let seeds: [NodeAddress]
@@ -16,6 +16,8 @@ struct ClientMap {
     private var lookedAt = Int64.min
     /// The addresses at which members were reached.
     private var met: [UInt64: ClientPlace] = [:]
+    /// The addresses that members have reported, the latest first. A former member may be the one that comes back.
+    private var addresses: [NodeAddress] = []
     private var failures: [ClientPlace: (count: Int, until: Int64)] = [:]
 
     init(cluster: String, seeds: [NodeAddress]) { (self.cluster, self.seeds) = (cluster, seeds) }
@@ -28,19 +30,34 @@ struct ClientMap {
 
     // MARK: - Members
 
-    /// Records the view reported by the member connected at `place`; returns false if the view is not newer.
-    mutating func take(_ nodes: [MeshNode], of number: UInt64, on place: ClientPlace, _ speaker: UInt64) -> Bool {
-        met[speaker] = place
-        guard number > view else { return false }
-        view = number
-        all = nodes.enumerated().map { rank, node in View.Member(node, rank: rank) }
-        met = met.filter { member, _ in all.contains { $0.incarnation == member } }
+    /// Records the addresses in the report of the member at `place`.
+    mutating func note(_ report: ClientView, from place: ClientPlace) {
+        met = met.filter { $0.value != place }
+        met[report.speaker] = place
+        let reported = report.nodes.compactMap(\.address)
+        addresses = Array((reported + addresses.filter { !reported.contains($0) }).prefix(ControlLimit.membersMax))
+        failures[place] = nil
+    }
+
+    /// Takes the view of the majority from the last reports of the connected members; returns true if the view changes.
+    ///
+    /// View numbers begin anew in each cluster. So they are compared with the number of the present view only while a
+    /// member of that view reports a majority. A member without a majority can give the client its first view only.
+    mutating func follow(_ reports: [ClientView]) -> Bool {
+        let serving = reports.filter(\.hasMajority)
+        let candidates = serving.isEmpty && !isKnown ? reports : serving
+        guard let latest = candidates.max(by: { $0.number < $1.number }),
+            latest.number > view || !serving.contains(where: { contains($0.speaker) })
+        else { return false }
+        view = latest.number
+        all = latest.nodes.enumerated().map { rank, node in View.Member(node, rank: rank) }
+        met = met.filter { contains($0.key) }
         if !all.allSatisfy({ met[$0.incarnation] != nil }) { lookAround() }
         return true
     }
 
-    /// Forgets the view number when no member is connected: the cluster may have restarted.
-    mutating func forget() { view = 0 }
+    /// Returns true if an incarnation is a member of the view.
+    func contains(_ incarnation: UInt64) -> Bool { all.contains { $0.incarnation == incarnation } }
 
     func isOnThisHost(_ member: View.Member) -> Bool {
         if case .local? = place(of: member) { true } else { false }
@@ -65,8 +82,7 @@ struct ClientMap {
     mutating func leads() -> [ClientPlace] {
         lookAround()
         let local = localNames.sorted().map { ClientPlace.local(ClientAddress(cluster: cluster, node: $0)) }
-        let known = all.compactMap(\.address).map(ClientPlace.remote)
-        let remote = seeds.isEmpty ? [] : seeds.map(ClientPlace.remote) + known
+        let remote = seeds.isEmpty ? [] : (seeds + addresses).map(ClientPlace.remote)
         var seen: Set<ClientPlace> = []
         return (local + remote).filter { seen.insert($0).inserted }
     }
@@ -77,11 +93,11 @@ struct ClientMap {
     func rests(_ place: ClientPlace) -> Bool { failures[place].map { $0.until > now() } ?? false }
 
     mutating func noteFailure(of place: ClientPlace) {
+        // Members may come back under other names and addresses for ever.
+        if failures.count > 4 * ControlLimit.membersMax { failures = failures.filter { $0.value.until > now() } }
         let count = failures[place]?.count ?? 0
         failures[place] = (count + 1, now() + min(Self.pauseMin << min(count, 10), Self.pauseMax))
     }
-
-    mutating func noteSuccess(of place: ClientPlace) { failures[place] = nil }
 }
 
 extension View.Member {

@@ -7,8 +7,9 @@ enum ClientMessage: Hashable, Sendable, Codable {
     case hello(cluster: String, name: String)
     /// The member does not serve the client, and ends the connection.
     case reject(RejectCode, sentence: String)
-    /// The members of the cluster, and which of them sends this message; sent at the start and for each view.
-    case members(view: UInt64, speaker: UInt64, [MeshNode])
+    /// The members of the cluster, and which of them sends this message; sent at the start, for each view, and when
+    /// the sender loses or regains its majority. A member without a majority also answers a ping with this message.
+    case members(view: UInt64, speaker: UInt64, hasMajority: Bool, [MeshNode])
     /// A request that the member executes and answers.
     case request(UInt64, ClientRequest)
     /// The outcome of a request.
@@ -20,6 +21,8 @@ enum ClientMessage: Hashable, Sendable, Codable {
     /// A change that an update has published, for the session that watches its group; nil if changes of this or earlier
     /// versions are missing.
     case change(SessionKey, version: UInt64, [UInt8]?)
+    /// Ends the watch of a session that has ended.
+    case unwatch(SessionKey)
     /// Asks whether the other side is there.
     case ping
     case pong
@@ -37,13 +40,13 @@ extension ClientMessage: ControlMessage {
         case .handshake(let step): step.isValid
         case .hello(let cluster, let name): cluster.fitsName && name.fitsName
         case .reject(_, let sentence): sentence.fitsSentence
-        case .members(_, let speaker, let members): members.isValid && members.contains { $0.id == speaker }
+        case .members(_, let speaker, _, let members): members.isValid && members.contains { $0.id == speaker }
         case .request(_, let request): request.group.name.fitsName && request.isValid
         case .answer(_, let answer): answer.outcome.isValid
         case .refusal(_, let code, let sentence): code.fitsName && sentence.fitsSentence
         case .said(_, let rank, let node, let outcome):
             (0..<ControlLimit.membersMax).contains(rank) && node.isValid && outcome.isValid
-        case .change, .ping, .pong: true
+        case .change, .unwatch, .ping, .pong: true
         }
     }
 }
@@ -61,8 +64,9 @@ enum ClientRequest: Hashable, Sendable, Codable {
     case query(MemberCallBytes)
     /// Runs a method that is not an update on every replica.
     case all(MemberCallBytes)
-    /// Subscribes to the changes after a version that concern the client, for the life of this connection.
-    case watch(GroupID, SessionKey, after: UInt64)
+    /// Subscribes to the changes after a version that concern the client, for the life of this connection, if the
+    /// session still exists. The client has `seen` changes of the next version already.
+    case watch(GroupID, SessionKey, after: UInt64, seen: Int)
     /// The client is still there.
     case keep(GroupID, SessionKey)
     /// Ends the session.
@@ -81,9 +85,13 @@ enum ClientRequest: Hashable, Sendable, Codable {
         }
     }
 
+    /// True if a member answers the request from its own replica, whatever the other members do.
+    var isLocal: Bool { if case .query(let call) = self { call.way == .local } else { false } }
+
     var group: GroupID {
         switch self {
-        case .open(let group, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _), .keep(let group, _),
+        case .open(let group, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _, _),
+            .keep(let group, _),
             .close(let group, _), .outcome(let group, _):
             group
         case .query(let call), .all(let call): call.group

@@ -1,5 +1,5 @@
-/// The rule that chooses the member that a client calls. If that member cannot be reached, or has no replica of the
-/// group, the same rule chooses the next one.
+/// The rule that chooses the member that a client calls. If that member cannot be reached, has no majority, or has no
+/// replica of the group, the same rule chooses the next one.
 ///
 /// Calls that wait for each other keep their order whatever the policy. The calls of a pipeline keep it with a policy
 /// that stays with a member as long as it lives: ``first``, ``nearest``, ``key(_:)`` and ``named(_:)``.

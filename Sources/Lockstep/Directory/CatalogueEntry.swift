@@ -16,6 +16,8 @@ struct CatalogueEntry: Codable, Sendable {
     /// The level that all members hosting the group support. It never falls, since code of this level may have changed
     /// the state.
     private(set) var level = 1
+    /// The history that the group has begun; nil before that, and if a durable group continues the history of its log.
+    private(set) var history: HistoryID?
     /// The group's replicas in the last view in which it was active, by incarnation; none if it has not been.
     private(set) var former: Set<UInt64> = []
     /// The reason why calls wait though the group is active, as readable text.
@@ -199,6 +201,7 @@ struct CatalogueEntry: Codable, Sendable {
             level = max(level, durable?.vote.level ?? level)
         }
         guard stage == .active else { return }
+        if durable?.takeNewHistory() == true { history = makeHistory(in: view) }
         placeReplicas(in: view)
         let (holders, isRestoring) = (durableHolders(in: view), isRestoring)
         durable?.enter(view, with: holders, isRestoring: isRestoring, at: level)
@@ -229,10 +232,16 @@ struct CatalogueEntry: Codable, Sendable {
 
     private mutating func activate(_ replicas: Set<UInt64>, in view: View) {
         (stage, suspension) = (.active, nil)
+        history = durable == nil ? makeHistory(in: view) : nil
         for node in hosts.keys { hosts[node]?.status = replicas.contains(node) ? .whole : .spare }
         poll.settle()
         raiseLevel()
         chooseCanary(in: view)
+    }
+
+    /// Returns the identity of a history that begins in a view. Incarnations are random, so no clock is needed.
+    private func makeHistory(in view: View) -> HistoryID {
+        HistoryID(value: StableHash.mix(StableHash.mix(view.members[0].incarnation, view.number), UInt64(shardID)))
     }
 
     /// Chooses the first replica with the state as the canary, if all replicas want one.

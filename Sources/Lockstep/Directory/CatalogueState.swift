@@ -202,6 +202,7 @@ struct CatalogueState: Codable, Sendable {
             change: hosts.allSatisfy(\.schema.isViewAware)
                 ? GroupView(view, members, former: entry.former, changes: changes) : nil,
             canary: entry.canary(among: members), mixesBuilds: hosts.contains { $0.build != hosts[me].build },
+            history: entry.history,
             term: entry.durable?.vote.term ?? 0, isViewAware: hosts.allSatisfy(\.schema.isViewAware),
             skipped: entry.durable?.skipped ?? []
         )
@@ -247,6 +248,8 @@ struct GroupPart {
     let canary: Canary?
     /// True if the replicas run different builds of the actor.
     let mixesBuilds: Bool
+    /// The group's history; nil if a durable group continues the history of its log.
+    var history: HistoryID?
     /// The term of a durable group.
     var term: UInt64 = 0
     /// True if the actor of every replica is notified of views.

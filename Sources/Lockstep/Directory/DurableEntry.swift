@@ -72,6 +72,8 @@ struct DurableEntry: Codable, Sendable {
     private var offers: [UInt64: LogOffer] = [:]
     private(set) var voters: Set<UInt64> = []
     private var acceptsLoss = false
+    /// True if the next view begins a new history.
+    private var needsNewHistory = false
     /// A member that has hosted the group with a history, even if it is gone.
     private var memberWithHistory: String?
     private var memberCount = 0
@@ -138,6 +140,8 @@ struct DurableEntry: Codable, Sendable {
             if stage == .voting, set == vote.sets.last?.id { voters.insert(directory) }
         case .acceptLoss:
             acceptsLoss = stage != .established
+            // The missing holders may have gone on, so a new history begins. That takes another view.
+            if stage == .catchingUp || stage == .voting { (stage, needsNewHistory) = (.catchingUp, true) }
         }
         guard stage == .voting, let last = vote.sets.last, awaitedVoters.isEmpty else { return }
         (stage, vote.sets, acceptsLoss) = (.established, [last], false)
@@ -194,11 +198,16 @@ struct DurableEntry: Codable, Sendable {
         acceptsLoss = acceptsLoss || offers.values.contains(where: \.acceptsLoss)
         if vote.origin == 0 { vote.origin = vote.term }
         let end = offers.values.map(\.end).max()
+        // The log of a new or restored group has no entry from the term of any holder set.
+        needsNewHistory = acceptsLoss || end?.term ?? 0 < vote.sets.first?.id.term ?? .max
         skipped = Self.chooseSkipped(among: offers.sorted { $0.key < $1.key }.map(\.value))
         let best = offers.filter { $1.end == end && $1.end.index > 0 && $1.skips.agrees(with: skipped) }.keys
         let former = offers.keys.filter { vote.sets.last?.holders[$0] != nil }
         return (Set(best.compactMap { hosts[$0]?.incarnation }), Set(former.compactMap { hosts[$0]?.incarnation }))
     }
+
+    /// Returns true, once, if the group is created or restored, or goes on with accepted loss.
+    mutating func takeNewHistory() -> Bool { exchange(&needsNewHistory, with: false) }
 
     // MARK: - Holders
 

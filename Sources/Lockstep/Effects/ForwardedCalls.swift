@@ -17,6 +17,11 @@ struct ForwardedCalls {
         let place: EffectID.Place
         /// The reason why the call failed. The text of an error may differ from replica to replica.
         let failure: String?
+
+        /// Returns true if the places of the two calls can be compared. Two histories of a group may share an incarnation.
+        fileprivate func isComparable(with call: Origin) -> Bool {
+            incarnation == call.incarnation && place.history == call.id.place.history
+        }
     }
 
     private static let name = "lockstep.forwarded"
@@ -31,11 +36,11 @@ struct ForwardedCalls {
     /// Returns a call's outcome, or nil if it has not run. If a later call has run, returns that one's outcome: the
     /// source group then knows about this call and no longer waits for it.
     func outcome(of call: Origin) -> Outcome? {
-        last[call.id.group.name]?.last { $0.incarnation == call.incarnation && $0.place >= call.id.place }
+        last[call.id.group.name]?.last { $0.isComparable(with: call) && $0.place >= call.id.place }
     }
 
     mutating func note(_ call: Origin, failure: String?) {
-        let earlier = last[call.id.group.name, default: []].filter { $0.incarnation != call.incarnation }
+        let earlier = last[call.id.group.name, default: []].filter { !$0.isComparable(with: call) }
         last[call.id.group.name] =
             earlier.suffix(Self.incarnationsMax - 1) + [
                 Outcome(incarnation: call.incarnation, place: call.id.place, failure: failure)

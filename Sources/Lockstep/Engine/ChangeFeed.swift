@@ -24,6 +24,8 @@ final class ChangeFeed: Sendable {
         var dropped: UInt64 = 0
         /// Changes up to and including this version may be missing.
         var lostVersion: UInt64 = 0
+        /// The last changes before the state that the replica was given.
+        var inherited = LastChanges()
         /// Readers that wait for the next change, whichever client it concerns.
         var waiting: [PendingReply] = []
         /// The readers that wait for the next change that concerns one client.
@@ -58,6 +60,18 @@ final class ChangeFeed: Sendable {
         func concerns(_ client: SessionKey?) -> Bool {
             guard let client, let clients else { return true }
             return clients.contains(client)
+        }
+    }
+
+    /// The changes of the last update that published any. A replica's state includes this record, so that a new replica
+    /// can tell a reader that has missed nothing from a reader that has.
+    struct LastChanges: Codable, Sendable, Equatable {
+        var version: UInt64 = 0
+        /// The number of changes that the update published.
+        var count = 0
+
+        mutating func add(at version: UInt64) {
+            self = LastChanges(version: version, count: version == self.version ? count + 1 : 1)
         }
     }
 
@@ -141,16 +155,17 @@ final class ChangeFeed: Sendable {
         for reader in waiting { reader.succeed(position) }
     }
 
-    /// Notes that the replica was given the state at `version`. If that is its first state, readers of new changes have
-    /// missed nothing.
-    func begin(at version: UInt64) {
+    /// Notes that the replica was given a state, without the changes up to `last`. If that is its first state, readers
+    /// of new changes have missed nothing.
+    func begin(after last: LastChanges) {
         let isFirst = state.withLock { state in
+            state.inherited = last
             guard !state.hasBegun else { return false }
-            state.lostVersion = version
+            state.lostVersion = last.version
             begin(&state)
             return true
         }
-        if !isFirst { skip(to: version) }
+        if !isFirst { skip(to: last.version) }
     }
 
     /// Notes that the changes up to `version` are missing on this node.
@@ -182,6 +197,17 @@ final class ChangeFeed: Sendable {
 
     // MARK: - Readers
 
+    /// Returns the version up to which a reader has all changes, as far as this feed can tell.
+    ///
+    /// - Parameter count: The number of changes that the reader has of the version that follows `version`.
+    func completeVersion(after version: UInt64, and count: Int) -> UInt64 {
+        let last = LastChanges(version: version &+ 1, count: count)
+        return count > 0 && state.withLock(\.inherited) == last ? last.version : version
+    }
+
+    /// The number of readers that wait for a change.
+    var waitingCount: Int { state.withLock { $0.waiting.count + $0.waitingClients.count + $0.waitingToBegin.count } }
+
     /// Returns a reader's next finding, and moves `position` past it. A client gets only the changes that concern it.
     ///
     /// - Parameter known: The reader has everything up to this version, though this replica may not have executed it yet.
@@ -189,6 +215,7 @@ final class ChangeFeed: Sendable {
         try state.withLock { state in
             if !state.hasBegun, position.version > 0 {
                 let reader = PendingReply(onCancel: .ends)
+                state.waitingToBegin.removeAll(where: \.reader.isAnswered)
                 state.waitingToBegin.append((reader, position))
                 return .wait(reader)
             }

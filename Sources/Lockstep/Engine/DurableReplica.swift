@@ -225,7 +225,8 @@ final class DurableReplica: Replica {
         (takesAll, ordered) = (false, part.members.map { _ in 0 })
         open = LogRecord(after: open.end, term: part.term)
         let kind: LogEntry.Kind = part.isViewAware && open.end.index > 0 ? .notifiedView : .view
-        WireWriter.bytes(ofPlain: LoggedView(view, part.members, level: part.level, term: part.term)).withUnsafeBytes {
+        let logged = LoggedView(view, part.members, level: part.level, term: part.term, history: part.history)
+        WireWriter.bytes(ofPlain: logged).withUnsafeBytes {
             open.append(LogEntry(kind, sender: 0, time: view.change?.time.nanoseconds ?? 0, payload: $0))
         }
         flush()

@@ -136,6 +136,9 @@ protocol MessageRunner: ReplicaState, EffectRunner {
     /// Runs a call to this member alone.
     func serve(_ call: MemberCall)
 
+    /// Enters a history of the group, between two updates.
+    func enter(_ history: HistoryID)
+
     /// Runs one message.
     func run(_ message: OrderedMulticast.Message, _ waiting: InFlight?)
 
@@ -169,6 +172,14 @@ protocol MessageRunner: ReplicaState, EffectRunner {
 protocol RunnerHost: Replica {
     /// Runs a closure on the actor's thread, after all earlier ones. It is given nil if the actor is gone.
     func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void)
+}
+
+extension RunnerHost {
+    func begin(_ view: View, _ part: GroupPart) {
+        if let history = part.history { command { $0?.enter(history) } }
+        enter(view, part.members, at: part.level)
+        if let change = part.change { note(change) }
+    }
 }
 
 extension MessageRunner {

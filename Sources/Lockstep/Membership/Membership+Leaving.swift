@@ -77,6 +77,7 @@ extension Membership {
         guard ending == nil else { return }
         let error = reasonToLeave ?? LockstepError(exclusion)
         ending = error
+        majority.continuation.yield(false)
         leaveAlarm?.cancel()
         asking?.cancel()
         exchange.close()

@@ -41,6 +41,7 @@ extension Membership {
     }
 
     private func noteMajority(_ isHeard: Bool) {
+        majority.continuation.yield(isHeard)
         asking.take()?.cancel()
         guard !isHeard else { return logger.info("a majority of the view is heard again") }
         logger.error(

@@ -34,6 +34,9 @@ public actor Membership {
     /// Asks for later views while no majority is heard.
     var asking: Task<Void, any Error>?
 
+    /// Tells the server of clients whether this node is in a view and hears a majority of it, at each change.
+    nonisolated let majority = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingNewest(1))
+
     /// The reports of the last 16 view changes, as this node saw them, the latest last.
     public private(set) var changes: [ViewChangeReport] = []
 

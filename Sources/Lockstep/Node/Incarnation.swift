@@ -101,8 +101,8 @@ final class Incarnation: Sendable {
     private func serveClients(_ configuration: NodeConfiguration) {
         do {
             let server = try ClientServer(
-                configuration, registry, membership.views, comingIn: membership.rendezvous.network?.endpoint.clients,
-                logger: logger)
+                configuration, registry, membership.views, majority: membership.majority.stream,
+                comingIn: membership.rendezvous.network?.endpoint.clients, logger: logger)
             clientServer.withLock { $0 = server }
         } catch {
             logger.warning("clients cannot call this node", metadata: ["reason": "\(error)"])

@@ -76,8 +76,9 @@ extension ActorReplica {
         LockstepError(
             .sessionExpired,
             """
-            The client's session with "\(group)" has ended, because the group did not hear from the client for \
-            longer than `sessionTimeout`. Ask the client for the group again to open a new session.
+            The client's session with "\(group)" has ended: the group did not hear from the client for longer than \
+            `sessionTimeout`, or it was created anew, restored, or recovered with accepted loss. Ask the client for the \
+            group again to open a new session.
             """
         )
     }

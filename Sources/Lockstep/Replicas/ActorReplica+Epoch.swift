@@ -16,6 +16,8 @@ extension ActorReplica {
         system.enter(view, replicas, at: level)
     }
 
+    func enter(_ history: HistoryID) { system.enter(history) }
+
     func note(_ change: GroupView) {
         system.begin(change)
         (actor as? any ViewAware)?.note(change)
@@ -74,7 +76,7 @@ extension ActorReplica {
         use(other)
         // This replica has not run the messages of the views in which it waited.
         history.value = CallHistory()
-        queue.changes.begin(at: system.version)
+        queue.changes.begin(after: system.lastChanges)
         counts.value.updates = snapshot.updates
         for place in counts.value.executed.indices where place < snapshot.executed.count {
             counts.value.executed[place] = snapshot.executed[place]

@@ -76,6 +76,7 @@ extension ActorReplica: RunnerHost {
     private func enter(_ view: LoggedView) {
         if view.term != loggedView?.term { (epoch, history.value) = (nil, CallHistory()) }
         loggedView = view
+        if let history = view.history { enter(history) }
         enter(view.view(of: system.incarnation), view.replicas, at: view.level)
     }
 
@@ -104,7 +105,7 @@ extension ActorReplica: RunnerHost {
         (system.isReplaying, history.value) = (false, CallHistory())
         if executed.count == counts.value.executed.count { counts.value.executed = executed }
         system.withEffects { $0.timers.measureByWallClock() }
-        queue.changes.begin(at: system.version)
+        queue.changes.begin(after: system.lastChanges)
         // A caller that has waited through a recovery may wait for an update that was replayed.
         nonisolated(unsafe) let replica = self
         actor.inIsolation { replica.noteChange(on: $0) }

@@ -6,7 +6,7 @@ import HeapModule
 /// A repeated update, through whichever member, is answered with its stored outcome. A session ends when its client is
 /// silent for the session's timeout; after that none of its updates runs. The member that measures this uses its
 /// monotonic clock, which cannot be set, and names the last contact: if the client was heard since, the session goes
-/// on.
+/// on. All sessions end when a new history of the group begins.
 struct ClientSessions {
     /// The limit of open sessions; more are refused.
     static let countMax = 4096
@@ -17,6 +17,7 @@ struct ClientSessions {
     /// The allowed timeouts of a silent session, in nanoseconds.
     static let timeouts: ClosedRange<Int64> = 100_000_000...86_400_000_000_000
     private static let name = "lockstep.sessions"
+    private static let formerName = "lockstep.formerSessions"
 
     fileprivate struct Session: Codable, Sendable {
         let timeout: Int64
@@ -69,9 +70,17 @@ struct ClientSessions {
     /// An alarm, perhaps early, for each session whose end was not proposed here, and some for ended sessions.
     private var alarms = Heap<Alarm>()
 
+    /// The sessions of former histories whose ends the actor has not heard of. Each end is an update of its own.
+    private var former: Set<SessionKey> = []
+    /// The former sessions whose ends were not proposed here, the next one last.
+    private var unproposed: [SessionKey] = []
+
     init() {}
 
-    var count: Int { sessions.count }
+    var count: Int { sessions.count + former.count }
+
+    /// The number of alarms that this node keeps.
+    var alarmCount: Int { alarms.count }
 
     /// The size of the kept results in the fullest session.
     var keptBytes: Int { sessions.values.reduce(0) { max($0, $1.keptBytes) } }
@@ -92,20 +101,26 @@ struct ClientSessions {
     mutating func note(alive key: SessionKey, at now: Int64) -> Bool { sessions[key]?.noteAlive(at: now) != nil }
 
     /// Ends a session at its client's request; false if there is no such session.
-    mutating func close(_ key: SessionKey) -> Bool { sessions.removeValue(forKey: key) != nil }
+    mutating func close(_ key: SessionKey) -> Bool {
+        defer { dropSpareAlarms() }
+        return sessions.removeValue(forKey: key) != nil || former.remove(key) != nil
+    }
+
+    /// Ends all sessions, because a new history begins. No update of theirs runs from here on.
+    mutating func endAll() {
+        former.formUnion(sessions.keys)
+        sessions = [:]
+        proposeAgain()
+    }
 
     /// Ends a session whose client was heard exactly `heard` times; false if it was heard since, or the session has
     /// already ended.
     mutating func expire(_ key: SessionKey, heard: UInt64) -> Bool {
-        guard let session = sessions[key] else { return false }
-        guard session.heard == heard else {
-            // Its end may have been proposed here.
-            alarms.insert(Self.alarm(for: session, key))
-            if alarms.count > 2 * count + 64 { proposeAgain() }
-            return false
-        }
-        sessions[key] = nil
-        return true
+        guard let session = sessions[key], session.heard != heard else { return close(key) }
+        // Its end may have been proposed here.
+        alarms.insert(Self.alarm(for: session, key))
+        dropSpareAlarms()
+        return false
     }
 
     /// Decides whether a client's incoming update runs.
@@ -145,7 +160,7 @@ struct ClientSessions {
     // MARK: - Proposing
 
     /// Returns the time at which to call ``proposeDue(at:_:)`` next, on the monotonic clock.
-    mutating func nextDue() -> Int64? { nextAlarm()?.alarm.due }
+    mutating func nextDue() -> Int64? { unproposed.isEmpty ? nextAlarm()?.alarm.due : 0 }
 
     /// Proposes the ends of sessions whose clients are silent, with how often they were heard; `propose` returns false
     /// if it must be called again later.
@@ -153,6 +168,10 @@ struct ClientSessions {
     /// Each session is checked twice. A member that was paused finds all clients silent, and has not yet read their
     /// latest messages.
     mutating func proposeDue(at now: Int64, _ propose: (SessionKey, _ heard: UInt64) -> Bool) {
+        while let key = unproposed.last {
+            guard propose(key, 0) else { return }
+            unproposed.removeLast()
+        }
         while let (alarm, session) = nextAlarm(), alarm.due <= now {
             if let heard = alarm.heard, now - alarm.due <= session.grace {
                 guard propose(alarm.key, heard) else { return }
@@ -164,7 +183,13 @@ struct ClientSessions {
     }
 
     /// Forgets earlier proposals, which may have been lost.
-    mutating func proposeAgain() { alarms = Heap(sessions.map { Self.alarm(for: $0.value, $0.key) }) }
+    mutating func proposeAgain() {
+        alarms = Heap(sessions.map { Self.alarm(for: $0.value, $0.key) })
+        unproposed = former.sorted { $1.precedes($0) }
+    }
+
+    /// Bounds the alarms of ended sessions. Only the member that proposes takes alarms out otherwise.
+    private mutating func dropSpareAlarms() { if alarms.count > 2 * count + 64 { proposeAgain() } }
 
     private static func alarm(for session: Session, _ key: SessionKey) -> Alarm {
         Alarm(due: session.heardAt + session.timeout - session.grace, key: key)
@@ -188,16 +213,19 @@ struct ClientSessions {
 
     /// Hashes which updates have run, but not their outcomes: an error's text may differ between replicas.
     func hash(into hasher: inout StateHasher) {
+        if !former.isEmpty { hasher.combine(former, named: Self.formerName) }
         guard !sessions.isEmpty else { return }
         hasher.combine(sessions.reduce(into: 0 as UInt64) { $0 &+= $1.value.hash(as: $1.key) }, named: Self.name)
     }
 
     func write(to writer: inout StateWriter) {
         if !sessions.isEmpty { writer.write(sessions, named: Self.name) }
+        if !former.isEmpty { writer.write(former, named: Self.formerName) }
     }
 
     init(from reader: StateReader) throws {
         sessions = try reader.read(Self.name, or: [:])
+        former = try reader.read(Self.formerName, or: [])
         proposeAgain()
     }
 }

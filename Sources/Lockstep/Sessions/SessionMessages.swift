@@ -50,7 +50,8 @@ enum SessionRecord: Codable, Sendable {
     case alive(SessionKey)
     /// The client no longer needs the session.
     case close(SessionKey)
-    /// The client was heard `heard` times, and then stayed silent for the session's timeout.
+    /// The client was heard `heard` times, and then stayed silent for the session's timeout; or the session is of a
+    /// former history.
     case due(SessionKey, heard: UInt64)
     /// A caller asks for the outcome of an update that its client has given up. The update does not run from here on.
     case withdraw(SessionKey, sequence: UInt64)

@@ -26,6 +26,8 @@ package final class SimulatedMember: @unchecked Sendable {
     private let host: HostIdentity
     /// The thread that serves clients; nil until a client connects.
     private var clients: (listener: SimulatedListener, loop: ClientServerLoop)?
+    /// False if the clients are told that this node has no majority.
+    private var hasMajority = true
     /// The key shared by the simulated nodes and clients.
     static let key = SecretKey([1, 2, 3])
     package static let cluster = "simulated"
@@ -345,7 +347,14 @@ package final class SimulatedMember: @unchecked Sendable {
         let loop = try ClientServerLoop(
             ClientRequestHandler(node: present.view.me.name, registry: registry), cluster: Self.cluster, Self.key,
             [listener], Self.logger)
+        loop.follow(.majority(hasMajority))
         return (listener, loop)
+    }
+
+    /// Tells the present and future clients whether this node hears a majority of its view.
+    package func tellClients(hasMajority: Bool) {
+        self.hasMajority = hasMajority
+        clients?.loop.sockets.orders.give(.majority(hasMajority))
     }
 
     /// Lets the thread that serves clients go on as far as it can without sleeping.

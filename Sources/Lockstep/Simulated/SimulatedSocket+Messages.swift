@@ -4,6 +4,11 @@ extension SimulatedSocket {
         if case .change? = try? ClientMessage(decoding: bytes) { true } else { false }
     }
 
+    /// Returns true if a message is a client's request that only a member with a majority can answer.
+    package static func needsMajority(_ bytes: [UInt8]) -> Bool {
+        if case .request(_, let request)? = try? ClientMessage(decoding: bytes) { !request.isLocal } else { false }
+    }
+
     /// Returns a client's update with another sequence number; nil if the message is not an update.
     package static func renumbered(_ bytes: [UInt8]) -> [UInt8]? {
         guard

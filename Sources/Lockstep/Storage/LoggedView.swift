@@ -5,6 +5,8 @@ package struct LoggedView: Sendable, Codable {
     package let term: UInt64
     package let number: UInt64
     package let level: Int
+    /// The history of the entries that follow; nil if the history of the earlier entries goes on.
+    let history: HistoryID?
     package let members: [Member]
     /// The incarnations that have left or died. Any other that is gone counts as silent.
     let left: [UInt64]
@@ -19,8 +21,8 @@ package struct LoggedView: Sendable, Codable {
         let labels: NodeLabels
     }
 
-    init(_ view: View, _ replicas: [View.Member], level: Int, term: UInt64) {
-        (self.term, number, self.level) = (term, view.number, level)
+    init(_ view: View, _ replicas: [View.Member], level: Int, term: UInt64, history: HistoryID?) {
+        (self.term, number, self.level, self.history) = (term, view.number, level, history)
         members = view.members.map {
             Member(
                 name: $0.name, incarnation: $0.incarnation, isReplica: replicas.contains($0), processID: $0.processID,

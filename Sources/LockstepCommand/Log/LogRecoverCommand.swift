@@ -102,7 +102,7 @@ struct LogRecoverCommand: ParsableCommand {
     private static let danger = """
 
         A group goes on with the best log among the nodes that run. Later updates are lost, even if they were answered, and
-        their versions and fencing tokens are given out again.
+        their versions are given out again. A new history begins: the sessions, watches and locks of all clients end.
         If the missing nodes still run, or come back by themselves and form a cluster, the group has two histories, and one of
         them will be lost. End those nodes first, keep them from starting, and move their data directories away.
 

@@ -10,7 +10,7 @@ let clientMessages: [ClientMessage] = [
     .hello(cluster: "shop", name: "é"),
     .reject(.refused, sentence: "no"),
     .members(
-        view: 7, speaker: 2,
+        view: 7, speaker: 2, hasMajority: true,
         [
             MeshNode(name: "a", incarnation: 1, process: 3, regionSize: 4),
             MeshNode(name: "b", incarnation: 2, process: 3, regionSize: 4, address: NodeAddress("::1", port: 7400)),
@@ -23,7 +23,8 @@ let clientMessages: [ClientMessage] = [
             baggage: [7, 8], arguments: [1, 2, 3])),
     .request(3, .query(query)),
     .request(3, .all(query)),
-    .request(4, .watch("bank", clientKey, after: 8)),
+    .request(4, .watch("bank", clientKey, after: 8, seen: 2)),
+    .unwatch(clientKey),
     .request(5, .keep("bank", clientKey)),
     .request(5, .outcome("bank", of: CallID(.client(clientKey, sequence: 9)))),
     .request(5, .outcome("bank", of: CallID(view: 3, rank: 1, number: 9))),
@@ -94,7 +95,7 @@ struct ClientMessageTests {
             #expect(throws: ControlFlaw.self) { try ClientMessage(decoding: message.encoded()) }
         }
         let stranger = ClientMessage.members(
-            view: 1, speaker: 9, [MeshNode(name: "a", incarnation: 1, process: 3, regionSize: 4)])
+            view: 1, speaker: 9, hasMajority: true, [MeshNode(name: "a", incarnation: 1, process: 3, regionSize: 4)])
         #expect(throws: ControlFlaw.self) { try ClientMessage(decoding: stranger.encoded()) }
     }
 }

@@ -31,6 +31,33 @@ struct ClientSessionsTests {
         return try ClientSessions(from: StateReader(writer.finish().encoded()))
     }
 
+    @Test("A replica that proposes nothing keeps no alarm for each ended session", arguments: [true, false])
+    func endedSessionsLeaveNoAlarms(areClosed: Bool) {
+        var sessions = opened(key)
+        for nonce in 100..<1100 as Range<UInt64> {
+            let other = SessionKey(opened: nonce, nonce: nonce)
+            _ = sessions.open(other, timeout: timeout, at: start)
+            _ = areClosed ? sessions.close(other) : sessions.expire(other, heard: 0)
+        }
+        #expect(sessions.count == 1 && (1..<100).contains(sessions.alarmCount))
+    }
+
+    @Test("A session of a former history runs nothing, and its end is reported once, also by a later replica")
+    func formerSessionsEnd() throws {
+        var sessions = opened(key)
+        sessions.endAll()
+        sessions = try restored(sessions)
+        #expect(sessions.admit(call(0), at: start) == .noSession)
+        var proposed: [SessionKey] = []
+        sessions.proposeDue(at: start) { key, _ in
+            proposed.append(key)
+            return true
+        }
+        #expect(proposed == [key])
+        let ends = [sessions.expire(key, heard: 0), sessions.expire(key, heard: 0)]
+        #expect(ends == [true, false] && sessions.count == 0)
+    }
+
     @Test("A repeated update gets its stored result")
     func repeatedUpdateGetsItsStoredResult() {
         var sessions = opened(key)

@@ -31,6 +31,8 @@ private final class Recorder: MessageRunner {
 
     func endReplay(executed: [UInt64]) {}
 
+    func enter(_ history: HistoryID) {}
+
     func holdResults() {}
     func showResults() {}
     func answer(_ queries: [OutgoingQuery]) {}

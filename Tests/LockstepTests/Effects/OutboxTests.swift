@@ -145,7 +145,8 @@ struct ForwardedCallTests {
             try await tills[0].group.setRunsEffects(false)
             try await tills[1].sell(-1)
             // The call runs, and the member that has made it ends before it can say so.
-            let id = EffectID(group: "till", place: EffectID.Place(version: 1, index: 0))
+            let history = try await tills[1].sendReceipt(0).history
+            let id = EffectID(group: "till", place: EffectID.Place(version: 1, index: 0, history: history))
             let origin = ForwardedCalls.Origin(id: id, incarnation: try tills[0].group.channel.members[0].incarnation)
             var call = CallArguments()
             try call.begin(.forwarded, ActorSchema.number(of: "post(_:)"), origin: origin, stamp: 0)

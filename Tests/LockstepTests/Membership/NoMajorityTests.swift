@@ -41,6 +41,28 @@ struct NoMajorityTests {
         await leave(nodes)
     }
 
+    @Test("A node without a majority tells its clients, refuses their updates, and answers their local queries")
+    func tellsItsClients() async throws {
+        let nodes = try await cluster.found()
+        let ledgers = try await hostLedger(on: nodes)
+        var configuration = cluster.clientConfiguration
+        (configuration.callTimeout, configuration.failureTimeout) = (.seconds(30), .seconds(1))
+        let client = try await Client.connect(configuration)
+        let ledger = try await client.group(Ledger.self, "ledger")
+        _ = await endOthers(of: nodes, ledgers[0])
+        var error: LockstepError?
+        // The first update may still reach the node before the client has been told.
+        while error?.message.contains("has no majority") != true || error?.code != .notExecuted {
+            error = await #expect(throws: LockstepError.self) {
+                _ = try await ledger.within(.milliseconds(100)).deposit(1, to: "y")
+            }
+            try Task.checkCancellation()
+        }
+        #expect(try await ledger.reading(.local).balance(of: "y") == 0)
+        await client.close()
+        await leave(nodes)
+    }
+
     /// Nothing else wakes the poller between the calls.
     @Test("Consecutive calls without a majority each end at their deadline")
     func endsCallsThatComeOneByOne() async throws {

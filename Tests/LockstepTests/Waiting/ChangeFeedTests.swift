@@ -27,6 +27,16 @@ struct ChangeFeedTests {
 
     private struct Unexpected: Error {}
 
+    @Test("Watches that end before the first change leave no readers behind")
+    func endedWatchesLeaveNothing() throws {
+        let feed = ChangeFeed(kept: 10)
+        for _ in 0..<100 {
+            var position = ChangeFeed.Position.version(1)
+            feed.endWait(try wait(feed, &position, for: one), of: one)
+        }
+        #expect(feed.waitingCount <= 1)
+    }
+
     @Test("A session reads only the changes addressed to it or to all")
     func sessionReadsOnlyItsOwnChanges() throws {
         let feed = ChangeFeed(kept: 10)
@@ -94,14 +104,14 @@ struct ChangeFeedTests {
         let feed = ChangeFeed(kept: 2)
         var (position, behind) = (feed.end, ChangeFeed.Position.version(3))
         let (reply, early) = (try wait(feed, &position, for: one), try wait(feed, &behind, for: other))
-        feed.begin(at: 7)
+        feed.begin(after: .init(version: 7))
         #expect(!reply.isAnswered)
         behind = try early.outcome()
         #expect(try read(feed, &behind, for: other) == "lagged 7")
         feed.append("a", size: 1, version: 8)
         position = try reply.outcome()
         #expect(try read(feed, &position, for: one) == "8: a")
-        feed.begin(at: 9)
+        feed.begin(after: .init(version: 9))
         #expect(try read(feed, &position, for: one) == "lagged 9")
     }
 
