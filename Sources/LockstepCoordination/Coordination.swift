@@ -29,8 +29,8 @@ public final class Coordination: Sendable {
         ///
         /// With `durability` set to `.everyMember`, maps, registers, counters, latches and queues outlive a restart of all nodes, and
         /// fencing tokens go on growing. The former members count as silent: ``grace`` after the recovery their locks are free, and
-        /// each item that they worked on has one more failed attempt. Tokens can repeat only where updates are given up: after
-        /// `lockstep log recover --accept-loss`, or when a backup is restored. ``grace`` is part of the stored state and must be the
+        /// each item that they worked on has one more failed attempt. After a restore or `lockstep log recover --accept-loss`,
+        /// the growth of tokens relies on clocks: see ``FencingToken``. ``grace`` is part of the stored state and must be the
         /// same at each start: set it, or it changes with `NodeConfiguration.failureTimeout`.
         public var group = {
             var options = GroupOptions()
@@ -64,7 +64,7 @@ public final class Coordination: Sendable {
         self.forgottenAfter = forgottenAfter
         let scopes = Scopes(patience: patience) { coordinator.group.timeSinceLeaseExpired }
         self.scopes = scopes
-        requests = PendingRequests(coordinator.group, on: executor) { scopes.cancelAll() }
+        requests = PendingRequests(coordinator.reading(consistency), on: executor) { scopes.cancelAll() }
     }
 
     convenience init(_ node: Node, _ options: Options) async throws {
@@ -141,7 +141,10 @@ public final class Coordination: Sendable {
         let (ticket, turn) = requests.open(key)
         let asking = timeout.map { _ in Task.immediate { [self] in await ask(ticket, turn, request) } }
         do {
-            if asking == nil, let token = try await request(ticket), requests.close(ticket) { return (ticket, token) }
+            if asking == nil {
+                if let token = try await request(ticket), requests.close(ticket) { return (ticket, token) }
+                requests.noteQueued(ticket)
+            }
             return (ticket, try await token(of: turn, within: timeout))
         } catch {
             requests.close(ticket)
@@ -157,7 +160,8 @@ public final class Coordination: Sendable {
     /// Sends a request that has a timeout. The turn ends with the request's token or error.
     private func ask(_ ticket: Ticket, _ turn: Turn, _ request: (Ticket) async throws -> UInt64?) async {
         do {
-            if let token = try await request(ticket), requests.close(ticket) { turn.end(.success(token)) }
+            if let token = try await request(ticket), requests.close(ticket) { return turn.end(.success(token)) }
+            requests.noteQueued(ticket)
         } catch {
             turn.end(.failure(error))
         }

@@ -66,7 +66,7 @@ extension CoordinationError {
         CoordinationError(
             .lost,
             """
-            This process was cut off from the other members, which may have given "\(key)" to another holder since. \
+            This process was cut off from the cluster or has lost its session, so "\(key)" may have another holder. \
             The last writes with its token may have been refused.
             """
         )

@@ -5,9 +5,10 @@ import Lockstep
 /// Pass the token to any external resource that is changed under a lock, and have the resource refuse a token below the
 /// greatest that it has seen. Then no former holder changes it, not even a process that was stopped in between.
 ///
-/// Tokens also grow when all members have ended and a new cluster begins, if its hosts' clocks are not behind the old
-/// ones. A token is the time of the cluster's first grant, in microseconds, plus the version of the update that granted
-/// it.
+/// Tokens also grow in a new cluster, after a restore, and after a recovery with accepted loss. The first token after
+/// such an event is at least the time of its grant, in microseconds, and each further update adds one. So the tokens
+/// grow if the clocks are not behind those of the former history, and that history has run less than a million updates a
+/// second on average.
 @Wire
 public struct FencingToken: Codable, Sendable, Hashable, Comparable, CustomStringConvertible {
     /// The number.

@@ -1,4 +1,5 @@
 import Foundation
+import LockstepLog
 import LockstepTesting
 import Testing
 
@@ -35,4 +36,89 @@ struct DurableCoordinationTests {
             try await nothingIsLeft(shared)
         }
     }
+
+    @Test("Tokens keep growing when one backup is restored twice")
+    func restores() async throws {
+        let cluster = RestartedNode()
+        defer { cluster.remove() }
+        func takeTokens() async throws -> [FencingToken] {
+            try await cluster.run { shared in
+                var tokens: [FencingToken] = []
+                for _ in 0..<3 { tokens.append(try await shared.lock("door").withLock { $0 }) }
+                return tokens
+            }
+        }
+        var tokens = try await takeTokens()
+        try cluster.copy("a", to: "backup")
+        for _ in 0..<3 {
+            tokens += try await takeTokens()
+            try cluster.copy("backup", to: "a")
+        }
+        #expect(zip(tokens, tokens.dropFirst()).allSatisfy { $0 < $1 })
+    }
+
+    /// The election publishes to all clients. The waiting client misses that, and in one case its grant too.
+    @Test("A client that misses changes during a restart keeps its place, or gets its lock", arguments: [false, true])
+    func waiterMissesChanges(isGranted: Bool) async throws {
+        let cluster = RestartedNode()
+        defer { cluster.remove() }
+        let (client, holder, waiting) = try await cluster.run { shared in
+            let client = try await Client.connect(ClientConfiguration(cluster: cluster.name))
+            let coordination = try await client.coordination()
+            let hold = try await coordination.lock("door").acquire()
+            let waiting = Task { try await coordination.lock("door").acquire() }
+            try await waiters(at: "lock/door", shared, are: 1)
+            return (client, hold, waiting)
+        }
+        // The client does not reach a node that shares no memory.
+        try await cluster.run(fabric: .tcp(.plaintext)) { shared in
+            try await shared.election("chair").whileLeader(as: "a") { _ in }
+            if isGranted { try await shared.coordinator.leave("lock/door", ticket: holder.ticket) }
+        }
+        try await cluster.run { shared in
+            await holder.release()
+            let next = try await waiting.value
+            #expect(next.token > holder.token)
+            await client.close()
+        }
+    }
+}
+
+/// A cluster of one node with durable coordination, which a test starts several times.
+private struct RestartedNode {
+    let name = "test-\(UInt64.random(in: .min ... .max))"
+    private var root: String { "\(FileManager.default.temporaryDirectory.path)/lockstep-\(name)" }
+
+    func run<Value: Sendable>(
+        fabric: FabricChoice = .sharedMemory, _ body: (Coordination) async throws -> Value
+    ) async throws -> Value {
+        var configuration = NodeConfiguration(cluster: name, name: "a", expecting: 1, dataDirectory: "\(root)/a")
+        if fabric != .sharedMemory {
+            let address = NodeAddress("127" + (0..<3).map { _ in ".\(Int.random(in: 1...254))" }.joined(), port: 7400)
+            (configuration.fabric, configuration.seeds, configuration.listen) = (fabric, [address], address)
+        }
+        var options = Coordination.Options()
+        options.group.durability = .everyMember
+        let node = try await Node.join(configuration)
+        do {
+            let value = try await body(try await node.coordination(options))
+            await node.leave()
+            return value
+        } catch {
+            await node.leave()
+            throw error
+        }
+    }
+
+    /// Replaces a directory by a copy of another, as `lockstep log restore` makes it.
+    func copy(_ source: String, to target: String) throws {
+        try? FileManager.default.removeItem(atPath: "\(root)/\(target)")
+        let store = try LogStore.open(LocalDisk("\(root)/\(source)"), .read)
+        let manifest = Manifest(owner: store.manifest.owner, identity: randomNumber())
+        try DirectoryCopy(on: LocalDisk("\(root)/\(target)")).fill(from: store, as: manifest, coding: .wire) {
+            $0.stored.vote.sets = []
+        }
+    }
+
+    func remove() { try? FileManager.default.removeItem(atPath: root) }
 }

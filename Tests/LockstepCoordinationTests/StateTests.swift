@@ -18,6 +18,25 @@ struct StateTests {
 
     private func numbers(_ claims: [Gate.Claim]) -> [UInt64] { claims.map(\.party.ticket.number) }
 
+    @Test("Queues and double barriers tell a waiting request from a granted one")
+    func requestsHaveStates() {
+        var queue = ItemQueue()
+        queue.offer(ItemQueue.Item(number: 5, bytes: [], caller: party(0)))
+        for number in 1...2 as ClosedRange<UInt64> { queue.wait(party(number)) }
+        _ = queue.handOut()
+        let states = (0..<4).map { queue.state(of: party($0).ticket, at: 9) }
+        #expect(states == [.waiting, .granted(token: 5), .waiting, nil])
+        _ = queue.finish(party(1).ticket)
+        #expect(queue.state(of: party(0).ticket, at: 9) == .granted(token: 9))
+
+        var assembly = Assembly(parties: 2)
+        _ = assembly.enter(party(0))
+        #expect(assembly.state(of: party(0).ticket, at: 9) == .waiting)
+        _ = assembly.enter(party(1))
+        _ = assembly.leave(party(1).ticket, as: party(2))
+        #expect([0, 2].map { assembly.state(of: party($0).ticket, at: 9) } == [.granted(token: 9), .waiting])
+    }
+
     @Test("A gate admits waiters in order, as far as its capacity allows")
     func gatesLetInAsManyAsThereIsRoomForInOrder() {
         var gate = gate(3, [1, 3, 1, 2])

@@ -10,6 +10,12 @@ struct Assembly: Codable, Sendable, Equatable {
 
     var isEmpty: Bool { inside.isEmpty && leaving.isEmpty }
 
+    /// Returns the state of a request to enter or to leave; nil if there is none.
+    func state(of ticket: Ticket, at version: UInt64) -> TicketState? {
+        if inside.contains(where: { $0.ticket == ticket }) { return isOpen ? .granted(token: version) : .waiting }
+        return leaving.contains { $0.ticket == ticket } ? .waiting : nil
+    }
+
     /// Adds a party. Returns all parties once the last has entered.
     mutating func enter(_ party: Party) -> [Party] {
         inside.append(party)

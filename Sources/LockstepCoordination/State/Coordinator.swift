@@ -15,9 +15,11 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     /// The time that a silent member keeps its holds: see ``Coordination/Options/grace``.
     private let grace: Duration
-    /// The time of the first token, in microseconds. A token is this base plus a version, so a new cluster's tokens
-    /// exceed the tokens of earlier clusters of the same name.
+    /// A token is this base plus a version. Each history raises the base so that its first token is the time in
+    /// microseconds, which exceeds the tokens of former histories.
     private var tokenBase: UInt64 = 0
+    /// The history that has set ``tokenBase``.
+    private var tokenHistory: HistoryID?
     private var gates: [String: Gate] = [:]
     private var gatherings: [String: Gathering] = [:]
     private var assemblies: [String: Assembly] = [:]
@@ -47,6 +49,14 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// The token for a grant made by the current update.
     private var token: UInt64 { tokenBase + context.version }
 
+    private func raiseTokenBaseIfNeeded() {
+        guard tokenBase == 0 || tokenHistory != context.history else { return }
+        let time = UInt64(max(context.now.nanoseconds, 0)) / 1000
+        // A log that records no history has given out its tokens from the time itself, and must replay to the same.
+        let base = context.history == nil ? time : time - min(time, context.version)
+        (tokenBase, tokenHistory) = (max(tokenBase, base), context.history)
+    }
+
     /// Withdraws a ticket's claim, whether held or waiting.
     distributed func leave(_ key: String, ticket: Ticket) {
         guard gates[key]?.remove(ticket) == true else { return }
@@ -55,7 +65,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     /// Admits the next requests and notifies them, except `asking`. Returns true if `asking` was admitted.
     private func admit(_ key: String, except asking: Ticket? = nil) -> Bool {
-        if tokenBase == 0 { tokenBase = UInt64(max(context.now.nanoseconds, 0)) / 1000 }
+        raiseTokenBaseIfNeeded()
         let admitted = gates[key]?.admit(token: token).map(\.party) ?? []
         let others = admitted.filter { $0.ticket != asking }
         tell(others, token: token)
@@ -79,6 +89,17 @@ distributed actor Coordinator: ViewAware, ClientAware {
     distributed func isIdle() -> Bool {
         gates.isEmpty && gatherings.isEmpty && assemblies.isEmpty && queues.values.allSatisfy(\.isIdle)
             && latches.values.allSatisfy { $0.waiting.isEmpty && !$0.isUnused }
+    }
+
+    /// Returns the state of a request that had to wait.
+    @Query
+    distributed func state(of ticket: Ticket, at key: String) -> TicketState {
+        let version = context.version
+        if let state = gates[key]?.state(of: ticket) { return state }
+        if let state = queues[key]?.state(of: ticket, at: version) { return state }
+        if let state = assemblies[key]?.state(of: ticket, at: version) { return state }
+        let parties = (gatherings[key]?.arrived ?? []) + (latches[key]?.waiting.map(\.party) ?? [])
+        return parties.contains { $0.ticket == ticket } ? .waiting : .gone
     }
 
     // MARK: - Offices

@@ -46,6 +46,12 @@ struct Gate: Codable, Sendable, Equatable {
             waiters: waiting.prefix(LockStatus.namesMax).map(name), waiting: waiting.count)
     }
 
+    /// Returns the state of a ticket's claim; nil if there is none.
+    func state(of ticket: Ticket) -> TicketState? {
+        if let hold = holds.first(where: { $0.claim.party.ticket == ticket }) { return .granted(token: hold.token) }
+        return waiting.contains { $0.party.ticket == ticket } ? .waiting : nil
+    }
+
     /// Appends a claim to the queue.
     mutating func add(_ claim: Claim) { waiting.append(claim) }
 

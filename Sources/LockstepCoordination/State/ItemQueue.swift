@@ -85,6 +85,17 @@ struct ItemQueue: Codable, Sendable, Equatable {
     /// The item that was handed out under a ticket.
     func item(of ticket: Ticket) -> Item? { handed.first { $0.party.ticket == ticket }?.item }
 
+    /// Returns the state of a request for an item or for a result; nil if there is none.
+    func state(of ticket: Ticket, at version: UInt64) -> TicketState? {
+        if let item = item(of: ticket) { return .granted(token: item.number) }
+        if outcome(of: ticket) != nil { return .granted(token: version) }
+        let isAwaited: (Item) -> Bool = { $0.caller?.ticket == ticket }
+        let waits =
+            waiting.contains { $0.ticket == ticket } || handed.contains { isAwaited($0.item) }
+            || items.contains(where: isAwaited) || paused.values.contains(where: isAwaited)
+        return waits ? .waiting : nil
+    }
+
     /// Ends an item that is done. Returns the party that has waited for its result.
     mutating func finish(_ ticket: Ticket, with result: [UInt8]? = nil) -> Party? {
         takeHanded { $0.party.ticket == ticket }.first.flatMap { end($0, result: result) }

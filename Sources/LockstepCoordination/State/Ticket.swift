@@ -8,6 +8,14 @@ struct Ticket: Codable, Sendable, Hashable {
     let number: UInt64
 }
 
+/// The state of a request, for a process that may have missed the grant.
+enum TicketState: Codable, Sendable, Equatable {
+    case waiting
+    case granted(token: UInt64)
+    /// The coordinator has no record of the request any more.
+    case gone
+}
+
 /// The owner of holds and waiting requests, which end when it does.
 enum Owner: Codable, Sendable, Hashable {
     /// The incarnation of a member.
