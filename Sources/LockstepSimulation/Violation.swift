@@ -23,6 +23,7 @@ package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
         case generations = "all or none of a generation"
         case leaders = "one leader per term"
         case items = "each item to one consumer"
+        case following = "clients follow the majority"
         case news = "the same news for all"
     }
 

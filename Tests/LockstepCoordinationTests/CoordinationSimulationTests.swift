@@ -17,6 +17,7 @@ struct CoordinationSimulationTests {
         (.twoHolders, 1, .holders), (.sameToken, 1, .tokens), (.newNumber, 3, .progress),
         (.partOfAll, 4, .generations), (.kept, 4, .progress), (.untold, 486, .linearizability),
         (.noGrace, 86, .linearizability), (.earlyFinish, 1, .items), (.missedNews, 12, .progress),
+        (.silentMinority, 19, .following),
     ]
 
     @Test("The coordination simulation detects each injected flaw", arguments: flaws)

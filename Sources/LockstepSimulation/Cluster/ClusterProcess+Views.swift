@@ -27,6 +27,7 @@ extension ClusterProcess {
         case .majority(let serves):
             note(serves ? "hears a majority again" : "has lost the majority, and stops")
             self.serves = serves
+            engine.program.note(hasMajority: serves)
             if serves { servesSince = world.clock.now } else { engine.noteNoMajority() }
         case .awaits(let holders):
             note("waits for the state that \(holders.map(\.index)) have")

@@ -40,6 +40,9 @@ protocol Program: AnyObject {
     /// Returns when the node may leave.
     func prepareToLeave() async
 
+    /// The node has lost or regained the majority of its view.
+    func note(hasMajority: Bool)
+
     /// The process has ended.
     func end()
 
@@ -64,6 +67,8 @@ protocol Program: AnyObject {
 
 extension Program {
     func prepareToLeave() async {}
+
+    func note(hasMajority: Bool) {}
 
     func checkDeadlines() throws(Violation) {}
 

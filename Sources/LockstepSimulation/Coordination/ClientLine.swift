@@ -15,6 +15,10 @@ final class ClientLine {
     private weak var nodeSocket: SimulatedSocket?
     /// The deliveries on their way, by the end that has sent them.
     private var underway: [[() -> Void]] = [[], []]
+    /// True from the client's first request that needs a majority until the client closes the connection.
+    private var isInUse = false
+    /// The time since which the client could have known that the node has no majority; nil if it could not.
+    private var strandedSince: Int64?
 
     init(_ client: CoordinationClient, _ process: ClusterProcess, flaw: CoordinationFlaw?) {
         (self.client, self.process, self.flaw) = (client, process, flaw)
@@ -42,9 +46,23 @@ final class ClientLine {
     func close(at end: End) { carry(nil, from: end) }
 
     /// Drops the messages in flight, which retain both ends.
-    func dissolve() { underway = [[], []] }
+    func dissolve() {
+        // Dropping the node's end before the node has admitted it closes that end, which sends one more message.
+        while underway.contains(where: { !$0.isEmpty }) { _ = exchange(&underway, with: [[], []]) }
+    }
+
+    /// Returns the time for which the client has relied on this node, although the node has no majority and could say
+    /// so.
+    ///
+    /// - Parameter isHeard: False if the client is stopped or cut off.
+    func timeStranded(isHeard: Bool) -> Int64 {
+        let isStranded = isInUse && isHeard && process.isMember && process.runs && !process.serves
+        strandedSince = isStranded ? max(strandedSince ?? world.clock.now, process.servesSince) : nil
+        return world.clock.now - (strandedSince ?? world.clock.now)
+    }
 
     private func carry(_ message: [UInt8]?, from end: End) {
+        if end == .client { isInUse = message.map { isInUse || SimulatedSocket.needsMajority($0) } ?? false }
         switch (flaw, end) {
         case (.missedNews, .node):
             if message.map(SimulatedSocket.isNews) == true, world.random.oneIn(5) { return }

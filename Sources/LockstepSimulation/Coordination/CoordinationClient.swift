@@ -145,6 +145,14 @@ final class CoordinationClient: @unchecked Sendable {
         return line.open()
     }
 
+    /// Checks that the client has given up every member that has been without a majority for a failure timeout.
+    func checkMembers() throws(Violation) {
+        let isHeard = runs && cutUntil <= world.clock.now
+        for line in lines where line.timeStranded(isHeard: isHeard) > world.scenario.settings.timeout {
+            throw Violation(.following, "\(name) stays with \(line.process.name), which has no majority.")
+        }
+    }
+
     func noteEnd(of process: ClusterProcess) {
         for line in lines where line.process === process { line.close(at: .node) }
     }

@@ -18,6 +18,8 @@ package enum CoordinationFlaw: String, CaseIterable, Sendable {
     case earlyFinish = "early-finish"
     /// A client misses some published changes.
     case missedNews = "missed-news"
+    /// A member without a majority does not tell its clients.
+    case silentMinority = "silent-minority"
 
     /// The command-line names of the flaws.
     package static var names: [String] { allCases.map(\.rawValue) }

@@ -36,6 +36,10 @@ final class CoordinationProgram: Program, @unchecked Sendable {
 
     func prepareToLeave() async { await party?.coordination.prepareToLeave() }
 
+    func note(hasMajority: Bool) {
+        if workload.flaw != .silentMinority { engine.member.tellClients(hasMajority: hasMajority) }
+    }
+
     func end() {
         party?.end()
         workload.noteEnd(of: engine.process)

@@ -50,9 +50,11 @@ final class CoordinationWorkload: Workload, @unchecked Sendable {
         clients[timed.client].happen(timed.event, until: world.scenario.healTime)
     }
 
-    /// Records the loss of the holds of each process that has been out of touch for too long.
+    /// Records the loss of the holds of each process that has been out of touch for too long, and checks the clients'
+    /// choice of members.
     private func tick() {
         for party in parties where party.isLost { holds.noteLoss(of: party, at: now) }
+        for client in clients { check(client.checkMembers) }
         world.clock.schedule(after: ClusterWorld.tickInterval) { [weak self] in self?.tick() }
     }
 
