@@ -9,7 +9,7 @@ struct DrainCommand: ParsableCommand {
         commandName: "drain", abstract: "Let a node of this host hand over its state and leave.",
         discussion: """
             The node stays as long as a transfer of its state makes progress, answers its calls in flight, and leaves. Then \
-            its 'Node.run()' returns.
+            its 'Node.run()' returns. Unlike a node that is merely stopped, it is no voter of durable groups any more.
             """)
 
     @OptionGroup var departure: Departure
@@ -31,6 +31,8 @@ struct RemoveCommand: ParsableCommand {
         discussion: """
             Run this on the host of another member. The member has 2 seconds to leave in order. Then it stops, and a majority \
             goes on without it. Without a majority, see 'lockstep members forget'.
+
+            The member is no voter of durable groups any more. For a voter that has ended for good, that is the only effect.
             """)
 
     @OptionGroup var departure: Departure
@@ -66,6 +68,7 @@ struct Departure: ParsableArguments {
     func give(_ order: NodeOrder, to node: StatusAddress, advice: String) throws {
         let incarnation: UInt64?
         do { incarnation = try order.give(to: node)[name] } catch { throw ProgramFailure(error.message) }
+        guard incarnation != nil else { return Terminal.writeLine("\(name) is no voter of \(node.cluster) any more.") }
         let deadline = ContinuousClock.now + .seconds(timeout)
         while !hasLeft(incarnation, asking: node) {
             guard .now < deadline else {

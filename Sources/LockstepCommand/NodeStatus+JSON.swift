@@ -131,6 +131,7 @@ extension GroupStatus.Storage {
     fileprivate var json: JSONText {
         .object([
             "holders": .list(holders.map(JSONText.text)),
+            "voters": .list(voters.map(JSONText.text)),
             "awaited": .list(awaited.map(JSONText.text)),
             "isRecovering": .flag(isRecovering),
             "version": .integer(version),

@@ -90,8 +90,9 @@ extension GroupStatus.Storage {
 
     fileprivate var text: String {
         let held = holders.isEmpty ? "no holders yet" : "held by \(holders.joined(separator: ", "))"
+        let among = voters == holders ? "" : " of the voters \(voters.joined(separator: ", "))"
         let snapshot = snapshotVersion.map { "last snapshot at version \($0.grouped)" } ?? "no snapshot"
-        return "durable, \(held); on this disk: \(lastUpdate), \(snapshot), \(bytes.grouped) bytes"
+        return "durable, \(held)\(among); on this disk: \(lastUpdate), \(snapshot), \(bytes.grouped) bytes"
     }
 }
 

@@ -11,6 +11,8 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     /// Bytes that the node keeps with the group.
     package var metadata: [UInt8] = []
     package internal(set) var signedHead: SignedHead?
+    /// The index of the last mark; nil if there is none, as in all directories of format 1.
+    private var mark: UInt64?
 
     /// The batches of a segment that hold consecutive entries of the group.
     package struct Extent: Sendable, Hashable, Codable {
@@ -26,6 +28,9 @@ package struct GroupHistory: Sendable, Hashable, Codable {
 
     package var end: LogPosition { outline.end }
 
+    /// The index up to which every holder is known to have had the entries on disk. They may have been answered.
+    package var marked: UInt64 { mark ?? 0 }
+
     /// The names of the files that the history needs.
     package var files: [String] { snapshots.map(\.file) + extents.map(\.segment.file) }
 
@@ -37,6 +42,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
 
     /// Notes a record that a batch has made durable.
     mutating func append(_ record: LogRecord, in segment: Segment, at bytes: Range<Int>) {
+        guard !record.isMark else { return mark = max(marked, min(record.end.index, end.index)) }
         if record.end.term != end.term { outline.terms.append(.init(number: record.end.term, start: end.index)) }
         outline.end = record.end
         let open = extents.last.flatMap {
@@ -73,6 +79,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package mutating func truncate(to position: LogPosition) {
         snapshots.removeAll { $0.position.index > position.index }
         outline.truncate(to: position)
+        mark = mark.map { min($0, position.index) }
         if signedHead?.position.index ?? 0 > position.index { signedHead = nil }
         guard let last = extents.firstIndex(where: { $0.end >= position.index }) else { return }
         extents.removeSubrange((last + 1)...)
@@ -83,6 +90,7 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package mutating func replace(with snapshot: Snapshot, of other: LogOutline) {
         (snapshots, extents, outline, signedHead) = ([snapshot], [], other, nil)
         outline.truncate(to: snapshot.position)
+        mark = mark.map { min($0, end.index) }
     }
 }
 
@@ -106,6 +114,13 @@ package struct LogOutline: Sendable, Hashable, Codable {
     package func commonPrefix(with other: LogOutline) -> UInt64 {
         guard let shared = terms.last(where: other.terms.contains) else { return 0 }
         return min(end(of: shared), other.end(of: shared))
+    }
+
+    /// Returns true if this log is known to lack one of the first `count` entries of another log. An outline that has dropped
+    /// its oldest terms cannot tell that of a log from before them.
+    package func lacksAny(ofFirst count: UInt64, of other: LogOutline) -> Bool {
+        if let oldest = terms.first, oldest.start > 0, other.end.term < oldest.number { return count > oldest.start }
+        return count > commonPrefix(with: other)
     }
 
     private func end(of term: Term) -> UInt64 { terms.first { $0.number > term.number }?.start ?? end.index }

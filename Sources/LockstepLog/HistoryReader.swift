@@ -30,7 +30,7 @@ package struct HistoryReader: Sendable {
                     scanner = try Segment.Scanner(extent.segment, window, on: disk, into: buffer)
                     continue
                 }
-                for (_, whole) in items where next < min(whole.end.index, end) {
+                for (_, whole) in items where !whole.isMark && next < min(whole.end.index, end) {
                     let record = whole.clamped(from: next, to: end)
                     guard record.start.index == next, chain ?? record.start.chain == record.start.chain,
                         record.isChained

@@ -57,7 +57,17 @@ package struct LogRecord: Sendable {
         (self.start, self.end, self.bytes) = (start, end, bytes)
     }
 
+    /// Creates a mark: a record without entries, which says that every holder has the entries up to an index on disk.
+    package init(marking index: UInt64) {
+        var position = LogPosition()
+        position.index = index
+        self.init(after: position)
+    }
+
     package var isEmpty: Bool { bytes.isEmpty }
+
+    /// True if a record of a batch is a mark. No other record is written without entries.
+    package var isMark: Bool { isEmpty }
 
     /// True if the bytes lead from the chain of `start` to that of `end`.
     package var isChained: Bool { lockstep_crc32c(start.chain, bytes, bytes.count) == end.chain }

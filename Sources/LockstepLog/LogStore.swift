@@ -153,7 +153,7 @@ package final class LogStore: Sendable {
         return writer
     }
 
-    /// Appends records as one batch, with one write and one flush. Each must begin at the end of its group's history.
+    /// Appends records as one batch, with one write and one flush. Each must be a mark, or begin at the end of its group's history.
     package func append(_ records: [(group: String, record: LogRecord)]) throws(LogError) {
         let writer = openWriter
         let items = state.withLock { state in
@@ -167,7 +167,8 @@ package final class LogStore: Sendable {
         state.withLock { state in
             for (group, record) in records {
                 precondition(
-                    state.manifest.groups[group]?.end == record.start, "a record must continue its group's history")
+                    record.isMark || state.manifest.groups[group]?.end == record.start,
+                    "a record must continue its group's history")
                 state.manifest.groups[group]?.append(record, in: tail.segment, at: written)
             }
             state.manifest.tail?.offset = written.upperBound

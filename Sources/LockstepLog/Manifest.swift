@@ -9,7 +9,7 @@ package struct LogOwner: Sendable, Hashable, Codable {
 /// The table of contents of a data directory. Only the batches behind ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files.
-    package static let format: UInt64 = 1
+    package static let format: UInt64 = 2
 
     package let owner: LogOwner
     /// A random number: a directory that was lost and made anew is another one.
@@ -57,7 +57,7 @@ package struct Manifest: Sendable, Codable {
         var scanner = try Segment.Scanner(tail.segment, tail.offset..<Int.max, on: disk, into: BlockBuffer())
         while case let start = scanner.offset, let items = scanner.next() {
             for (group, record) in items {
-                guard let name = names[group], groups[name]?.end == record.start else { return false }
+                guard let name = names[group], record.isMark || groups[name]?.end == record.start else { return false }
                 groups[name]?.append(record, in: tail.segment, at: start..<scanner.offset)
             }
             self.tail?.offset = scanner.offset

@@ -44,6 +44,8 @@ package enum CounterRow {
     static let sent = 0
     /// The longest gap-free prefix of the total order that the member holds.
     static let received = 8
+    /// The entries of a durable group that the member has marked on its disk. Only a thin holder set uses this word.
+    static let marked = 16
     /// The prefix whose ring bytes the member no longer needs.
     static let released = 24
     /// The round after the member's last message: a hint that tells messages from nulls without reading the ring.

@@ -1,3 +1,5 @@
+import LockstepFabric
+
 // The members of a durable group tell each other how far their logs are on disk. They use the word of the canary, which such a
 // group lacks, so that groups in memory poll no further word.
 extension OrderedMulticast {
@@ -27,4 +29,33 @@ extension OrderedMulticast {
         }
         return least...most
     }
+
+    /// Notes that this member's disk marks the entries up to an index. Returns true if the next ``publish(_:)`` has to tell that.
+    ///
+    /// From the first call on, the marks of the other members count as news. ``marked(by:)`` must follow in the same turn.
+    package mutating func noteMarked(_ index: UInt64) -> Bool {
+        let former = marks?.own ?? 0
+        marks = (max(former, index), sumOfOtherMarks)
+        guard index > former else { return false }
+        region.storeReleasing(Counter.pack(index, tag), at: layout.members[layout.me].row + CounterRow.marked)
+        publishPersistedAgain()
+        return true
+    }
+
+    /// Returns the least and the greatest marked index of this member and some others.
+    ///
+    /// - Parameter members: One bit for each place in the shard.
+    package func marked(by members: UInt64) -> ClosedRange<UInt64> {
+        var (least, most) = (marks?.own ?? 0, marks?.own ?? 0)
+        for other in others where members >> other.member & 1 == 1 {
+            let index = count(other.load(CounterRow.marked))
+            (least, most) = (min(least, index), max(most, index))
+        }
+        return least...most
+    }
+
+    /// True if another member has published a mark since the last ``noteMarked(_:)``.
+    var hasNewMarks: Bool { marks?.others != sumOfOtherMarks }
+
+    private var sumOfOtherMarks: UInt64 { others.reduce(0) { $0 + count($1.load(CounterRow.marked)) } }
 }

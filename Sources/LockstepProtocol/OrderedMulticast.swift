@@ -36,6 +36,8 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// The values of this node's counter row: current, and as last pushed.
     var row = Counters()
     private var published = Counters()
+    /// This member's mark, and the sum of the other members' marks at the last look; nil unless entries wait for marks.
+    var marks: (own: UInt64, others: UInt64)?
     /// The member that runs each message before the others; nil if there is none.
     let canary: Canary?
     /// The position from which no message may run yet: `.max` without a canary.
@@ -144,7 +146,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
 
         /// Writes the counters of a view that begins.
         static func begin(in region: Region, at start: Int, _ tag: ViewTag) {
-            for word in [CounterRow.canaryStep, CounterRow.running, CounterRow.survived, CounterRow.wedged] {
+            for word in [
+                CounterRow.marked, CounterRow.canaryStep, CounterRow.running, CounterRow.survived, CounterRow.wedged,
+            ] {
                 region.storeReleasing(Counter.pack(0, tag), at: start + word)
             }
             Counters().write(to: region, at: start, tag)
@@ -272,7 +276,7 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     /// True if a turn may find work: others have pushed since ``observe()``, or the last turn left some.
     package var hasNews: Bool {
         hasMoreFilled || hasStable || owesCanaryStep || owesRelease || hasFilledMore || owesScreening
-            || others.contains(where: \.hasNews)
+            || others.contains(where: \.hasNews) || marks != nil && hasNewMarks
     }
 
     /// Polls up to `looks` times whether others have pushed since ``observe()``, and nothing else: how soon a message
@@ -302,6 +306,9 @@ package struct OrderedMulticast: ~Copyable, Sendable {
     }
 
     private var owesCanaryStep: Bool { row.canaryStep != published.canaryStep }
+
+    /// Makes the next ``publish(_:)`` push the counter row of a durable group, though its persisted index is unchanged.
+    mutating func publishPersistedAgain() { published.canaryStep = 0 }
 
     /// True if this node has filled rounds that it has not received yet.
     private var hasFilledMore: Bool { sendingPlace.map { row.sent > sources[$0].filled } ?? false }

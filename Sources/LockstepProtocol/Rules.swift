@@ -94,8 +94,19 @@ package struct Rules: OptionSet, Sendable {
     package static let tornOrDamaged = Rules(rawValue: 1 << 38)
     /// Drop the entries of a term that lie behind the point at which a recovery has ended it.
     package static let voidBeyondTrim = Rules(rawValue: 1 << 39)
+    /// Keep the holders of a durable group a majority of its voters.
+    package static let floor = Rules(rawValue: 1 << 50)
+    /// Under a thin holder set, run an entry when every holder has marked it.
+    package static let mark = Rules(rawValue: 1 << 51)
+    /// Never cut a marked entry.
+    package static let keepMarked = Rules(rawValue: 1 << 52)
+    /// Begin a new or a restored history only with a majority of the configured directories.
+    package static let directories = Rules(rawValue: 1 << 53)
 
-    package static let durability: Rules = [.writeAhead, .persistedBeforePublished, .tornOrDamaged, .voidBeyondTrim]
+    package static let durability: Rules = [
+        .writeAhead, .persistedBeforePublished, .tornOrDamaged, .voidBeyondTrim, .floor, .mark, .keepMarked,
+        .directories,
+    ]
     package static let multicast: Rules = [
         .order, .null, .stability, .ringReuse, .pushOrder, .claimOrder, .viewTag, .wake, .endMarker,
     ]
@@ -120,6 +131,7 @@ package struct Rules: OptionSet, Sendable {
         ("state", .state), ("place", .place), ("canary", .canary), ("clear", .clear), ("announce", .announce),
         ("echo", .echo), ("screen", .screen), ("write-ahead", .writeAhead),
         ("persisted-before-published", .persistedBeforePublished), ("torn-or-damaged", .tornOrDamaged),
-        ("void-beyond-trim", .voidBeyondTrim),
+        ("void-beyond-trim", .voidBeyondTrim), ("floor", .floor), ("mark", .mark), ("keep-marked", .keepMarked),
+        ("directories", .directories),
     ]
 }

@@ -246,7 +246,7 @@ final class CallChannel: Sendable {
             partition: partition, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
             build: options.build ?? actorType.map(BuildID.of) ?? 0,
             time: Timestamp(nanoseconds: lockstep_realtime_ns()),
-            directory: registry.pollers.log?[group].map(DataDirectory.init)
+            directory: registry.pollers.log?[group].map { DataDirectory($0, shrinks: options.shrinksBelowMajority) }
         )
         // A separate task: a cancelled caller must not leave a registration without a replica.
         let outcome = try await Task(executorPreference: registry.pollers.executor(of: queue.poller)) { [registry] in

@@ -3,7 +3,8 @@ public enum Durability: Sendable, Hashable {
     /// The state ends with the group's last replica.
     case inMemory
     /// An update runs when it is on the disk of every voting replica, so no crash takes back a result. The node needs a
-    /// ``NodeConfiguration/dataDirectory``.
+    /// ``NodeConfiguration/dataDirectory``. The group needs replicas on a majority of its voters, unless it has
+    /// ``GroupOptions/shrinksBelowMajority``.
     case everyMember
 }
 

@@ -46,6 +46,13 @@ public struct GroupOptions: Sendable, Hashable {
 
     /// The choice of whether the group's state outlives its processes; the same at all members.
     public var durability: Durability
+    /// True if a durable group goes on with fewer replicas than a majority of its voters, down to a single copy. The group
+    /// shrinks only if all members that host it set this.
+    ///
+    /// By default the group is suspended instead, so that any majority of its data directories can restart it. A group that has
+    /// shrunk needs the directories of its last holders for a restart, and loses updates with them. A group whose cluster
+    /// relies on a witness shrinks without this option.
+    public var shrinksBelowMajority = false
     /// The snapshots that this node takes of a durable group, and the history that it keeps.
     public var snapshots = SnapshotPolicy()
     /// The keys with which this node signs the history of a durable group; nil for none.

@@ -13,7 +13,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var name: String
     /// The number of nodes that make the first view: 1 to 64. All of them must expect the same number.
     ///
-    /// After a restart, a majority of the last holders of each durable group is enough. These nodes wait 3 seconds for the rest,
+    /// After a restart, a majority of the voters of each durable group is enough. These nodes wait 3 seconds for the rest,
     /// or a quarter of the remaining ``joinTimeout`` if that is less. The rule for ``seeds`` holds all the same.
     public var expecting: Int
     /// The key that all nodes of the cluster must know: a node without it is refused.

@@ -54,6 +54,8 @@ struct CatalogueEntry: Codable, Sendable {
         var isLeaving = false
         /// True if the member cannot take the state.
         var hasRefused = false
+        /// True if a custom placement has not chosen the member, which is then no voter of a durable group.
+        var isPassedOver = false
     }
 
     /// The stage of a member in a group that it hosts.
@@ -97,7 +99,10 @@ struct CatalogueEntry: Codable, Sendable {
         if hosts[node]?.status == .restoring { hosts[node]?.status = .whole }
     }
 
-    mutating func noteRefused(_ node: UInt64) { hosts[node]?.hasRefused = true }
+    mutating func noteRefused(_ node: UInt64) {
+        hosts[node]?.hasRefused = true
+        durable?.noteRefused(node)
+    }
 
     /// Records that a member that might have had the whole state does not have it.
     mutating func noteUnrestored(_ node: UInt64) {
@@ -119,7 +124,7 @@ struct CatalogueEntry: Codable, Sendable {
         let leftOut = (view.change.map { $0.left + $0.silent } ?? []).map(\.incarnation)
         rings?.enter(leftOut: former.intersection(leftOut))
         hosts = hosts.filter { members.contains($0.key) }
-        guard durable == nil else { return enterDurable(view, members) }
+        guard durable == nil else { return enterDurable(view) }
         switch stage {
         case .active where canBegin(with: replicas), .searching where canBegin(with: replicas):
             stage = .active
@@ -153,6 +158,7 @@ struct CatalogueEntry: Codable, Sendable {
         case .replicas(let replicas) where stage == .waiting:
             activate(replicas, in: view)
         case .replicas(let replicas):
+            for (node, host) in hosts where !host.isLeaving { hosts[node]?.isPassedOver = !replicas.contains(node) }
             let next = replicas.union(parting)
             guard next != self.replicas else {
                 poll.settle()
@@ -185,9 +191,9 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// A durable group begins only with a view, so that all its replicas log the same views.
-    private mutating func enterDurable(_ view: View, _ members: Set<UInt64>) {
-        durable?.keep(only: members)
-        if stage == .active, !canBegin(with: replicas), let term = durable?.vote.term {
+    private mutating func enterDurable(_ view: View) {
+        durable?.keep(only: view)
+        if stage == .active, !canBegin(with: replicas) || isOutbid, let term = durable?.latestTerm {
             (stage, suspension) = (.waiting, nil)
             poll.cancel()
             for node in hosts.keys { hosts[node]?.status = .spare }
@@ -200,20 +206,43 @@ struct CatalogueEntry: Codable, Sendable {
         }
         guard stage == .active else { return }
         placeReplicas(in: view)
-        let (holders, isRestoring) = (durableHolders(in: view), isRestoring)
-        durable?.enter(view, with: holders, isRestoring: isRestoring, at: level)
+        let (next, replicas, isRestoring) = (nextHolders(in: view), ableReplicas(in: view), isRestoring)
+        durable?.enter(with: next, among: replicas, isRestoring: isRestoring, at: level)
     }
+
+    /// True if a host has promised a later term than that of the durable group.
+    private var isOutbid: Bool { durable.map { $0.latestTerm > $0.vote.term } ?? false }
 
     private func mayRecover(in view: View) -> Bool {
         guard stage == .waiting, let durable, hosts.values.contains(where: { !$0.isLeaving }) else { return false }
         return missing(in: view).isEmpty && hosts.keys.allSatisfy(durable.hasOffered) && durable.awaitedLogs.isEmpty
     }
 
-    /// The replicas with the state, without readers and members that leave as far as the placement can spare them; none if they are too few.
-    private func durableHolders(in view: View) -> [View.Member] {
-        let whole = view.members.filter { hosts[$0.incarnation]?.status == .whole }
-        let voting = whole.filter(\.role.votes)
-        return [voting.filter { !isLeaving($0.incarnation) }, voting, whole].first { $0.count >= plan.least } ?? []
+    /// Returns the holder set that a durable group should have; nil if too few replicas have the state.
+    private func nextHolders(in view: View) -> HolderSet? { holders(among: wholeReplicas(in: view), in: view) }
+
+    /// Returns the holder set of some replicas, without readers and members that leave as far as the group can spare them.
+    private func holders(among replicas: [View.Member], in view: View) -> HolderSet? {
+        let voting = replicas.filter(\.role.votes)
+        // Where every member has a replica, a reader does not stand in for a voter that has failed.
+        let needsReaders = if case .everyone(let least) = plan { voting.count < least } else { true }
+        return holderSet(of: voting.filter { !isLeaving($0.incarnation) }, in: view) ?? holderSet(of: voting, in: view)
+            ?? (needsReaders ? holderSet(of: replicas, in: view) : nil)
+    }
+
+    private func holderSet(of members: [View.Member], in view: View) -> HolderSet? {
+        guard members.count >= plan.least else { return nil }
+        let passedOver = Array(hosts.filter(\.value.isPassedOver).keys)
+        return durable?.holderSet(of: members, among: ableReplicas(in: view), without: passedOver, for: plan, in: view)
+    }
+
+    private func wholeReplicas(in view: View) -> [View.Member] {
+        view.members.filter { hosts[$0.incarnation]?.status == .whole }
+    }
+
+    /// Returns the replicas that have the state or may get it.
+    private func ableReplicas(in view: View) -> [View.Member] {
+        view.members.filter { isReplica($0) && hosts[$0.incarnation]?.hasRefused == false }
     }
 
     private var isRestoring: Bool { hosts.values.contains { $0.status == .restoring && !$0.hasRefused } }
@@ -342,7 +371,7 @@ struct CatalogueEntry: Codable, Sendable {
     func wantsView(in view: View) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }
         guard stage == .active else { return mayRecover(in: view) }
-        if durable?.wants(durableHolders(in: view), isRestoring: isRestoring) == true { return true }
+        if isOutbid || durable?.wants(nextHolders(in: view), isRestoring: isRestoring) == true { return true }
         if rings?.wantsView == true || refused?.view == view.number { return true }
         if plan.isCustom { return poll.planned != nil }
         guard hosts.values.contains(where: { $0.status == .spare }) else { return false }
@@ -378,8 +407,17 @@ struct CatalogueEntry: Codable, Sendable {
         if !rest.canBegin(with: rest.replicas), count == 0 || !handsOver {
             return "would lose its only replica. \(count == 0 ? "Start another node first" : "Use `lockstep drain`")"
         }
-        guard count < plan.least else { return nil }
+        guard count < plan.least else { return rest.harmToVoters(without: member, in: view) }
         return "would be suspended, with \(count) of at least \(plan.least) replicas. Start another node first"
+    }
+
+    /// Returns the harm if the hosts of a durable group would be no majority of its voters once a member is retired.
+    private mutating func harmToVoters(without member: View.Member, in view: View) -> String? {
+        durable?.retire(member.name)
+        let placed = assigned(in: view)
+        let heirs = view.members.filter { placed.contains($0.incarnation) }
+        guard durable != nil, holders(among: heirs, in: view) == nil else { return nil }
+        return "would be suspended without a majority of its voters. Start the missing voters or remove them first"
     }
 
     /// True if a member may leave: others have its replica's state, or none is left that could take it. A member that
@@ -387,15 +425,17 @@ struct CatalogueEntry: Codable, Sendable {
     /// be leaving: of two that leave at once, each would rely on the other.
     func mayLeave(_ node: UInt64, in view: View) -> Bool {
         if stage == .active, durable?.needsVote(of: node, in: view) == true {
-            // Without its vote, the members that stay may be no majority of the former holders.
-            let heirs = durableHolders(in: view).filter {
+            // Without its vote, the members that stay may be no majority of the former voters. If they are too few for a
+            // holder set, the member goes at once, and the group is suspended.
+            let heirs = wholeReplicas(in: view).filter {
                 $0.incarnation != node && $0.role.votes && !isLeaving($0.incarnation)
             }
-            if heirs.count >= plan.least { return false }
+            if holderSet(of: heirs, in: view) != nil { return false }
         }
         if stage == .searching { return hosts[node].map { $0.status == .spare } ?? true }
         guard keepsState, stage == .active, let host = hosts[node], host.status == .whole else { return true }
         let others = view.members.filter { $0.incarnation != node && $0.role.hosts }.map { hosts[$0.incarnation] }
+            .filter { $0?.hasRefused != true }
         guard others.contains(where: { $0?.status != .whole }) else { return true }
         guard host.isLeaving else { return false }
         let heirs = others.filter { $0?.isLeaving != true }

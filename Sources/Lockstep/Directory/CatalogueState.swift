@@ -68,6 +68,12 @@ struct CatalogueState: Codable, Sendable {
         for group in groups.keys { groups[group]?.noteLeaving(node.incarnation) }
     }
 
+    /// Records that an operator has drained or removed a node, so that it is no voter of any durable group.
+    mutating func retire(_ name: String) { for group in groups.keys { groups[group]?.durable?.retire(name) } }
+
+    /// Returns true if a durable group has a voter of this name.
+    func hasVoter(_ name: String) -> Bool { groups.values.contains { $0.durable?.hasVoter(name) == true } }
+
     /// Records the result of a member's placement function for a group.
     mutating func note(
         _ answer: PlacementPoll.Answer, for group: String, to question: UInt64, on node: View.Member, in view: View

@@ -13,6 +13,8 @@ enum CatalogueUpdate: Codable, Sendable {
     case placed(group: String, question: UInt64, PlacementPoll.Answer)
     /// The sender is about to leave the cluster.
     case leaving
+    /// An operator has drained or removed the node with this name.
+    case retired(node: String)
     /// The sender cannot take the state that it was given of a group.
     case refused(group: String, reason: String)
     /// The sender cannot decode an update of a group.

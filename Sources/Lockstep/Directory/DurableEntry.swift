@@ -1,4 +1,5 @@
 import LockstepLog
+import LockstepProtocol
 
 /// The data directory with which a member hosts a durable group.
 struct DataDirectory: Codable, Sendable {
@@ -9,6 +10,10 @@ struct DataDirectory: Codable, Sendable {
     let term: UInt64
     /// The number of nodes with which the member expects its cluster to begin.
     let expected: Int
+    /// True if the member lets the group shrink below a majority of its voters.
+    let shrinks: Bool
+    /// The member's `failureTimeout` in nanoseconds, which bounds its leases.
+    let leaseTime: Int64
     let lastSet: HolderSet?
     var skips = LogSkips()
 }
@@ -23,12 +28,15 @@ struct LogOffer: Codable, Sendable {
 }
 
 extension DataDirectory {
-    init(_ log: GroupLog) {
+    init(_ log: GroupLog, shrinks: Bool) {
         let history = log.reader.history
-        let vote = history.stored.vote
+        let (vote, configuration, rules) = (history.stored.vote, log.node.configuration, log.node.rules)
         self.init(
             identity: log.node.identity, path: log.node.store.disk.path, origin: vote.origin,
-            term: max(vote.term, history.end.term), expected: log.node.configuration.expecting, lastSet: vote.sets.last,
+            term: max(vote.term, history.end.term),
+            expected: rules.contains(.directories) ? configuration.expecting : 1,
+            shrinks: shrinks || !rules.contains(.floor), leaseTime: configuration.failureTimeout.nanoseconds,
+            lastSet: vote.sets.last,
             skips: history.skips)
     }
 }
@@ -38,7 +46,7 @@ struct DurableEntry: Codable, Sendable {
     enum Stage: Codable {
         /// No replica has the state. The hosts promise a new term, and offer their logs.
         case recovering
-        /// The hosts with the best log give it to the other replicas, or too few replicas have it for the placement.
+        /// The hosts with the best log give it to the other replicas, or too few replicas have it for a holder set.
         case catchingUp
         /// The hosts record a new holder set.
         case voting
@@ -54,7 +62,7 @@ struct DurableEntry: Codable, Sendable {
         case acceptLoss
     }
 
-    /// A node that hosts the group, or did while it was a holder.
+    /// A node that hosts the group, or did while it was a voter.
     struct Host: Codable {
         let incarnation: UInt64
         let host: HostIdentity
@@ -70,11 +78,19 @@ struct DurableEntry: Codable, Sendable {
     private(set) var hosts: [UInt64: Host] = [:]
     /// The offers of the present members, and the votes for the last holder set, by directory.
     private var offers: [UInt64: LogOffer] = [:]
-    private(set) var voters: Set<UInt64> = []
-    private var acceptsLoss = false
+    private var voted: Set<UInt64> = []
+    private(set) var acceptsLoss = false
+    /// The names of the voters that an operator has drained or removed. The next holder set leaves them out.
+    private(set) var retired: Set<String> = []
+    /// The names of the replicas that have the state or may get it, by incarnation.
+    private var replicas: [UInt64: String] = [:]
+    /// The number of directories that must record the first holder set of a new or a restored history; 0 after that.
+    private var firstVotes = 0
     /// A member that has hosted the group with a history, even if it is gone.
     private var memberWithHistory: String?
-    private var memberCount = 0
+    /// The number of members that may host the group, and the number of witnesses.
+    private var directoryCount = 0
+    private var witnessCount = 0
 
     // MARK: - Hosts
 
@@ -97,14 +113,13 @@ struct DurableEntry: Codable, Sendable {
                 of the present members away, and start all again
                 """
         }
-        guard stage != .recovering, directory.term > vote.term else { return nil }
-        return
-            "\"\(directory.path)\" has taken part in a later recovery than the other members. Nothing was changed. Restart all members together"
+        return nil
     }
 
     /// Adds a host. The clock only keeps a failed recovery from outbidding a later one.
     mutating func add(_ directory: DataDirectory, of member: View.Member, in view: View, at time: Timestamp?) {
-        memberCount = view.members.count
+        count(view.members)
+        retired.remove(member.name)
         if directory.origin != 0 { memberWithHistory = member.name }
         hosts[directory.identity] = Host(
             incarnation: member.incarnation, host: member.traits.host, directory: directory)
@@ -112,13 +127,30 @@ struct DurableEntry: Codable, Sendable {
     }
 
     /// Forgets the offers of members that are gone, and the hosts that no holder set names.
-    mutating func keep(only members: Set<UInt64>) {
-        memberCount = members.count
+    mutating func keep(only view: View) {
+        count(view.members)
+        let members = Set(view.members.map(\.incarnation))
         offers = offers.filter { hosts[$0.key].map { members.contains($0.incarnation) } == true }
         hosts = hosts.filter { identity, host in
-            members.contains(host.incarnation) || vote.sets.contains { $0.holders[identity] != nil }
+            members.contains(host.incarnation) || vote.sets.contains { $0.voters[identity] != nil }
         }
     }
+
+    private mutating func count(_ all: [View.Member]) {
+        (directoryCount, witnessCount) = (all.count(where: \.role.hosts), all.count { !$0.role.hosts })
+    }
+
+    /// The number of nodes with which the hosts expect their cluster to begin.
+    var expected: Int { hosts.values.map(\.directory.expected).max() ?? 0 }
+
+    /// A majority of the configured data directories. A witness has none, so it could not tell a later cluster of the group.
+    private var majorityOfDirectories: Int { max(expected - witnessCount, 0) / 2 + 1 }
+
+    /// Notes that an operator has drained or removed a node.
+    mutating func retire(_ name: String) { retired.insert(name) }
+
+    /// Notes that a replica cannot take the state.
+    mutating func noteRefused(_ node: UInt64) { replicas[node] = nil }
 
     func directory(of node: UInt64) -> UInt64? { hosts.first { $1.incarnation == node }?.key }
 
@@ -135,12 +167,13 @@ struct DurableEntry: Codable, Sendable {
                 offers[directory] = offer
             }
         case .voted(let set, let directory):
-            if stage == .voting, set == vote.sets.last?.id { voters.insert(directory) }
+            if stage == .voting, set == vote.sets.last?.id { voted.insert(directory) }
         case .acceptLoss:
             acceptsLoss = stage != .established
         }
-        guard stage == .voting, let last = vote.sets.last, awaitedVoters.isEmpty else { return }
-        (stage, vote.sets, acceptsLoss) = (.established, [last], false)
+        guard stage == .voting, let last = vote.sets.last, awaitedVoters.isEmpty, lackingFirstVotes == 0 else { return }
+        (stage, vote.sets, acceptsLoss, firstVotes) = (.established, [last], false, 0)
+        retired.formIntersection(last.voters.values)
     }
 
     // MARK: - Recovery
@@ -151,38 +184,51 @@ struct DurableEntry: Codable, Sendable {
         vote.term = max(term + 1, UInt64(clamping: time?.nanoseconds ?? 0))
     }
 
+    /// The latest term of the group and of the promises that its hosts have brought. If a promise is later, the group recovers
+    /// again: raising the term without offers would make these logs the best, though that recovery may have answered updates.
+    var latestTerm: UInt64 { hosts.values.reduce(vote.term) { max($0, $1.directory.term) } }
+
+    /// Returns true if a member's directory has promised a later term than the group's.
+    func isOutbid(by node: UInt64) -> Bool {
+        hosts.values.contains { $0.incarnation == node && $0.directory.term > vote.term }
+    }
+
     func hasOffered(_ node: UInt64) -> Bool { directory(of: node).flatMap { offers[$0] } != nil }
 
     /// Returns true if other hosts have recorded the present vote, and the group waits for this one.
     func waits(for node: UInt64) -> Bool {
         guard stage != .recovering else { return !offers.isEmpty && !hasOffered(node) }
-        return !voters.isEmpty && directory(of: node).flatMap { awaitedVoters[$0] } != nil
+        return !voted.isEmpty && directory(of: node).flatMap { awaitedVoters[$0] } != nil
     }
 
     /// The newest vote among the offers.
     private var offeredVote: Vote { offers.sorted { $0.key < $1.key }.reduce(into: vote) { $0.merge($1.value.vote) } }
 
-    /// The holders without whose logs a recovery could lose an entry that has run.
+    /// The voters without whose offers a recovery could lose an entry that has run.
     var awaitedLogs: [String] {
         guard !acceptsLoss, !offers.values.contains(where: \.acceptsLoss) else { return [] }
-        guard offeredVote.origin != 0 else {
-            // Empty directories that are left alone must not create the group anew.
-            if let memberWithHistory {
-                return hosts.values.contains { $0.directory.origin != 0 } ? [] : [memberWithHistory]
-            }
-            let needed = (hosts.values.map(\.directory.expected).max() ?? 0) / 2 + 1
-            return memberCount < needed ? ["\(needed - memberCount) more of the expected nodes"] : []
+        let offered = offeredVote
+        if offered.origin == 0, let memberWithHistory {
+            return hosts.values.contains { $0.directory.origin != 0 } ? [] : [memberWithHistory]
         }
+        // Empty or restored directories that are left alone must not begin a second history.
+        guard !offered.sets.isEmpty else { return Self.describe(lacking: majorityOfDirectories - directoryCount) }
         let (present, intact) = (Set(offers.keys), Set(offers.filter { !$1.isDamaged }.keys))
-        let lacking = offeredVote.sets.filter { set in
-            // Damage to the last batch of a log looks like a torn write, so one log is trusted only if no other can come.
-            let needed = set.count(among: present) == set.holders.count ? 1 : 2
-            return set.count(among: present) < set.majority || set.count(among: intact) < needed
+        let awaited = offered.sets.flatMap { set in
+            // Damage to the last batch of a log looks like a torn write. So one log is trusted only if no other can come, or
+            // if the set is thin: then a later batch has marked each entry that has run.
+            let needed = set.isThin || set.holders.count(among: present) == set.holders.count ? 1 : 2
+            let holders =
+                set.holders.count(among: intact) < needed ? set.holders.filter { !intact.contains($0.key) } : [:]
+            let voters =
+                set.voters.count(among: present) < set.majority ? set.voters.filter { !present.contains($0.key) } : [:]
+            return Array(holders) + voters
         }
-        let names = lacking.flatMap(\.holders).filter { !intact.contains($0.key) }.map {
-            present.contains($0) ? "\($1) (damaged)" : $1
-        }
-        return Set(names).sorted()
+        return Set(awaited.map { present.contains($0) ? "\($1) (damaged)" : $1 }).sorted()
+    }
+
+    private static func describe(lacking count: Int) -> [String] {
+        count > 0 ? ["\(count) more of the expected nodes"] : []
     }
 
     /// Ends the recovery.
@@ -193,6 +239,7 @@ struct DurableEntry: Codable, Sendable {
         (stage, vote) = (.catchingUp, offeredVote)
         acceptsLoss = acceptsLoss || offers.values.contains(where: \.acceptsLoss)
         if vote.origin == 0 { vote.origin = vote.term }
+        if vote.sets.isEmpty { firstVotes = majorityOfDirectories }
         let end = offers.values.map(\.end).max()
         skipped = Self.chooseSkipped(among: offers.sorted { $0.key < $1.key }.map(\.value))
         let best = offers.filter { $1.end == end && $1.end.index > 0 && $1.skips.agrees(with: skipped) }.keys
@@ -202,15 +249,10 @@ struct DurableEntry: Codable, Sendable {
 
     // MARK: - Holders
 
-    /// Returns true if a view with these holders would change the stage. `holders` is empty if they would be too few.
-    func wants(_ holders: [View.Member], isRestoring: Bool) -> Bool {
-        stage == .catchingUp ? !isRestoring && !holders.isEmpty : names(of: holders) != vote.sets.last?.holders
-    }
-
-    private func names(of members: [View.Member]) -> [UInt64: String] {
-        members.reduce(into: [:]) { names, member in
-            if let directory = directory(of: member.incarnation) { names[directory] = member.name }
-        }
+    /// Returns true if a view with this holder set would change the stage. `next` is nil if too few replicas have the state.
+    func wants(_ next: HolderSet?, isRestoring: Bool) -> Bool {
+        guard let next else { return stage != .catchingUp }
+        return stage == .catchingUp ? !isRestoring : vote.sets.last?.isLike(next) != true
     }
 
     /// Returns true if a member's vote may still be needed, and the present members can establish the next holder set.
@@ -221,38 +263,57 @@ struct DurableEntry: Codable, Sendable {
     }
 
     /// Begins a view in which some replicas have the state.
-    mutating func enter(_ view: View, with holders: [View.Member], isRestoring: Bool, at level: Int) {
+    ///
+    /// - Parameter replicas: The members that have the state or may get it.
+    mutating func enter(with next: HolderSet?, among replicas: [View.Member], isRestoring: Bool, at level: Int) {
         vote.level = level
-        guard wants(holders, isRestoring: isRestoring) else { return }
-        guard !holders.isEmpty else { return stage = .catchingUp }
-        // An earlier set counts by its holders alone, so repeated failures do not lengthen the list.
-        var seen: Set<[UInt64: String]> = []
-        let next = HolderSet(id: .init(term: vote.term, view: view.number), holders: names(of: holders))
-        (stage, vote.sets, voters) = (.voting, vote.sets.filter { seen.insert($0.holders).inserted } + [next], [])
+        self.replicas = replicas.reduce(into: [:]) { $0[$1.incarnation] = $1.name }
+        guard wants(next, isRestoring: isRestoring) else { return }
+        guard let next else { return stage = .catchingUp }
+        // An earlier set counts by its holders and voters alone, so repeated failures do not lengthen the list.
+        var seen: Set<[[UInt64: String]]> = []
+        let earlier = vote.sets.filter { seen.insert([$0.holders, $0.voters]).inserted }
+        (stage, vote.sets, voted) = (.voting, earlier + [next], [])
     }
 
-    /// The directories whose votes may establish the last holder set. It needs all its own holders, and enough of each
-    /// earlier set that the rest are no majority of it.
+    /// The directories whose votes may establish the last holder set. It needs all its own holders, and so many voters of each
+    /// earlier set that the rest are no majority of that set.
     var awaitedVoters: [UInt64: String] {
         guard stage == .voting, let last = vote.sets.last else { return [:] }
-        let isOutvoted: (HolderSet) -> Bool = {
-            $0.holders.count - $0.count(among: voters.union(last.holders.keys)) >= $0.majority
+        let certain = voted.union(last.holders.keys)
+        let outvoted = vote.sets.filter {
+            !acceptsLoss && $0.voters.count - $0.voters.count(among: certain) >= $0.majority
         }
-        let sets = (acceptsLoss ? [] : vote.sets.filter(isOutvoted)) + [last]
-        return Dictionary(sets.flatMap(\.holders).filter { !voters.contains($0.key) }.map { ($0.key, $0.value) }) {
-            first, _ in first
+        return outvoted.reduce(last.holders) { $0.merging($1.voters) { first, _ in first } }.filter {
+            !voted.contains($0.key)
         }
     }
 
-    /// The names of the holders that the group waits for.
-    var awaited: [String] { stage == .recovering ? awaitedLogs : awaitedVoters.values.sorted() }
+    /// The number of further directories that must record the first holder set, so that every later majority knows of it.
+    private var lackingFirstVotes: Int { acceptsLoss ? 0 : max(0, firstVotes - voted.count) }
+
+    /// The voters without a replica, if the replicas are too few to be a majority of the voters.
+    private var absentVoters: [String] {
+        guard let last = vote.sets.last, replicas.count < last.majority, !acceptsLoss else { return [] }
+        return Set(last.voters.values).subtracting(replicas.values).subtracting(retired).sorted()
+    }
+
+    /// The names of the voters that the group waits for.
+    var awaited: [String] {
+        switch stage {
+        case .recovering: awaitedLogs
+        case .catchingUp: absentVoters
+        case .voting: awaitedVoters.isEmpty ? Self.describe(lacking: lackingFirstVotes) : awaitedVoters.values.sorted()
+        case .established: []
+        }
+    }
 
     /// The reason why calls wait, as readable text; nil if they do not.
     var suspension: String? {
-        guard stage != .catchingUp else { return "its replicas catch up" }
         let awaited = awaited
-        guard !awaited.isEmpty else { return nil }
+        guard !awaited.isEmpty else { return stage == .catchingUp ? "its replicas catch up" : nil }
+        let need = stage == .catchingUp ? "it needs replicas on a majority of its voters, so " : ""
         return
-            "it waits for the data directories of \(awaited.joined(separator: ", ")); if they are lost for good, see `lockstep log recover`"
+            "\(need)it waits for the data directories of \(awaited.joined(separator: ", ")); if they are lost for good, see `lockstep log recover`"
     }
 }

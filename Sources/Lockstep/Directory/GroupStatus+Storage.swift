@@ -9,8 +9,9 @@ extension DurableEntry {
 
 extension GroupStatus.Storage {
     package init(_ history: GroupHistory, awaited: [String], isRecovering: Bool) {
+        let set = history.stored.vote.sets.last
         self.init(
-            holders: history.stored.vote.sets.last?.holders.values.sorted() ?? [], awaited: awaited,
+            holders: set?.holders.values.sorted() ?? [], voters: set?.voters.values.sorted() ?? [], awaited: awaited,
             isRecovering: isRecovering, version: history.end.version,
             time: history.end.version == 0 ? nil : Timestamp(nanoseconds: history.end.time),
             snapshotVersion: history.snapshots.last?.position.version,

@@ -150,6 +150,9 @@ final class Catalogue: Replica, ReplicaState {
             case .leaving:
                 state.noteLeaving(sender)
                 pending?.succeed(())
+            case .retired(let name):
+                state.retire(name)
+                pending?.succeed(())
             case .refused(let group, let reason):
                 state.noteRefused(group, on: sender)
                 note("cannot take the state of", group, sender, reason)

@@ -4,7 +4,8 @@ import LockstepProtocol
 import Synchronization
 
 /// The replica of a durable group, between the ordered multicast and the actor. It appends stable updates to the log, and holds them
-/// back, with all that follows them, until every holder has them on disk. It lives on the poller's thread.
+/// back, with all that follows them, until every holder has them on disk and, under a thin holder set, has marked them there. It
+/// lives on the poller's thread.
 final class DurableReplica: Replica {
     let runner: any RunnerHost
     let log: GroupLog
@@ -27,6 +28,8 @@ final class DurableReplica: Replica {
     private var committed: UInt64 = 0
     /// One bit for the place of each holder; nil until the holder set is established.
     private(set) var holders: UInt64?
+    /// True if the holder set is thin, so that entries wait for their marks.
+    private var awaitsMarks = false
     /// True if messages are taken beyond the limit, because the view ends.
     private var takesAll = false
     /// The callers that wait for the next snapshot, and those of the one that is being written.
@@ -102,7 +105,7 @@ final class DurableReplica: Replica {
 
     func isShort(_ query: OutgoingQuery) -> Bool { runner.isShort(query) }
 
-    /// Logs the stable messages, and exchanges the persisted indices.
+    /// Logs the stable messages, and exchanges the persisted and the marked indices.
     private func take(from core: inout OrderedMulticast, own: inout OwnMessages) throws(ProtocolError) -> (
         hasTaken: Bool, hasPersisted: Bool
     ) {
@@ -118,12 +121,20 @@ final class DurableReplica: Replica {
         let hasPersisted = core.notePersisted(persisted)
         let most = core.persisted(by: .max).upperBound
         session.isBehind = most > persisted && (most >= open.end.index || !hasRoom)
-        if let holders {
-            committed = max(
-                committed,
-                log.node.rules.contains(.writeAhead) ? core.persisted(by: holders).lowerBound : open.end.index)
+        guard let holders else { return (hasTaken, hasPersisted) }
+        let written = core.persisted(by: holders).lowerBound
+        session.noteWritten(written, isAwaited: awaitsMarks)
+        var (safe, hasMarked) = (written, false)
+        if awaitsMarks {
+            // A recovery may read just one of these logs, in which a flaw in the last batch looks like a torn write.
+            let own = session.marked
+            hasMarked = core.noteMarked(own)
+            let marked = core.marked(by: holders)
+            safe = marked.lowerBound
+            if marked.upperBound > own { session.isBehind = true }
         }
-        return (hasTaken, hasPersisted)
+        committed = max(committed, log.node.rules.contains(.writeAhead) ? safe : open.end.index)
+        return (hasTaken, hasPersisted || hasMarked)
     }
 
     private func order(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
@@ -244,6 +255,7 @@ final class DurableReplica: Replica {
         let former = holders
         let places = replicas.indices.filter { entry.isHolder(replicas[$0].incarnation) }
         holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil
+        awaitsMarks = entry.vote.sets.last?.isThin == true && log.node.rules.contains(.mark)
         if former != holders { queue.mark() }
     }
 

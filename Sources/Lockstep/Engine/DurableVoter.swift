@@ -10,7 +10,7 @@ final class DurableVoter {
     private let announce: @Sendable (DurableEntry.Update) -> Void
     /// The last vote that was queued for the disk.
     private var recorded: Vote?
-    /// The work for that vote that may have to wait.
+    /// The offer for that vote, which may have to wait.
     private var task: Task<Void, any Error>?
     private var warning: (text: String, task: Task<Void, any Error>)?
 
@@ -20,13 +20,14 @@ final class DurableVoter {
     }
 
     func follow(_ entry: DurableEntry, in view: View) {
-        guard entry.directory(of: view.me.incarnation) != nil else { return }
+        // A directory that has promised a later term records nothing until the next view has raised the term.
+        guard entry.directory(of: view.me.incarnation) != nil, !entry.isOutbid(by: view.me.incarnation) else { return }
         warn(of: entry.suspension)
         log.owesVote.store(entry.waits(for: view.me.incarnation), ordering: .relaxed)
         let vote = entry.stage == .recovering ? Vote(term: entry.vote.term) : entry.vote
         guard vote != recorded else { return }
         recorded = vote
-        task?.cancel()
+        cancelWork()
         guard entry.stage != .recovering else { return offer(promising: vote, in: view) }
         if entry.stage == .established { log.node.acceptedLosses.withLock { _ = $0.remove(log.group.name) } }
         let proposed = entry.stage == .voting ? vote.sets.last?.id : nil
@@ -43,9 +44,11 @@ final class DurableVoter {
             try await promised.value(as: Void.self)
             let history = log.reader.history
             let stored = history.stored
-            // A holder that is cut off may still answer leased queries.
-            if !Set(stored.vote.sets.flatMap(\.holders.values)).isSubset(of: view.members.map(\.name)) {
-                try await sleep(for: .nanoseconds(max(0, log.node.formerLeasesEnd - now())))
+            // A replica that is cut off may still answer leased queries, also if it is a reader.
+            let names = Set(view.members.map(\.name))
+            if let lease = stored.vote.sets.flatMap(\.leases).filter({ !names.contains($0.key) }).map(\.value).max() {
+                let longest = max(lease, log.node.configuration.failureTimeout.nanoseconds)
+                try await sleep(for: .nanoseconds(max(0, longest - (now() - log.node.lockedAt))))
             }
             let isDamaged = history.isDamaged && log.node.rules.contains(.tornOrDamaged)
             announce(
@@ -58,27 +61,17 @@ final class DurableVoter {
         }
     }
 
-    /// Records the vote in the directories of this host's former holders, as soon as their processes have released them. So the last
-    /// process of a host goes on alone, and the others cannot recover without it.
+    /// Records the vote in the directories of this host's former voters, as soon as their processes have released them. So in a group
+    /// that shrinks, the last process of a host goes on alone, and the others cannot recover without it.
     private func voteForEnded(_ entry: DurableEntry, _ proposed: HolderSet.ID, in view: View) {
         let ended = entry.awaitedVoters.keys.sorted().compactMap { entry.hosts[$0] }.filter { host in
             host.host.isShared(with: view.me.traits.host) && !entry.isHolder(host.incarnation)
                 && host.incarnation != view.me.incarnation
         }
-        guard !ended.isEmpty else { return }
-        task = Task { [log, announce, vote = entry.vote] in
-            var (left, pause) = (ended.map(\.directory), Duration.milliseconds(1))
-            while !left.isEmpty {
-                for directory in left {
-                    try Task.checkCancellation()
-                    let hasVoted = try? await NodeLog.read(within: .seconds(3600)) {
-                        try log.record(vote, in: directory.path, as: directory.identity)
-                    }
-                    if hasVoted == true { announce(.voted(proposed, directory: directory.identity)) }
-                    if hasVoted != nil { left.removeAll { $0.identity == directory.identity } }
-                }
-                try await sleep(for: pause)
-                pause = min(pause * 2, .seconds(1))
+        for directory in ended.map(\.directory) {
+            let address = ProxyVotes.Address(path: directory.path, identity: directory.identity)
+            log.node.proxyVotes.record(entry.vote, of: log.group.name, at: address, beside: log.node) { [announce] in
+                announce(.voted(proposed, directory: address.identity))
             }
         }
     }
@@ -97,8 +90,13 @@ final class DurableVoter {
         }
     }
 
-    func stop() {
+    private func cancelWork() {
         task?.cancel()
+        log.node.proxyVotes.cancel(log.group.name)
+    }
+
+    func stop() {
+        cancelWork()
         warn(of: nil)
     }
 }

@@ -225,6 +225,8 @@ extension PollerLoop {
             engine.value.loseState()
             guard engine.value.needsState else { return answerSearch(shard) }
             return membership.requestState(of: group, from: engine.value.sources, shard: shard, in: view.number)
+        case .failure(let error as LockstepError) where error.code == .incompatible:
+            return refuseState(shard, because: error)
         case .failure(let error):
             return refuseState(shard, because: LockstepError.notRestored(group, error))
         }

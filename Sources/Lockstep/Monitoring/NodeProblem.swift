@@ -89,6 +89,14 @@ struct Diagnosis {
                 .warning, .member, "The view has \(report.members.count) of \(report.expected) expected members.",
                 "Start the missing nodes: `lockstep status` shows why they are gone.")
         }
+        // A node with a data directory has durable groups, whose voters are the voting members.
+        for (member, _) in report.members where report.disk != nil && !report.seeds.isEmpty && member.role == .member {
+            guard let address = member.address, !report.seeds.contains(address) else { continue }
+            add(
+                .warning, .member, "The member \"\(member.name)\" votes, and its address \(address) is no seed.",
+                "A restart needs a majority of the seeds, so not every majority of the members can restart. Add the address to `seeds` on all nodes."
+            )
+        }
         let advice =
             """
             Open its status page, or run `lockstep doctor --cluster \(report.cluster)` on its host. If that shows no \

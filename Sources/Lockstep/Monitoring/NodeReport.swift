@@ -31,6 +31,7 @@ struct NodeReport: Sendable {
     var view: UInt64?
     var members: [(member: View.Member, link: NodeStatus.Link?)] = []
     var expected = 0
+    var seeds: [NodeAddress] = []
     var changes: [ViewChangeReport] = []
     var pollers: [PollerReport] = []
     var groups: [GroupReport] = []

@@ -1,14 +1,32 @@
 extension Incarnation {
-    /// Tells another member to leave at once, for `lockstep remove`.
+    /// Tells another member to leave at once, or retires a voter that has ended, for `lockstep remove`.
     func remove(_ name: String, isForced: Bool) async throws {
         let view = membership.view
         guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
+            if name != view.me.name, await hasVoter(name) { return try await retire(name) }
             throw LockstepError(
                 .invalidConfiguration,
-                "No other member of view \(view.number) is called \"\(name)\": `lockstep members` lists them.")
+                "No other member of view \(view.number) is called \"\(name)\": `lockstep members` lists them, and `lockstep status` the voters."
+            )
         }
         if !isForced, await membership.hasMajority { try await checkDeparture(of: member, handsOver: false) }
         try await membership.remove(member)
+        // Not awaited: a member that hangs holds up the catalogue until it has left.
+        registry.pollers.first.run { $0.announce(.retired(node: name)) }
+    }
+
+    /// Takes a node out of the voters of all durable groups. A node that merely ends stays a voter.
+    func retire(_ name: String) async throws {
+        try await registry.catalogueQueue.call(
+            CatalogueUpdate.retired(node: name).encoded(), deadline: (NodeOrder.patience / 2).deadline,
+            returning: Void.self)
+    }
+
+    private func hasVoter(_ name: String) async -> Bool {
+        let answer = try? await within(NodeOrder.patience / 4) { [registry] () -> Bool in
+            try await registry.on(registry.pollers.first) { $0.catalogue.state.hasVoter(name) }
+        }
+        return answer == true
     }
 
     /// Throws if a group would lose its state or be suspended without a member.

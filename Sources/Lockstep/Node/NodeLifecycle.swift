@@ -91,7 +91,16 @@ final class NodeLifecycle: Sendable {
         guard isDrained else { return }
         // After the answer, because the process may end as soon as the node has left.
         logger.notice("an operator drains this node")
-        Task { await leave() }
+        Task {
+            do {
+                try await incarnation.retire(configuration.name)
+            } catch {
+                logger.warning(
+                    "this node may stay a voter of durable groups; run `lockstep remove` for it on another member's host",
+                    metadata: ["reason": "\(error)"])
+            }
+            await leave()
+        }
     }
 
     private func acceptRemoval(of incarnation: Incarnation) {

@@ -122,6 +122,7 @@ actor NodeMonitor {
         var report = NodeReport(
             cluster: configuration.cluster, node: configuration.name, expected: configuration.expecting)
         (report.state, report.obstacle) = readiness
+        report.seeds = configuration.seeds
         report.readProcess()
         let (services, connections) = subject.withLock { ($0.services, $0.port?.connections) }
         report.add(services.map(\.use))

@@ -1,6 +1,6 @@
 import LockstepLog
 
-/// A data directory's vote for one durable group, with the holders by name.
+/// A data directory's vote for one durable group, with the voters by name.
 ///
 /// It decides only whether a first view with fewer nodes is of use. The catalogue decides whether the group may recover.
 @Wire
@@ -9,7 +9,8 @@ struct VoteSummary: Equatable, Sendable, Codable {
     /// The term and the view of the last holder set.
     var term: UInt64
     var view: UInt64
-    var holderSets: [[String]]
+    /// The voters of each holder set. Any majority of a set's voters includes enough of its holders.
+    var voterSets: [[String]]
     var acceptsLoss: Bool
 }
 
@@ -21,7 +22,7 @@ extension VoteSummary {
             guard let last = stored.vote.sets.last?.id else { return nil }
             return VoteSummary(
                 group: group, term: last.term, view: last.view,
-                holderSets: stored.vote.sets.map { $0.holders.values.sorted() }, acceptsLoss: stored.acceptsLoss)
+                voterSets: stored.vote.sets.map { $0.voters.values.sorted() }, acceptsLoss: stored.acceptsLoss)
         }.sorted { $0.group < $1.group }
         var room = ControlLimit.payloadBytesMax / 2
         return (votes.filter(\.acceptsLoss) + votes.filter { !$0.acceptsLoss }).prefix { vote in
@@ -30,14 +31,14 @@ extension VoteSummary {
         }
     }
 
-    var isValid: Bool { holderSets.joined().allSatisfy(\.fitsName) }
+    var isValid: Bool { voterSets.joined().allSatisfy(\.fitsName) }
 }
 
 extension [VoteSummary] {
-    /// The holder sets of each group's newest vote. Of two votes for one set, the shorter knows that the set is established.
+    /// The voters of each set in each group's newest vote. Of two votes for one set, the shorter knows that the set is established.
     private var newestSets: [[String]] {
         Dictionary(grouping: self, by: \.group).values.flatMap { votes in
-            votes.max { ($0.term, $0.view, $1.holderSets.count) < ($1.term, $1.view, $0.holderSets.count) }?.holderSets
+            votes.max { ($0.term, $0.view, $1.voterSets.count) < ($1.term, $1.view, $0.voterSets.count) }?.voterSets
                 ?? []
         }
     }
@@ -48,7 +49,7 @@ extension [VoteSummary] {
             || !isEmpty && newestSets.allSatisfy { $0.count(where: present.contains) > $0.count / 2 }
     }
 
-    /// Returns the names of the holders that are absent, at most as many as a view has members.
+    /// Returns the names of the voters that are absent, at most as many as a view has members.
     func missingHolders(among present: [String]) -> [String] {
         [String](Set(newestSets.joined()).subtracting(present).sorted().prefix(ControlLimit.membersMax))
     }

@@ -128,11 +128,18 @@ package final class SimulatedMember: @unchecked Sendable {
         return loop.shards.value.engines.contains { $0?.value.group == group && $0?.value.hasState == true }
     }
 
+    /// True if this node refuses a durable group, because catching up would cut marked entries.
+    package func refuses(_ group: GroupID) -> Bool {
+        loop?.shards.value.engines.contains {
+            $0?.value.group == group && $0?.value.queue.refusal?.code == .incompatible
+        } == true
+    }
+
     /// Describes a durable group as this node sees it, with the reasons why it waits or the node has left.
     package func condition(of group: GroupID) -> String {
         let state = loop?.catalogue.state
         let parts: [String?] = [
-            has(group) ? "has the state" : "has no state",
+            has(group) ? "has the state" : refuses(group) ? "keeps its marked entries" : "has no state",
             state?.durable(group).map { "\($0.stage) in term \($0.vote.term)" },
             state?.suspension(of: group), damage(to: group)?.message, pollers.log?.ending?.message,
         ]

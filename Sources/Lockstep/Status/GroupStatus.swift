@@ -36,7 +36,10 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public struct Storage: Sendable, Hashable, Codable {
         /// The names of the nodes whose disks an update must reach, as this member has last recorded them.
         public let holders: [String]
-        /// The holders that the group waits for, such as `b` or `c (damaged)`.
+        /// The names of the nodes of which a majority can recover the group, as this member has last recorded them. The group
+        /// serves as long as its ``holders`` are a majority of them. In a group that shrinks, the voters are the holders.
+        public let voters: [String]
+        /// The voters that the group waits for, such as `b` or `c (damaged)`.
         public let awaited: [String]
         /// True while the members look for the best log, or catch up with it.
         public let isRecovering: Bool

@@ -142,21 +142,6 @@ final class GroupLog: Sendable {
         if !node.rules.contains(.persistedBeforePublished), !vote.sets.isEmpty { done() }
     }
 
-    /// Records a vote in the directory of a node of this host that does not run; false if that directory cannot give it. It blocks.
-    func record(_ vote: Vote, in path: String, as identity: UInt64) throws -> Bool {
-        if let ending = node.ending { throw ending }
-        let disk = node.store.disk.directory(at: path)
-        // Locking would create a missing directory.
-        _ = try disk.list()
-        let store = try LogStore.open(disk, .write, segmentBytes: node.store.segmentBytes)
-        defer { store.close() }
-        guard store.manifest.identity == identity, let given = store.manifest.groups[group.name]?.stored.vote,
-            given.term <= vote.term, [0, vote.origin].contains(given.origin)
-        else { return false }
-        try store.apply([(group.name, { @Sendable in $0.stored.vote.merge(vote) })])
-        return true
-    }
-
     // MARK: - Snapshots
 
     /// Returns true if a snapshot is due, and the group has changed since the last one.

@@ -9,6 +9,9 @@ final class LogSession: Sendable {
     /// Lets the group's poller take a turn.
     let wake: @Sendable () -> Void
     private let durableIndex = Atomic<UInt64>(0)
+    /// The index up to which every holder has the log on disk, and the index of the last mark that is durable here.
+    private let writtenIndex = Atomic<UInt64>(0)
+    private let markedIndex = Atomic<UInt64>(0)
     private let ended = Atomic<Bool>(false)
     private let behind = Atomic<Bool>(false)
     /// The bytes of the messages that are ordered and have not run.
@@ -18,6 +21,15 @@ final class LogSession: Sendable {
 
     /// The index up to which the log is durable.
     var persisted: UInt64 { durableIndex.load(ordering: .acquiring) }
+
+    /// The index up to which a durable batch marks the entries.
+    var marked: UInt64 { markedIndex.load(ordering: .acquiring) }
+
+    /// The mark for the next batch; nil if the disk has the latest mark.
+    var nextMark: LogRecord? {
+        let written = writtenIndex.load(ordering: .relaxed)
+        return written > marked ? LogRecord(marking: written) : nil
+    }
 
     var hasEnded: Bool { ended.load(ordering: .relaxed) }
 
@@ -34,6 +46,22 @@ final class LogSession: Sendable {
 
     func notePersisted(_ index: UInt64) {
         if durableIndex.max(index, ordering: .releasing).oldValue < index { wake() }
+    }
+
+    /// Notes that every holder has the entries up to an index on disk, so that the next batch marks them.
+    ///
+    /// - Parameter isAwaited: True if entries wait for the mark. A batch is then written even without new entries.
+    func noteWritten(_ index: UInt64, isAwaited: Bool) {
+        guard index > writtenIndex.load(ordering: .relaxed) else { return }
+        writtenIndex.store(index, ordering: .relaxed)
+        if isAwaited { log.node.append(LogRecord(marking: index), in: self) }
+    }
+
+    /// Notes that the records of a batch are durable, and then wakes the poller once.
+    func noteDurable(upTo index: UInt64?, mark: UInt64?) {
+        if let mark { markedIndex.store(mark, ordering: .releasing) }
+        if let index { durableIndex.max(index, ordering: .releasing) }
+        wake()
     }
 
     /// Blocks until a change and all earlier work are durable.

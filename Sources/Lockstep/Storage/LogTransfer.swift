@@ -6,7 +6,7 @@ import Logging
 /// no longer has all of them.
 private enum LogTransfer: Codable {
     /// The receiver begins anew with a snapshot, whose frames follow.
-    case snapshot(LogPosition, LogOutline)
+    case snapshot(LogPosition)
     case frame(bytes: Int)
     case record(start: LogPosition, end: LogPosition, bytes: Int)
     case end(LogPosition)
@@ -16,6 +16,7 @@ private enum LogTransfer: Codable {
 private struct LogSender: Codable {
     let build: UInt64
     let skipped: Set<LogEntryID>
+    let outline: LogOutline
 }
 
 extension GroupLog {
@@ -25,6 +26,23 @@ extension GroupLog {
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
             skips: history.skips, poison: poison?.entry)
+    }
+
+    /// Throws if catching up with another log would cut marked entries, which may have been answered.
+    fileprivate func checkMarks(against other: LogOutline) throws(LockstepError) {
+        let history = reader.history
+        guard node.rules.contains(.keepMarked), other.lacksAny(ofFirst: history.marked, of: history.outline) else {
+            return
+        }
+        let path = node.store.disk.path
+        throw LockstepError(
+            .incompatible,
+            """
+            This node cannot host "\(group)": "\(path)" has updates that the other members lack, and that may have been answered. Its log \
+            ends with version \(history.end.version), and is kept. The others have gone on from an old copy of a data directory, from a \
+            damaged log, or with `--accept-loss`. Save the updates with `lockstep log export \(path)`. Then move the directory away and start \
+            this node with an empty one; or, to return to this history, restore all nodes from a backup of this directory.
+            """)
     }
 
     /// Sends another member the history up to a position that is durable here. It blocks.
@@ -48,9 +66,9 @@ extension GroupLog {
         let start = isEnough ? min(common, end.index) : last.position.index
         let weight = history.extents.filter { $0.end > start }.reduce(isEnough ? 0 : last.bytes) { $0 + $1.bytes.count }
         var chunks = try StateChunkWriter(to: open(weight), weight: weight)
-        try chunks.write { try $0.write(LogSender(build: build, skipped: skips.entries)) }
+        try chunks.write { try $0.write(LogSender(build: build, skipped: skips.entries, outline: history.outline)) }
         if !isEnough {
-            try chunks.write(.snapshot(last.position, history.outline))
+            try chunks.write(.snapshot(last.position))
             var frames = try reader.open(last)
             while let frame = try frames.next() { try chunks.write(.frame(bytes: frame.count), frame) }
         }
@@ -68,10 +86,11 @@ extension LogSession {
         var chunks = StateChunkReader(incoming)
         defer { chunks.finish() }
         let sender: LogSender = try chunks.read { try $0.read() }
+        try log.checkMarks(against: sender.outline)
         var part: LogTransfer = try chunks.read { try $0.read() }
         var snapshotBytes = 0
         switch part {
-        case .snapshot(let position, let outline):
+        case .snapshot(let position):
             let file = try log.node.store.makeSnapshot(at: position)
             part = try chunks.read { try $0.read() }
             while case .frame(let count) = part {
@@ -83,8 +102,8 @@ extension LogSession {
             let notes = try log.signer?.sign(first: file.snapshot, in: log.reader)
             try wait { [log] history in
                 // Entries behind the snapshot may have run, and are missing until the rest has come.
-                if history.end.index > position.index { history.isDamaged = true }
-                history.replace(with: file.snapshot, of: outline)
+                if history.outline.commonPrefix(with: sender.outline) > position.index { history.isDamaged = true }
+                history.replace(with: file.snapshot, of: sender.outline)
                 history.add(notes)
                 log.adopt(&history, skipping: sender.skipped)
             }

@@ -11,8 +11,10 @@ final class NodeLog: Sendable {
     let configuration: NodeConfiguration
     let rules: Rules
     let logger: Logger
-    /// The time by which all leases granted by the directory's former process have ended.
-    let formerLeasesEnd: Int64
+    /// The time at which the directory was locked. Its former process has granted no lease since.
+    let lockedAt = now()
+    /// The votes that this node records in the directories of ended nodes.
+    let proxyVotes = ProxyVotes()
     /// The groups whose next recovery may lose updates. An operator's consent counts for one start only.
     let acceptedLosses: Mutex<Set<String>>
     /// The bytes written since the start, with padding.
@@ -51,7 +53,6 @@ final class NodeLog: Sendable {
     private init(_ store: LogStore, _ configuration: NodeConfiguration, _ rules: Rules, _ logger: Logger) {
         (self.store, self.configuration, self.rules, self.logger) = (store, configuration, rules, logger)
         acceptedLosses = Mutex(Set(store.manifest.groups.filter(\.value.stored.acceptsLoss).keys))
-        formerLeasesEnd = configuration.failureTimeout.deadline
     }
 
     /// Locks and reads a node's directory. No thread stays, and nothing is written, until a durable group is hosted.
@@ -120,7 +121,7 @@ final class NodeLog: Sendable {
         if let ending { throw ending }
     }
 
-    /// Queues a record. The session is told when it is durable.
+    /// Queues a record or a mark. The session is told when it is durable.
     func append(_ record: LogRecord, in session: LogSession) { _ = add(.append(record, session)) }
 
     /// Queues a change behind all earlier work. It is dropped if its session has ended by then.
@@ -203,12 +204,26 @@ final class NodeLog: Sendable {
     }
 
     private func append(_ work: [Work]) throws {
-        var records: [(session: LogSession, record: LogRecord)] = []
-        for case .append(let record, let session) in work where !session.hasEnded { records.append((session, record)) }
+        var records: [(group: String, record: LogRecord)] = []
+        var ends: [(session: LogSession, index: UInt64?, mark: UInt64?)] = []
+        var places: [ObjectIdentifier: Int] = [:]
+        for case .append(let record, let session) in work where !session.hasEnded {
+            let (group, place) = (session.log.group.name, places[ObjectIdentifier(session)] ?? ends.count)
+            if place == ends.count {
+                // The latest mark stands for all that were queued.
+                let mark = session.nextMark
+                if let mark { records.append((group, mark)) }
+                places[ObjectIdentifier(session)] = place
+                ends.append((session, nil, mark?.end.index))
+            }
+            guard !record.isMark else { continue }
+            records.append((group, record))
+            ends[place].index = record.end.index
+        }
         guard !records.isEmpty else { return }
         let start = now()
-        try store.append(records.map { ($0.log.group.name, $1) })
-        for (session, record) in records.reversed() { session.notePersisted(record.end.index) }
+        try store.append(records)
+        for (session, index, mark) in ends { session.noteDurable(upTo: index, mark: mark) }
         writes.record(since: start)
         bytesWritten.add(
             max(store.disk.blockBytes, records.reduce(0) { $0 + $1.record.bytes.count }), ordering: .relaxed)

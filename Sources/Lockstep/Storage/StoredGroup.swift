@@ -1,6 +1,6 @@
 import LockstepLog
 
-/// The replicas whose disks an entry must reach before it runs, from one view on.
+/// The replicas whose disks an entry must reach before it runs, from one view on, and the directories that decide on a recovery.
 package struct HolderSet: Sendable, Hashable, Codable {
     package struct ID: Sendable, Hashable, Codable, Comparable {
         package let term: UInt64
@@ -10,13 +10,39 @@ package struct HolderSet: Sendable, Hashable, Codable {
     }
 
     package let id: ID
-    /// The names of the nodes, by the identities of their data directories.
+    /// The names of the holders, by the identities of their data directories.
     package let holders: [UInt64: String]
+    /// The names of the voters, by the identities of their data directories. The holders are a majority of the voters.
+    package let voters: [UInt64: String]
+    /// The `failureTimeout` of each replica in nanoseconds, by name. A replica that is no holder has a lease too.
+    let leases: [String: Int64]
 
-    package var majority: Int { holders.count / 2 + 1 }
+    /// The least number of voters that is a majority.
+    package var majority: Int { voters.count / 2 + 1 }
 
-    /// Returns the number of holders among some directories.
-    func count(among directories: Set<UInt64>) -> Int { holders.keys.count(where: directories.contains) }
+    /// True if some majority of the voters contains just one holder, as with two holders of three voters.
+    package var isThin: Bool { holders.count + majority <= voters.count + 1 }
+
+    /// Returns true if another set differs from this set by its ID at most.
+    func isLike(_ other: HolderSet) -> Bool { (holders, voters, leases) == (other.holders, other.voters, other.leases) }
+}
+
+extension HolderSet {
+    package init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        id = try fields.decode(ID.self, forKey: .id)
+        holders = try fields.decode([UInt64: String].self, forKey: .holders)
+        // A set of format 1 names only its holders, which were also its voters.
+        voters = try fields.decodeIfPresent([UInt64: String].self, forKey: .voters) ?? holders
+        leases =
+            try fields.decodeIfPresent([String: Int64].self, forKey: .leases)
+            ?? Dictionary(holders.values.map { ($0, 0) }, uniquingKeysWith: max)
+    }
+}
+
+extension [UInt64: String] {
+    /// Returns the number of these holders or voters that are among some directories.
+    package func count(among directories: Set<UInt64>) -> Int { keys.count(where: directories.contains) }
 }
 
 /// The promises that a data directory has given for a group. `docs/recovery.md` has the rules.
@@ -62,6 +88,13 @@ extension GroupHistory {
     package var stored: StoredGroup {
         get { (try? WireReader.value(in: metadata)) ?? StoredGroup() }
         set { metadata = WireWriter.bytes(ofPlain: newValue) }
+    }
+
+    /// Makes the copy of a history the beginning of a new one, which has no holders yet.
+    package mutating func restore(as origin: UInt64) {
+        var stored = stored
+        (stored.vote.origin, stored.vote.sets, stored.acceptsLoss) = (end.index > 0 ? origin : 0, [], false)
+        self.stored = stored
     }
 
     var skips: LogSkips {

@@ -32,6 +32,9 @@ struct LogDescribeCommand: ParsableCommand {
         for (place, set) in stored.vote.sets.enumerated() {
             lines.append(
                 "\(place == 0 ? "holders " : "proposed")  \(set.holders.values.sorted().joined(separator: ", "))")
+            if set.voters != set.holders {
+                lines.append("voters    \(set.voters.values.sorted().joined(separator: ", "))")
+            }
         }
         lines += history.snapshots.map { "snapshot  version \($0.position.version), \($0.bytes) bytes, \($0.file)" }
         if let head = history.signedHead {

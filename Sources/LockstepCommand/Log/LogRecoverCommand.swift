@@ -41,14 +41,14 @@ struct LogRecoverCommand: ParsableCommand {
         }
     }
 
-    /// Marks the directory of a stopped node. Any other holder may be missing at its next start.
+    /// Marks the directory of a stopped node. Any other voter may be missing at its next start.
     private func recover(_ names: [String], in store: LogStore) throws {
         defer { store.close() }
         let (node, identity) = (store.manifest.owner.node, store.manifest.identity)
         let groups = try names.map { name -> Group in
             var reader = store.reader(of: name)
             _ = try reader.verify()
-            let others = reader.history.stored.vote.sets.flatMap(\.holders).filter { $0.key != identity }.map(\.value)
+            let others = reader.history.stored.vote.sets.flatMap(\.voters).filter { $0.key != identity }.map(\.value)
             let awaited = Set(others).sorted() + (reader.history.isDamaged ? ["\(node) (damaged)"] : [])
             return (name, GroupStatus.Storage(reader.history, awaited: awaited, isRecovering: false))
         }

@@ -48,13 +48,7 @@ struct LogRestoreCommand: ParsableCommand {
         let origin = id ?? .random(in: 1 ... .max)
         let manifest = Manifest(owner: LogOwner(cluster: cluster, node: name), identity: randomNumber())
         try LogCommand.copy(to: to) { copy in
-            try copy.fill(from: source, as: manifest, coding: .wire) { history in
-                var stored = history.stored
-                (stored.vote.origin, stored.vote.sets, stored.acceptsLoss) = (
-                    history.end.index > 0 ? origin : 0, [], false
-                )
-                history.stored = stored
-            }
+            try copy.fill(from: source, as: manifest, coding: .wire) { $0.restore(as: origin) }
         }
         Terminal.write(
             "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)Start the other nodes empty, or restore them with --id \(origin).\n"

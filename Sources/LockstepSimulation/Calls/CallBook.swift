@@ -70,6 +70,9 @@ final class CallBook: @unchecked Sendable {
     /// Requires later queries to see all calls that any caller has seen, also by a local query.
     func noteRestart() { noteSeen(known.keys.max() ?? 0) }
 
+    /// Forgets all answers, because a second history begins from an old copy of a directory.
+    func forgetAnswers() { (known, positions, latest) = ([:], [:], 0) }
+
     private func learn(_ call: UInt64, at position: Int, from name: String) throws(Violation) {
         if let other = known[position], other != call {
             throw Violation(

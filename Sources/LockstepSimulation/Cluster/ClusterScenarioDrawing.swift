@@ -45,9 +45,10 @@ extension ClusterScenario {
 
     /// Draws one of the clusters that follow each other on the same disks. Its events lie between `start` and ``healTime``.
     static func draw(
-        _ random: inout SeededRandom, faults: ClusterFaults, for setup: DurableSetup, founders: Int, start: Int64
+        _ random: inout SeededRandom, faults: ClusterFaults, for setup: DurableSetup, nodeCount: Int, founders: Int,
+        start: Int64
     ) -> ClusterScenario {
-        let (nodes, length) = (0...setup.nodeCount - 1, 40_000)
+        let (nodes, length) = (0...nodeCount - 1, 40_000)
         var scenario = ClusterScenario(
             nodeCount: nodes.count, founderCount: founders, shardSizes: [setup.replicas ?? .max], events: [],
             delays: drawDelays(nodes.count, faults, &random), isCoherent: setup.isOneHost,

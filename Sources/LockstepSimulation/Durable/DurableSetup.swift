@@ -19,11 +19,18 @@ struct DurableSetup: CustomStringConvertible {
         segmentBytes = random.pick([1024, 4096, 16384])
         options.snapshots.logBytes = random.pick([500, 4_000, 1 << 20])
         options.snapshots.retention = random.pick([.snapshots(1), .snapshots(2), .bytes(8_000), .everything])
+        options.shrinksBelowMajority = random.oneIn(5)
     }
+
+    /// The least number of nodes that is a majority.
+    var majority: Int { nodeCount / 2 + 1 }
+
+    /// True if every directory is a voter for good, once it has held the group.
+    var hasFixedVoters: Bool { replicas == nil && !options.shrinksBelowMajority }
 
     var description: String {
         """
-        \(replicas ?? nodeCount) replicas on \(nodeCount) nodes of \(isOneHost ? "one host" : "several hosts"); segments of \
+        \(replicas ?? nodeCount) replicas\(options.shrinksBelowMajority ? ", which may shrink," : "") on \(nodeCount) nodes of \(isOneHost ? "one host" : "several hosts"); segments of \
         \(segmentBytes) bytes; a snapshot after \(options.snapshots.logBytes) bytes, keeping \(options.snapshots.retention)
         """
     }

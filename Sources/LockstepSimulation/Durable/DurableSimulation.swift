@@ -1,12 +1,13 @@
 import CLockstep
 import Lockstep
+import LockstepLog
 import LockstepProtocol
 import LockstepTesting
 
 /// A run of a durable group through several clusters that follow each other on the same disks, decided by a seed alone.
 ///
-/// Each cluster but the last ends with a crash of all nodes. The answers of all clusters must fit one history. In the last one the
-/// faults end: the group must answer again, and each replica must show that history.
+/// Each cluster ends with a crash of all nodes. The answers of all clusters must fit one history. When the faults end, only some
+/// majority of the directories is started: the group must answer again, and each replica must show that history.
 package struct DurableSimulation: Sendable {
     fileprivate let seed: UInt64
     fileprivate let faults: ClusterFaults
@@ -50,6 +51,9 @@ private final class DurableRun {
     private var time: Int64 = 0
     private var nextIncarnation: UInt64 = 1
     private var eventCount = 0
+    /// The identities of the directories when all of them were last seen to be voters.
+    private var completeVoters: Set<UInt64> = []
+    private var hasOldCopy = false
 
     init(_ simulation: DurableSimulation) {
         let random = SharedRandom(SeededRandom(seed: simulation.seed))
@@ -70,20 +74,111 @@ private final class DurableRun {
 
     private func runClusters() throws(Violation) {
         for _ in 0..<random.pick(1...4) {
-            try withCluster(simulation.faults, runUntilCrash)
+            try withCluster(of: random.oneIn(4) ? enoughNodes : setup.nodeCount, simulation.faults, runUntilCrash)
             strikeDirectories()
         }
+        let nodes = enoughNodes
+        trace.note(at: time, "\(nodes) of \(setup.nodeCount) directories must serve")
         // A cluster that has lost its majority needs another restart.
-        if try withCluster(simulation.faults, runUntilRest) { return }
-        try withCluster([]) { if !runUntilRest($0) { $0.reportStall() } }
+        if try !withCluster(of: nodes, simulation.faults, runUntilRest) { try serve(on: nodes) }
+        if nodes < setup.nodeCount { try serve(on: setup.nodeCount) }
+        guard setup.hasFixedVoters, setup.nodeCount > 2, !damage.mayCauseRefusal, simulation.faults.contains(.crash)
+        else { return }
+        switch random.pick(0...3) {
+        case 0: try flawLastBatch()
+        case 1: try putBackOldCopy()
+        case 2: try restore()
+        default: break
+        }
+    }
+
+    /// The number of directories, from the first on, with which the group must recover.
+    private var enoughNodes: Int {
+        let contents = directories.map(DirectoryContents.init)
+        let identities = contents.map(\.identity)
+        guard damage.isRepaired(in: contents) else { return setup.nodeCount }
+        // No later vote is consulted: failures must not have changed the voters.
+        if setup.hasFixedVoters, completeVoters == Set(identities) { return setup.majority }
+        let established = contents.compactMap(\.sets.first?.id).max()
+        let sets = contents.map(\.sets).filter { $0.last.map { $0.id >= established ?? $0.id } == true }.joined()
+        return (setup.majority..<setup.nodeCount).first { count in
+            sets.allSatisfy { $0.voters.count(among: Set(identities.prefix(count))) >= $0.majority }
+        } ?? setup.nodeCount
+    }
+
+    // MARK: - Faults that need a certain past
+
+    /// A bare majority answers. One holder then loses its last batch, and recovers with the directories that were absent.
+    private func flawLastBatch() throws(Violation) {
+        try serve(on: setup.majority)
+        guard let line = damage.flawLastBatch(of: directories[0]) else { return }
+        trace.note(at: time, line)
+        directories[1...].reverse()
+        try serve(on: DirectoryContents(directories[0]).isDamaged ? setup.nodeCount : setup.majority)
+    }
+
+    /// A bare majority answers. One holder is then put back from an earlier copy, and recovers with the directories that were
+    /// absent. That may begin a second history, but the other holders must keep the first.
+    private func putBackOldCopy() throws(Violation) {
+        let copy = directories[0].copy()
+        try serve(on: setup.majority)
+        let holders = directories[1..<setup.majority].map { ($0, DirectoryContents($0).history) }
+        trace.note(at: time, "\(copy.path) is put back from an old copy")
+        (directories[0], hasOldCopy) = (copy, true)
+        directories[1...].reverse()
+        book.forgetAnswers()
+        try serve(on: setup.majority)
+        try serve(on: setup.nodeCount)
+        for case (let directory, let before?) in holders {
+            let kept = DirectoryContents(directory).history?.outline.commonPrefix(with: before.outline) ?? 0
+            guard kept < before.marked else { continue }
+            throw Violation(.nothingLost, "\(directory.path) has cut its \(before.marked) marked entries to \(kept).")
+        }
+    }
+
+    /// All directories are restored from one backup. A majority answers, and the rest must not do so by itself.
+    private func restore() throws(Violation) {
+        trace.note(at: time, "all directories are restored from \(directories[0].path)")
+        let origin = random.next() | 1
+        do {
+            let backup = try LogStore.open(SimulatedDisk(directories[0]), .read)
+            directories = try directories.map { former in
+                let directory = SimulatedDirectory(former.path, random: random)
+                let manifest = Manifest(owner: backup.manifest.owner, identity: random.next())
+                try DirectoryCopy(on: SimulatedDisk(directory)).fill(from: backup, as: manifest, coding: .wire) {
+                    $0.restore(as: origin)
+                }
+                return directory
+            }
+        } catch {
+            // A backup also reads the history before the last snapshot, which no node repairs.
+            guard !damage.paths.contains(directories[0].path) else { return }
+            throw Violation(.integrity, "A restore fails. \(error)")
+        }
+        try serve(on: setup.majority)
+        directories.reverse()
+        try withCluster(of: setup.nodeCount - setup.majority, nil) { world in
+            world.run(to: world.scenario.healTime)
+            world.heal()
+            world.run(to: world.clock.now + 5 * world.scenario.settings.timeout)
+        }
+        try serve(on: setup.nodeCount)
     }
 
     // MARK: - One cluster
 
-    /// Founds a cluster, lets `body` run it, and kills its nodes.
-    private func withCluster<Value>(_ faults: ClusterFaults, _ body: (ClusterWorld) -> Value) throws(Violation) -> Value
+    /// Runs a calm cluster on the first directories until it has answered an update, and each replica has shown all calls.
+    private func serve(on nodes: Int) throws(Violation) {
+        try withCluster(of: nodes, nil) { if !runUntilRest($0) { $0.reportStall() } }
+    }
+
+    /// Founds a cluster on the first directories, lets `body` run it, and kills its nodes.
+    ///
+    /// - Parameter faults: Nil for a calm cluster, in which nothing happens until it is healed.
+    private func withCluster<Value>(of nodes: Int, _ faults: ClusterFaults?, _ body: (ClusterWorld) -> Value)
+        throws(Violation) -> Value
     {
-        let world = makeWorld(faults)
+        let world = makeWorld(of: nodes, faults)
         defer { world.dissolve() }
         trace.note(at: time, "a new cluster: \(world.scenario)")
         book.noteRestart()
@@ -97,21 +192,30 @@ private final class DurableRun {
         nextIncarnation += UInt64(world.processes.count)
         eventCount += world.clock.eventCount
         if let violation = world.violation { throw violation }
+        noteVoters()
         return value
     }
 
-    private func makeWorld(_ faults: ClusterFaults) -> ClusterWorld {
+    private func noteVoters() {
+        let contents = directories.map(DirectoryContents.init)
+        let identities = Set(contents.map(\.identity))
+        if contents.allSatisfy({ $0.sets.map { Set($0.voters.keys) } == [identities] }) { completeVoters = identities }
+    }
+
+    private func makeWorld(of nodes: Int, _ wanted: ClusterFaults?) -> ClusterWorld {
         // A majority of blank directories rightly creates a new group, so it never runs without the other nodes.
         let blanks = directories.count { DirectoryContents($0).isBlank }
-        let majority = setup.nodeCount / 2 + 1
-        let faults = blanks < majority ? faults : []
-        let founders = blanks < majority && random.oneIn(2) ? majority : setup.nodeCount
+        let faults = blanks < setup.majority ? wanted ?? [] : []
+        let nodes = blanks < setup.majority ? nodes : setup.nodeCount
+        let founders = blanks < setup.majority && random.oneIn(2) ? min(setup.majority, nodes) : nodes
         var scenario = random.draw {
-            ClusterScenario.draw(&$0, faults: faults, for: setup, founders: founders, start: time)
+            ClusterScenario.draw(&$0, faults: faults, for: setup, nodeCount: nodes, founders: founders, start: time)
         }
         scenario.firstIncarnation = nextIncarnation
+        if wanted == nil { (scenario.events, scenario.healTime) = ([], time + 1) }
+        let allowsRefusals = hasOldCopy || damage.mayCauseRefusal
         let world = ClusterWorld(scenario, rules: simulation.rules, random: random, trace: trace) { [setup, book] in
-            DurableWorkload($0, setup, book)
+            DurableWorkload($0, setup, book, allowsRefusals: allowsRefusals)
         }
         world.disks = ClusterDisks(
             directories, damagedPaths: damage.paths, setup, hasFaults: faults.contains(.crash), in: world)

@@ -6,12 +6,17 @@ final class DurableWorkload: Workload {
     private unowned let world: ClusterWorld
     private let setup: DurableSetup
     private let book: CallBook
+    /// True if a fault may make nodes refuse the group.
+    private let allowsRefusals: Bool
     /// The number of updates that were answered when the faults ended.
     private var answeredBefore = Int.max
 
-    init(_ world: ClusterWorld, _ setup: DurableSetup, _ book: CallBook) {
-        (self.world, self.setup, self.book) = (world, setup, book)
+    init(_ world: ClusterWorld, _ setup: DurableSetup, _ book: CallBook, allowsRefusals: Bool) {
+        (self.world, self.setup, self.book, self.allowsRefusals) = (world, setup, book, allowsRefusals)
     }
+
+    /// The number of nodes of this cluster. The other directories stay unused.
+    private var nodeCount: Int { world.scenario.nodeCount }
 
     /// None: the end of all replicas does not excuse a durable group from going on.
     var groups: [GroupID] { [] }
@@ -32,7 +37,7 @@ final class DurableWorkload: Workload {
             }
             return
         }
-        for node in 0..<setup.nodeCount { world.startIfDown(node) }
+        for node in 0..<nodeCount { world.startIfDown(node) }
         for program in replicas where program.isAtRest {
             if !hasAnswered {
                 program.call(0, count: 1)
@@ -55,7 +60,9 @@ final class DurableWorkload: Workload {
 
     /// True if all nodes run, an update was answered after the faults, and each replica has shown all calls.
     var isAtRest: Bool {
-        hasAnswered && world.alive.count == setup.nodeCount && replicas.count >= setup.replicas ?? setup.nodeCount
+        let refusals = allowsRefusals ? world.alive.count { $0.engine.member.refuses(DurableSetup.group) } : 0
+        return hasAnswered && world.alive.count == nodeCount
+            && replicas.count + refusals >= min(setup.replicas ?? nodeCount, nodeCount)
             && replicas.allSatisfy { $0.localCount >= book.latest }
     }
 

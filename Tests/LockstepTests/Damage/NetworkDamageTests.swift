@@ -25,7 +25,7 @@ struct NetworkDamageTests {
     func ofTheRendezvous() throws {
         let hello = RendezvousHello(
             cluster: "shop", expected: 3, node: nodes[1],
-            votes: [VoteSummary(group: "g", term: 1, view: 2, holderSets: [["a", "c"]], acceptsLoss: false)])
+            votes: [VoteSummary(group: "g", term: 1, view: 2, voterSets: [["a", "c"]], acceptsLoss: false)])
         let messages: [RendezvousMessage] =
             handshakes.map { .handshake($0) } + [
                 .hello(hello),

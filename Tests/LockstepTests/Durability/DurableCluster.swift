@@ -37,6 +37,12 @@ final class DurableCluster: Sendable {
     private let running = Mutex<[String: Node]>([:])
 
     static let options = GroupOptions(durability: .everyMember)
+    /// The options of a group that goes on with a single copy.
+    static let shrinking = {
+        var options = options
+        options.shrinksBelowMajority = true
+        return options
+    }()
 
     init(name: String = "test-\(UInt64.random(in: .min ... .max))") { self.name = name }
 

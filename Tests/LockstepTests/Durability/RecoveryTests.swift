@@ -24,13 +24,13 @@ struct RecoveryTests {
         }
     }
 
-    @Test("Members that left one by one restart with the updates of the last to leave")
+    @Test("A group that shrinks restarts with the updates of the last member to leave")
     func allLeave() async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc")
             var last: Diary.Handle?
             for node in nodes {
-                last = try await node.host("diary", options: DurableCluster.options) { Diary(actorSystem: $0) }
+                last = try await node.host("diary", options: DurableCluster.shrinking) { Diary(actorSystem: $0) }
             }
             for (number, node) in nodes.enumerated() {
                 try await last?.add(number)
@@ -93,7 +93,7 @@ struct RecoveryTests {
     @Test("Two restarted members wait for the third if it had gone on alone")
     func lastOneAlone() async throws {
         try await DurableCluster.with { cluster in
-            let last = try await cluster.startDiary(on: "abc")[2]
+            let last = try await cluster.startDiary(on: "abc", options: DurableCluster.shrinking)[2]
             try await last.add(0)
             await cluster.crash("ab")
             try await last.add(1)
@@ -150,11 +150,11 @@ struct RecoveryTests {
         }
     }
 
-    @Test("The last member continues without the directories of members that left together")
+    @Test("The last member of a group that shrinks continues without the directories of members that left together")
     func leaveTogether() async throws {
         try await DurableCluster.with { cluster in
             let nodes = try await cluster.start("abc")
-            let last = try await hostEverywhere("diary", on: nodes, options: DurableCluster.options) {
+            let last = try await hostEverywhere("diary", on: nodes, options: DurableCluster.shrinking) {
                 Diary(actorSystem: $0)
             }[2]
             try await last.add(0)

@@ -10,7 +10,7 @@ struct RestartTests {
     private func vote(_ group: String = "g", view: UInt64, _ sets: String..., acceptsLoss: Bool = false) -> VoteSummary
     {
         VoteSummary(
-            group: group, term: 1, view: view, holderSets: sets.map { $0.map(String.init) }, acceptsLoss: acceptsLoss)
+            group: group, term: 1, view: view, voterSets: sets.map { $0.map(String.init) }, acceptsLoss: acceptsLoss)
     }
 
     private func hostDiary(on nodes: [Node]) async throws -> [Diary.Handle] {
@@ -21,7 +21,7 @@ struct RestartTests {
         return diaries
     }
 
-    @Test("A restart with fewer nodes needs a majority of each holder set in each group's newest vote")
+    @Test("A restart with fewer nodes needs a majority of the voters of each set in each group's newest vote")
     func rule() {
         let cases: [(votes: [VoteSummary], isEnough: Bool, missing: [String])] = [
             ([], false, []),
