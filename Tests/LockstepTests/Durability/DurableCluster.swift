@@ -39,7 +39,7 @@ final class DurableCluster: Sendable {
     static let options = GroupOptions(durability: .everyMember)
     /// The options of a group that goes on with a single copy.
     static let shrinking = {
-        var options = options
+        var options = DurableCluster.options
         options.shrinksBelowMajority = true
         return options
     }()

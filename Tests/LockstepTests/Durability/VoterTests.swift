@@ -215,15 +215,16 @@ struct VoterTests {
             }
             let (own, other, groups) = (try await open("a"), try await open("b"), (0..<40).map { "g\($0)" })
             try other.store.apply(groups.map { ($0, { @Sendable _ in }) })
-            let (before, recorded) = (try revision(), Atomic(0))
+            let before = try revision()
+            let recorded = Mutex(0)
             let address = ProxyVotes.Address(path: cluster.directory(of: "b"), identity: other.identity)
             for group in groups {
                 own.proxyVotes.record(Vote(term: 1), of: group, at: address, beside: own) {
-                    recorded.add(1, ordering: .relaxed)
+                    recorded.withLock { $0 += 1 }
                 }
             }
             await other.close()
-            while recorded.load(ordering: .relaxed) < groups.count { try await Task.sleep(for: .milliseconds(10)) }
+            while recorded.withLock({ $0 }) < groups.count { try await Task.sleep(for: .milliseconds(10)) }
             await own.close()
             // The first attempt may have taken only the first votes.
             #expect(try revision() <= before + 2)
