@@ -16,6 +16,7 @@ struct DurableSimulationTests {
         "The durable simulation finds a violation when a rule is disabled",
         arguments: [
             ("write-ahead", 1), ("persisted-before-published", 3), ("torn-or-damaged", 54), ("void-beyond-trim", 11),
+            ("floor", 2), ("mark", 2), ("keep-marked", 4), ("directories", 9),
         ] as [(String, UInt64)])
     func everyRuleIsNeeded(name: String, seed: UInt64) throws {
         let rules = try #require(Rules.without(name))
@@ -34,6 +35,7 @@ struct DurableSimulationTests {
         var missing = [
             "loses power", "crashes at an access", "cannot write to", "cannot sync", "disk that hangs", "flipped bit",
             "has the block of", "unreadable block", " is lost", "a log is damaged", "a log has caught up",
+            "in its last batch", "keeps its marked entries", "are restored", "2 of 3 directories must serve",
         ]
         for seed in 1...200 as ClosedRange<UInt64> where !missing.isEmpty {
             let trace = DurableSimulation(seed: seed, isTraced: true).run().trace
