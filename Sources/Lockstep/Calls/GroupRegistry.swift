@@ -47,6 +47,10 @@ final class GroupRegistry: Sendable {
         self.catalogueQueue = catalogueQueue
         callTimeout = configuration.callTimeout
         ringSize = configuration.ringBytes
+        calls.onRelayed { [weak self, relay = CallRelay()] part, caller, reply in
+            guard let self else { return reply(.refused(LockstepError.hasLeft.message)) }
+            relay.take(part, from: caller, in: self, reply: reply)
+        }
     }
 
     /// Reserves the name of a group that this node is about to host.

@@ -30,7 +30,12 @@ final class MemberCalls: Sendable {
         var open: [UInt64: OpenCall] = [:]
         var ways: [Way: Traffic] = [:]
         var failure: LockstepError?
+        var relay: Relay?
     }
+
+    /// Takes a part of a call between groups from a member, and replies once.
+    typealias Relay =
+        @Sendable (RelayedPart, _ caller: UInt64, _ reply: @escaping @Sendable (MemberReply) -> Void) -> Void
 
     fileprivate struct OpenCall {
         let call: OutgoingCall
@@ -44,7 +49,7 @@ final class MemberCalls: Sendable {
         let group: GroupID
         let member: UInt64
 
-        init(_ call: OutgoingCall) { (group, member) = (call.bytes.group, call.member.incarnation) }
+        init(_ call: OutgoingCall) { (group, member) = (call.group, call.member.incarnation) }
     }
 
     fileprivate struct Traffic {
@@ -54,10 +59,29 @@ final class MemberCalls: Sendable {
 
     /// A call that this node makes.
     struct OutgoingCall: Sendable {
+        fileprivate enum Content {
+            case call(MemberCallBytes)
+            case relayed(RelayedPart)
+        }
+
         let member: View.Member
-        let bytes: MemberCallBytes
+        fileprivate let content: Content
+        let group: GroupID
+        let question: UInt64
         let isQuery: Bool
         let deadline: Int64
+
+        /// Makes a call that runs on the member's replica alone.
+        init(member: View.Member, bytes: MemberCallBytes, isQuery: Bool, deadline: Int64) {
+            (self.member, content, group, question) = (member, .call(bytes), bytes.group, bytes.question)
+            (self.isQuery, self.deadline) = (isQuery, deadline)
+        }
+
+        /// Makes a call that hands a part of a call between groups to another member.
+        init(_ part: RelayedPart, to member: View.Member, deadline: Int64) {
+            (self.member, content, group, question) = (member, .relayed(part), part.target, part.question)
+            (isQuery, self.deadline) = (false, deadline)
+        }
     }
 
     init(pollers: Pollers) { self.pollers = pollers }
@@ -76,7 +100,7 @@ final class MemberCalls: Sendable {
     ///   not sent or is a query.
     nonisolated(nonsending) func make(_ call: OutgoingCall) async throws -> EncodedAnswer {
         let reply = PendingReply(onCancel: .waitsOn)
-        let question = call.bytes.question
+        let question = call.question
         return try await withTaskCancellationHandler {
             try begin(call, as: question, reply)
             return try await reply.value()
@@ -92,7 +116,7 @@ final class MemberCalls: Sendable {
             if let failure = state.failure { throw failure }
             if let full = CallLimit.refusal(at: state.open.count, waitingFor: "single members") { throw full }
             guard state.members.contains(call.member.incarnation) else {
-                throw MemberCalls.notMember(call.member, call.bytes.group)
+                throw MemberCalls.notMember(call.member, call.group)
             }
             if state.lost.contains(call.member.incarnation) { return (false, state.mesh) }
             state.open[question] = OpenCall(call: call, reply: reply)
@@ -113,11 +137,12 @@ final class MemberCalls: Sendable {
     /// Sends waiting calls, up to the limit of calls in flight.
     private func sendWaiting(_ way: Way) {
         while let (call, question, mesh) = state.withLock({ $0.takeNext(way) }) {
-            if way.member == mesh.own.id {
+            switch call.content {
+            case .call(let call) where way.member == mesh.own.id:
                 // Nothing leaves this process.
-                take(call.bytes, from: way.member) { [weak self] in self?.finish(question, $0) }
-            } else {
-                mesh.send(MemberCallBytes.kind, call.bytes.bytes, with: nil, to: way.member)
+                take(call, from: way.member) { [weak self] in self?.finish(question, $0) }
+            case .call(let call): mesh.send(MemberCallBytes.kind, call.bytes, with: nil, to: way.member)
+            case .relayed(let part): mesh.send(RelayedPart.kind, part.bytes, with: nil, to: way.member)
             }
         }
     }
@@ -156,17 +181,28 @@ final class MemberCalls: Sendable {
         switch kind {
         case MemberCallBytes.kind:
             guard let call = try? MemberCallBytes(checking: bytes) else { return }
-            let question = call.question
-            take(call, from: node) { [weak self] reply in
-                let mesh = self?.state.withLock(\.mesh)
-                mesh?.send(
-                    MemberReplyBytes.kind, MemberReplyBytes(question: question, reply).bytes, with: nil, to: node)
-            }
+            take(call, from: node, reply: replying(to: call.question, of: node))
+        case RelayedPart.kind:
+            guard let part = try? RelayedPart(checking: bytes) else { return }
+            let reply = replying(to: part.question, of: node)
+            guard let relay = state.withLock({ $0.relay }) else { return reply(.refused("The member hosts no group.")) }
+            relay(part, node, reply)
         case MemberReplyBytes.kind:
             guard let reply = try? MemberReplyBytes(checking: bytes), isAsked(node, reply.question) else { return }
             finish(reply.question, reply.reply)
         default:
             break
+        }
+    }
+
+    /// Sets the function that takes the calls which other members relay through this node.
+    func onRelayed(_ relay: @escaping Relay) { state.withLock { $0.relay = relay } }
+
+    /// Returns the function that sends the reply to a node's question.
+    private func replying(to question: UInt64, of node: UInt64) -> @Sendable (MemberReply) -> Void {
+        { [weak self] reply in
+            let mesh = self?.state.withLock(\.mesh)
+            mesh?.send(MemberReplyBytes.kind, MemberReplyBytes(question: question, reply).bytes, with: nil, to: node)
         }
     }
 
@@ -238,7 +274,7 @@ final class MemberCalls: Sendable {
             open.reply.fail(
                 open.isSent
                     ? open.lost("\"\(name)\" was lost before it answered")
-                    : MemberCalls.notMember(open.call.member, open.call.bytes.group))
+                    : MemberCalls.notMember(open.call.member, open.call.group))
         }
     }
 

@@ -113,6 +113,14 @@ struct CatalogueState: Codable, Sendable {
         return entry.hosts.values.count { $0.status == .whole }
     }
 
+    /// Returns the members that have the state of an active group and send in it, in rank order.
+    func senders(of group: GroupID, in view: View) -> [View.Member] {
+        guard let entry = groups[group.name], entry.stage == .active else { return [] }
+        return view.members.filter { member in
+            entry.hosts[member.incarnation].map { $0.status == .whole && $0.place.ringSize > 0 } ?? false
+        }
+    }
+
     /// The members that have the state of each group, where not every voting member has it.
     ///
     /// - Parameter restored: The groups whose state this node was given.

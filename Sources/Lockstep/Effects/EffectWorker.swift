@@ -12,23 +12,18 @@ struct EffectWorker: Sendable {
     /// Runs an external effect.
     let perform: @Sendable (_ effect: [UInt8], EffectID) async throws -> Void
 
-    /// An error that makes further attempts useless.
-    private struct Hopeless: Error {
-        let cause: any Error
-    }
-
     func work(on entry: Outbox.Entry, at place: EffectID.Place) async {
         let id = EffectID(group: group, place: place)
         var attempts = 0
         while !Task.isCancelled {
             do {
-                try await attempt(entry, id)
+                try await attempt(entry, id, after: attempts)
                 return await report(DoneEffect(place: place, failure: nil))
             } catch _ where Task.isCancelled {
                 // The view has changed. That is no failure of the effect, which begins again.
                 return
-            } catch let error as Hopeless {
-                return await report(DoneEffect(place: place, failure: EffectFailure.reason(of: error.cause)))
+            } catch let error as ForwardedFailure {
+                return await report(DoneEffect(place: place, failure: EffectFailure.reason(of: error)))
             } catch {
                 attempts += 1
                 if entry.target == nil, attempts == attemptsMax {
@@ -49,15 +44,9 @@ struct EffectWorker: Sendable {
         try? await sleep(for: min(.milliseconds(10 << min(attempts - 1, 16)), .seconds(60)))
     }
 
-    private func attempt(_ entry: Outbox.Entry, _ id: EffectID) async throws {
+    private func attempt(_ entry: Outbox.Entry, _ id: EffectID, after failures: Int) async throws {
         guard let target = entry.target else { return try await perform(entry.bytes, id) }
-        do {
-            try await registry.channel(to: target.group, of: target.type).forward(entry.bytes)
-        } catch let error as LockstepError where error.mayGoWellLater {
-            throw error
-        } catch {
-            throw Hopeless(cause: error)
-        }
+        try await CallRelay.send(entry.bytes, to: target.group, of: target.type, after: failures, from: registry)
     }
 
     private func report(_ done: DoneEffect) async {
@@ -70,20 +59,4 @@ struct EffectWorker: Sendable {
             logger.debug("an effect's completion was not reported", metadata: ["error": "\(error)"])
         }
     }
-}
-
-extension LockstepError {
-    /// True if a call was not executed, or perhaps was, for a temporary reason.
-    fileprivate var mayGoWellLater: Bool {
-        let passing: [Code] = [
-            .groupNotHosted, .groupNotActive, .groupSuspended, .storageFailed, .notExecuted, .methodUnavailable,
-            .outcomeUnknown, .notMember, .overloaded,
-        ]
-        return passing.contains(code)
-    }
-}
-
-/// The error that the target group's replica reports for a failed forwarded call.
-struct ForwardedFailure: Error, CustomStringConvertible {
-    let description: String
 }

@@ -69,6 +69,8 @@ distributed actor Till {
         for number in 0..<count { try call(books).post(number) }
     }
 
+    distributed func sell(list amounts: [Int]) throws { try call(books).post(list: amounts) }
+
     distributed func sendReceipt(_ number: Int) throws -> EffectID { try perform(.receipt(number: number)) }
 
     distributed func use(_ name: String) { books = GroupReference(GroupID(name)) }
@@ -98,6 +100,8 @@ distributed actor Books {
         posted.append(amount)
         if amount < 0 { throw NegativeAmount() }
     }
+
+    distributed func post(list amounts: [Int]) { posted += amounts }
 
     @Query
     distributed func all() -> [Int] { posted }

@@ -286,3 +286,81 @@ struct OutsideEffectTests {
         }
     }
 }
+
+/// In these tests "a" performs the effects of the till, and cannot send in the books.
+@Suite("Calls relayed to other groups", .timeLimit(.minutes(1)))
+struct RelayedCallTests {
+    enum Obstacle: CaseIterable { case isSpare, doesNotSend, doesNotHost }
+
+    private func withShop(
+        whereFirst obstacle: Obstacle, _ body: ([Node], Till.Handle, Books.Handle) async throws -> Void
+    ) async throws {
+        let cluster = TestCluster(size: 2)
+        // The books begin on "b" and "c" before "a" joins.
+        async let (b, c) = (cluster.join("b"), cluster.join("c"))
+        let others = try await [b, c]
+        let placement = obstacle == .isSpare ? ReplicaPlacement.replicas(2, atLeast: 1) : .everyone
+        var books: [Books.Handle] = []
+        for node in others {
+            books.append(try await node.host("books", placement: placement) { Books(actorSystem: $0) })
+        }
+        _ = try await books[1].all()
+        let first = try await cluster.join("a")
+        var options = GroupOptions()
+        options.sends = obstacle != .doesNotSend
+        if obstacle != .doesNotHost {
+            _ = try await first.host("books", placement: placement, options: options) { Books(actorSystem: $0) }
+        }
+        options.sends = false
+        _ = try await hostEverywhere("till", on: others, options: options) { Till(actorSystem: $0) }
+        let till = try await hostEverywhere("till", on: [first]) { Till(actorSystem: $0) }[0]
+        try await body([first] + others, till, books[1])
+        await leave([first] + others)
+    }
+
+    @Test("A call runs once and in order though its sender cannot send in the target", arguments: Obstacle.allCases)
+    func runsOnce(obstacle: Obstacle) async throws {
+        try await withShop(whereFirst: obstacle) { _, till, books in
+            try await till.sellMany(20)
+            try await till.emptyOutbox()
+            #expect(try await till.allFailures() == [])
+            #expect(try await books.all() == Array(0..<20))
+        }
+    }
+
+    @Test("A relayed call may be longer than a message between members")
+    func long() async throws {
+        try await withShop(whereFirst: .doesNotHost) { _, till, books in
+            let amounts = (0..<16_000).map { Int.max - $0 }
+            try await till.sell(list: amounts)
+            try await till.emptyOutbox()
+            #expect(try await books.all() == amounts)
+        }
+    }
+
+    @Test("The error of a relayed call, and a target of another type, are reported to the calling actor")
+    func failures() async throws {
+        try await withShop(whereFirst: .doesNotHost) { _, till, books in
+            try await till.sell(-1)
+            #expect(try await till.failures(atLeast: 1) == ["NegativeAmount()"])
+            #expect(try await books.all() == [-1])
+            let registry = try till.group.channel.registry
+            let failure = await #expect(throws: ForwardedFailure.self) {
+                try await CallRelay.send([0], to: "books", of: "Till", after: 0, from: registry)
+            }
+            #expect(failure?.description.contains("is of Books, not of Till") == true)
+        }
+    }
+
+    @Test("Relayed calls run once and in order when the relaying member fails")
+    func relayFails() async throws {
+        try await withShop(whereFirst: .doesNotHost) { nodes, till, books in
+            try await till.sellMany(200)
+            _ = try await books.posted(atLeast: 10)
+            await nodes[1].membership.leave(isAbrupt: true)
+            try await till.emptyOutbox()
+            #expect(try await till.allFailures() == [])
+            #expect(try await books.all() == Array(0..<200))
+        }
+    }
+}
