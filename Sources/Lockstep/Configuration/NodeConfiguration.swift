@@ -107,8 +107,8 @@ public struct NodeConfiguration: Sendable, Hashable {
         }
         try NodeConfiguration.check(ringBytes: ringBytes)
         try Self.require(
-            regionBytes >= ringBytes + 1 << 21 && regionBytes <= 1 << 40,
-            "`regionBytes` is \(regionBytes); it must be from `ringBytes` + 2097152 to 1099511627776."
+            regionBytes >= ringBytes + 3 << 20 && regionBytes <= 1 << 40,
+            "`regionBytes` is \(regionBytes); it must be from `ringBytes` + 3145728 to 1099511627776."
         )
         try Self.require(joinTimeout > .zero, "`joinTimeout` is \(joinTimeout); it must be positive.")
         try Self.require(

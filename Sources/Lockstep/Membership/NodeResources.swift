@@ -23,7 +23,7 @@ struct NodeResources: Sendable {
             // The catalogue's part comes first in every region, so that all members know where it is.
             let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
             precondition(place == .catalogue, "the first allocations of every region must be the catalogue's")
-            layout = MembershipLayout(start: try region.allocate(MembershipLayout(start: 0).size))
+            layout = Self.layout(at: try region.allocate(Self.layout(at: 0).size))
         } catch {
             throw LockstepError(.unsupportedHost, error.description, cause: error)
         }
@@ -32,5 +32,10 @@ struct NodeResources: Sendable {
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first, region: region)
         calls = MemberCalls(pollers: pollers)
+    }
+
+    /// Returns the layout of a membership row whose wedge report has room for all groups and the catalogue.
+    static func layout(at start: Int) -> MembershipLayout {
+        MembershipLayout(start: start, shardsMax: CatalogueState.groupsMax + 1)
     }
 }

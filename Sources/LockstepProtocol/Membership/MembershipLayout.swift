@@ -4,17 +4,24 @@ import LockstepFabric
 package struct MembershipLayout: Hashable, Sendable {
     /// The offset of the row; a multiple of 64.
     package let start: Int
-    /// The limit of words in each of a wedge report, a proposal and a decision.
+    /// The limit of words in a proposal and in a decision.
     package let capacity: Int
+    /// The limit of words in a wedge report. Only the words in use are written and pushed.
+    let reportCapacity: Int
     /// The number of slots, which views use in turn; 1 only to test that a simulation notices.
     var slotCount: UInt64 = 2
 
-    /// For each shard a word and a quarter must fit into `capacity`, and for each newcomer four or more.
-    package init(start: Int, capacity: Int = 1 << 14) {
+    /// Creates a layout.
+    ///
+    /// - Parameters:
+    ///   - capacity: Room for one word for each shard, and for four or more words for each newcomer.
+    ///   - shardsMax: The number of shards whose wedge report must fit, wherever their replicas are.
+    package init(start: Int, capacity: Int = 1 << 14, shardsMax: Int = 0) {
         precondition(start % 64 == 0, "a row must begin at a multiple of 64 bytes")
         precondition(capacity >= 64, "a row needs room for a decision")
         self.start = start
         self.capacity = capacity
+        reportCapacity = max(capacity, WedgeReport.wordsMax(shards: shardsMax))
     }
 
     package var size: Int { slotStart + 2 * slotSize - start }
@@ -47,10 +54,13 @@ package struct MembershipLayout: Hashable, Sendable {
     // MARK: - Fields of a view
 
     private var slotStart: Int { (record.range.upperBound + 63) & ~63 }
-    private var slotSize: Int { (64 + 4 * CheckedBlock.size(capacity: capacity) + 63) & ~63 }
+    private var slotSize: Int {
+        (64 + CheckedBlock.size(capacity: reportCapacity) + 3 * CheckedBlock.size(capacity: capacity) + 63) & ~63
+    }
 
     func slot(_ view: UInt64) -> MembershipSlotLayout {
-        MembershipSlotLayout(start: slotStart + Int(view % slotCount) * slotSize, capacity: capacity)
+        MembershipSlotLayout(
+            start: slotStart + Int(view % slotCount) * slotSize, capacity: capacity, reportCapacity: reportCapacity)
     }
 }
 
@@ -58,6 +68,7 @@ package struct MembershipLayout: Hashable, Sendable {
 struct MembershipSlotLayout {
     let start: Int
     let capacity: Int
+    let reportCapacity: Int
 
     /// The full number of the view; all the words after it are counters with its tag.
     var view: Int { start }
@@ -73,12 +84,12 @@ struct MembershipSlotLayout {
     var head: Range<Int> { start..<start + 64 }
     var acceptance: Range<Int> { accepted..<accepted + 8 }
 
-    var report: CheckedBlock { block(0) }
-    var decision: CheckedBlock { block(1) }
+    var report: CheckedBlock { CheckedBlock(start: head.upperBound, capacity: reportCapacity) }
+    var decision: CheckedBlock { block(0) }
     /// The two proposal blocks, written in turn so that one can always be read.
-    var proposals: [CheckedBlock] { [block(2), block(3)] }
+    var proposals: [CheckedBlock] { [block(1), block(2)] }
 
     private func block(_ index: Int) -> CheckedBlock {
-        CheckedBlock(start: start + 64 + index * CheckedBlock.size(capacity: capacity), capacity: capacity)
+        CheckedBlock(start: report.range.upperBound + index * CheckedBlock.size(capacity: capacity), capacity: capacity)
     }
 }

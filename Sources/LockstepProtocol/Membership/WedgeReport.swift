@@ -54,6 +54,10 @@ package struct WedgeReport: Hashable, Sendable {
     /// The number of group numbers in a word.
     private static let groupsPerWord = 4
 
+    /// Returns the size of the longest report, in words. If no two shards have the same members and holders, each takes
+    /// three words for its position and four for its holders.
+    static func wordsMax(shards: Int) -> Int { 1 + 7 * shards }
+
     /// The encoded report: a word for each shard, and one for four groups. Shards with the same members are stored
     /// together, and so are groups with the same holders.
     var words: [UInt64] {

@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepSimulation
 import Testing
 
 @testable import LockstepProtocol
@@ -19,9 +20,20 @@ struct WedgeReportTests {
         #expect(try #require(WedgeReport(words: written.words)) == written)
     }
 
-    @Test("A wedge report of 10,000 groups fits a membership row")
+    @Test("A wedge report of 10,000 groups fits a membership row, also if each group has replicas of its own")
     func ofAllGroupsFitsIntoARow() {
-        #expect(report(groups: 10_000).words.count < MembershipLayout(start: 0).capacity)
+        let sets = (0..<10_000).map { PeerSet(bits: UInt64($0) + 1) }
+        let written = WedgeReport(
+            receivedAtWedge: sets.indices.map { ReceivedAtWedge(shard: $0, members: sets[$0], position: 1) },
+            holders: sets.indices.map { StateHolders(group: $0, known: sets[$0], possible: PeerSet()) })
+        let layout = MembershipLayout(start: 0, shardsMax: sets.count)
+        let memory = SimulatedMemory(size: layout.size)
+        var row = OwnMembershipRow(layout: layout, region: memory.region)
+        row.write(written.words, to: \.report, number: 0, of: 1)
+        let decision = Array(repeating: UInt64.max, count: layout.capacity)
+        row.write(decision, to: \.decision, number: 0, of: 1)
+        row.write(proposal: decision, 1, of: 0, besideTheLast: false)
+        withExtendedLifetime(memory) { #expect(row.reader.slot(1).report == written) }
     }
 
     @Test("A wedge report that is cut or has an impossible count is rejected")
