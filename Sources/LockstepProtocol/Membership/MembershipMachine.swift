@@ -206,6 +206,8 @@ package struct MembershipMachine: ~Copyable {
         observe()
         if detector.isBeatDue() { beat() }
         while advance() { observe() }
+        // A view that has just begun makes a heartbeat due.
+        if !isOut, detector.isBeatDue() { beat() }
         return takeEffects()
     }
 
