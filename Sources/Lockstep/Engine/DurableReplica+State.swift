@@ -110,18 +110,13 @@ private struct Loader: Sendable {
 
     /// Blocks until work that begins on the poller has ended.
     func onPoller(_ body: @escaping @Sendable (DurableReplica, _ done: @escaping Done) -> Void) throws {
-        try begin(body)()
-    }
-
-    private func begin(_ body: @escaping @Sendable (DurableReplica, _ done: @escaping Done) -> Void) -> () throws ->
-        Void
-    {
-        BlockingThread.begin { done in
+        let wait = BlockingThread.begin { done in
             let isRunning = poller.run { _ in
                 session.hasEnded ? done(StateInterruption.isNotWanted) : body(replica, done)
             }
             if !isRunning { done(StateInterruption.hasEnded) }
         }
+        try wait()
     }
 
     /// Blocks until a closure has run on the actor's thread.
@@ -139,20 +134,33 @@ private struct Loader: Sendable {
         return try reply.outcome()
     }
 
-    /// Runs records while it reads the next ones. It stays a few ahead, so that the poller serves other groups in between.
+    /// Runs each record while it reads the next.
     private func replay(_ reader: HistoryReader, from index: UInt64) throws {
-        var waits: [() throws -> Void] = []
+        var waitForLast: () throws -> Void = {}
         try reader.forEachJoinedRecord(from: index) { record in
-            if waits.count == 8 { try waits.removeFirst()() }
-            waits.append(
-                begin { replica, done in
-                    replica.runner.command { runner in
-                        runner?.run(record, [])
-                        done(runner == nil ? StateInterruption.hasEnded : nil)
-                    }
-                })
+            try waitForLast()
+            waitForLast = BlockingThread.begin { replay(record, then: $0) }
         }
-        for wait in waits { try wait() }
+        try waitForLast()
+    }
+
+    /// Runs a record. If the actor runs on the poller, each turn of the poller runs one slice of the record.
+    private func replay(_ record: LogRecord, then done: @escaping Done) {
+        let isRunning = poller.run { loop in
+            guard !session.hasEnded else { return done(StateInterruption.isNotWanted) }
+            guard let runner = replica.inlineRunner else {
+                return replica.runner.command { runner in
+                    runner?.run(record, [], within: nil)
+                    done(runner == nil ? StateInterruption.hasEnded : nil)
+                }
+            }
+            guard loop.replaySlice?.isOver != true else { return replay(record, then: done) }
+            loop.replaySlice = loop.replaySlice ?? ReplaySlice()
+            let last = runner.run(record, [], within: loop.replaySlice)
+            guard last < record.end.index else { return done(nil) }
+            replay(record.split { $1.index <= last }.tail, then: done)
+        }
+        if !isRunning { done(StateInterruption.hasEnded) }
     }
 
     /// Restores the last snapshot, and runs the entries after it.

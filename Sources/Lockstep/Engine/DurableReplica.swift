@@ -29,6 +29,8 @@ final class DurableReplica: Replica {
     private(set) var holders: UInt64?
     /// True if messages are taken beyond the limit, because the view ends.
     private var takesAll = false
+    /// The end of the log at the last slice, while the poller runs the entries that came during the replay; otherwise nil.
+    private var catchUpEnd: UInt64?
     /// The callers that wait for the next snapshot, and those of the one that is being written.
     var snapshotRequests: [PendingReply] = []
     var snapshotInProgress: [PendingReply]?
@@ -62,7 +64,7 @@ final class DurableReplica: Replica {
 
         func run(on runner: any MessageRunner) {
             switch self {
-            case .record(let record, let callers): runner.run(record, callers)
+            case .record(let record, let callers): runner.run(record, callers, within: nil)
             case .message(let message, let waiting): message.withMessage { runner.run($0, waiting) }
             case .queries(let queries): runner.answer(queries)
             case .call(let call): runner.serve(call)
@@ -77,6 +79,9 @@ final class DurableReplica: Replica {
     }
 
     var isLive: Bool { if case .live = stage { true } else { false } }
+
+    /// The actor's replica if it runs on the poller; nil if it has a dedicated thread.
+    var inlineRunner: (any MessageRunner)? { runner as? any MessageRunner }
 
     var bufferUse: ResourceUse? {
         session.map { ResourceUse(.unapplied, $0.heldBytes.load(ordering: .relaxed), of: Self.heldBytesMax) }
@@ -107,7 +112,7 @@ final class DurableReplica: Replica {
         hasTaken: Bool, hasPersisted: Bool
     ) {
         guard let session else { return (false, false) }
-        var hasRoom: Bool { session.heldBytes.load(ordering: .relaxed) < Self.heldBytesMax }
+        var hasRoom: Bool { session.heldBytes.load(ordering: .relaxed) < Self.heldBytesMax || catchUpEnd != nil }
         var hasTaken = false
         while takesAll || hasRoom, case let batch = try messages.take(from: &core), !batch.isEmpty {
             hasTaken = true
@@ -164,7 +169,9 @@ final class DurableReplica: Replica {
             runner.command { $0?.endReplay(executed: executed) }
             stage = .live
             queue.clock?.note(applied.time)
+            if inlineRunner != nil { catchUpEnd = open.end.index }
         }
+        if catchUpEnd != nil { return catchUp(in: session) }
         while mayRunNext {
             let step = steps.removeFirst()
             if case .record(let record, _) = step { applied = record.end }
@@ -177,6 +184,41 @@ final class DurableReplica: Replica {
             }
         }
         log.applied.store(applied.index, ordering: .relaxed)
+        return true
+    }
+
+    /// Runs one slice of the entries that the other members have run while this replica was loaded. Returns false if it
+    /// has run none.
+    private func catchUp(in session: LogSession) -> Bool {
+        guard let runner = inlineRunner, let formerEnd = catchUpEnd else { return false }
+        // The next view does not wait for these entries.
+        guard !takesAll else {
+            queue.mark()
+            return false
+        }
+        // A slice runs twice as many entries as have come since the last slice, so the senders cannot outrun it.
+        let slice = ReplaySlice(leastIndex: applied.index + 2 * (open.end.index - formerEnd))
+        while mayRunNext {
+            let step = steps.removeFirst()
+            session.heldBytes.subtract(step.bytes, ordering: .relaxed)
+            guard case .record(let record, let callers) = step else {
+                step.run(on: runner)
+                continue
+            }
+            queue.clock?.note(record.end.time)
+            let last = runner.run(record, callers, within: slice)
+            applied = record.end
+            if last < record.end.index {
+                let tail = record.split { $1.index <= last }.tail
+                steps.prepend(.record(tail, callers.filter { $0.number > last }))
+                session.heldBytes.add(steps[0].bytes, ordering: .relaxed)
+                applied = tail.start
+            }
+            if slice.ends(after: last) { break }
+        }
+        log.applied.store(applied.index, ordering: .relaxed)
+        catchUpEnd = mayRunNext ? open.end.index : nil
+        if catchUpEnd != nil { queue.mark() }
         return true
     }
 
@@ -273,7 +315,7 @@ final class DurableReplica: Replica {
         for reply in exchange(&snapshotRequests, with: []) + (snapshotInProgress.take() ?? []) {
             reply.fail(LockstepError.unanswered)
         }
-        (stage, steps, committed) = (.loading, [], 0)
+        (stage, steps, committed, catchUpEnd) = (.loading, [], 0, nil)
     }
 
     func stopEffects() {

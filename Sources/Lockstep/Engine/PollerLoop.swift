@@ -58,6 +58,8 @@ final class PollerLoop {
     private var requestedView: UInt64?
     /// The time until which the thread sleeps.
     private var sleepLimit = Int64.max
+    /// The slice that all replays share in this turn; nil until the first of them runs.
+    var replaySlice: ReplaySlice?
 
     /// The state that a turn of one shard needs, besides the shard itself.
     private struct Near {
@@ -284,6 +286,7 @@ final class PollerLoop {
             // A command may turn the loop itself, which then takes more.
             var commands: [@Sendable (PollerLoop) -> Void] = []
             swap(&commands, &work.value.commands)
+            replaySlice = nil
             for command in commands { command(self) }
         }
     }

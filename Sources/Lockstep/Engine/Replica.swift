@@ -151,7 +151,9 @@ protocol MessageRunner: ReplicaState, EffectRunner {
     var skippedEntries: Set<LogEntryID> { get set }
 
     /// Runs the entries of a durable group's record, and answers the callers that wait for them, by their indices.
-    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry])
+    /// Stops early if `slice` ends, but not before the first entry. Returns the index of the last entry that has run.
+    @discardableResult
+    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry], within slice: ReplaySlice?) -> UInt64
 
     /// Captures the state for a snapshot.
     func captureLogged() -> LoggedState

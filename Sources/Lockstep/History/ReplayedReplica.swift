@@ -40,7 +40,7 @@ final class ReplayedReplica {
                 which this release lacks. Use a release that has it, or ask for a version after a later snapshot.
                 """)
         }
-        runner.run(record, [])
+        runner.run(record, [], within: nil)
         position = record.end
     }
 

@@ -6,28 +6,31 @@ import LockstepProtocol
 extension ActorReplica: RunnerHost {
     func command(_ body: @escaping @Sendable ((any MessageRunner)?) -> Void) { body(self) }
 
-    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry]) {
+    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry], within slice: ReplaySlice?) -> UInt64 {
         let before = updates
+        var last = record.start.index
         watch.value.begin()
         nonisolated(unsafe) let replica = self
         func runEntries() {
-            actor.inIsolation { actor in
+            last = actor.inIsolation { actor in
                 record.bytes.withUnsafeBytes {
-                    replica.run($0, of: record.end.term, after: record.start.index, callers, on: actor)
+                    replica.run($0, of: record.end.term, after: record.start.index, callers, within: slice, on: actor)
                 }
             }
         }
         if let crashNote { crashNote.watch(term: record.end.term, runEntries) } else { runEntries() }
         if !system.isReplaying { metrics.noteBatch(updates: updates - before, queries: 0) }
+        return last
     }
 
     private func run(
         _ entries: UnsafeRawBufferPointer, of term: UInt64, after start: UInt64, _ callers: [WaitingCallers.Entry],
-        on actor: isolated Actor
-    ) {
+        within slice: ReplaySlice?, on actor: isolated Actor
+    ) -> UInt64 {
         var (index, offset, next) = (start, 0, 0)
         let (note, skipped) = (crashNote, skippedEntries.filter { $0.term == term }.map(\.index))
         while let entry = LogEntry(in: entries, at: offset) {
+            if index > start, slice?.ends(after: index) == true { break }
             (index, offset) = (index + 1, offset + entry.size)
             note?.mark(index)
             let isSkipped = !skipped.isEmpty && skipped.contains(index)
@@ -49,6 +52,7 @@ extension ActorReplica: RunnerHost {
                 isAwaited ? callers[next].waiting : nil, on: actor)
             if isAwaited { next += 1 }
         }
+        return index
     }
 
     /// Gives an update its version and its time, without running its method. No caller waits: the entry is of an earlier term.

@@ -23,7 +23,7 @@ private final class Recorder: MessageRunner {
     }
 
     func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {}
-    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry]) {}
+    func run(_ record: LogRecord, _ callers: [WaitingCallers.Entry], within slice: ReplaySlice?) -> UInt64 { 0 }
 
     func captureLogged() -> LoggedState { LoggedState(.init(updates: 0, level: 1, view: nil), StateWriter().finish()) }
 
