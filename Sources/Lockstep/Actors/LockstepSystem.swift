@@ -182,6 +182,14 @@ public final class LockstepSystem: DistributedActorSystem {
         try context.read(from: reader)
         running.value.effects = try Effects(from: reader)
         running.value.context = context
+        planTimers()
+    }
+
+    /// Plans the timers of a state that was loaded or replayed. Their due times count from the group's time, so that time
+    /// is the present if it is ahead of the clock.
+    func planTimers() {
+        let present = max(running.value.context.now, Timestamp(nanoseconds: registry.pollers.clock.nanoseconds))
+        running.value.effects.timers.plan(from: present)
     }
 
     // MARK: - The call that begins

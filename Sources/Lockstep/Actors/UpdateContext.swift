@@ -9,7 +9,8 @@
 /// }
 /// ```
 public struct UpdateContext: Sendable {
-    /// The time of the update, by its sender's clock, and never earlier than the time of a previous update.
+    /// The time of the update, by its sender's clock, and never earlier than the time of a previous update. A sender whose
+    /// clock is more than a second from the clocks of most members uses their time instead.
     public internal(set) var now = Timestamp(nanoseconds: 0)
     /// The number of the update in its group, from 1; in a query, the number of the last update. A view change that the
     /// actor is notified of (``ViewAware``) counts as an update.

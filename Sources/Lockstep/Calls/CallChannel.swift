@@ -1,4 +1,3 @@
-import CLockstep
 import LockstepProtocol
 import Synchronization
 
@@ -21,6 +20,8 @@ final class CallChannel: Sendable {
     private let ringSize: Int
     let options: GroupOptions
     let registry: GroupRegistry
+    /// The clock that stamps this node's updates.
+    let clock: ClusterClock
     /// Answers the queries of the past; nil unless the group is durable.
     let past = Mutex<PastReplicas?>(nil)
     private let isSuperseded = Atomic<Bool>(false)
@@ -38,6 +39,7 @@ final class CallChannel: Sendable {
         self.actorType = actorType
         self.placement = placement
         self.registry = registry
+        clock = registry.pollers.clock
         timeoutNanoseconds = registry.callTimeout.nanoseconds
         methods = Dictionary(schema.methods.map { ($0.number, $0) }) { first, _ in first }
         namedMethods = Dictionary(grouping: schema.methods, by: \.name).compactMapValues { $0.count == 1 ? $0[0] : nil }
@@ -162,7 +164,7 @@ final class CallChannel: Sendable {
         _ method: UInt32, as kind: CallHeader.Kind = .call, question: UInt64? = nil,
         _ arguments: (inout CallArguments) throws -> Void, into call: inout CallArguments
     ) throws {
-        call.begin(method, as: kind, question: question, baggage: CallBaggage.current())
+        call.begin(method, as: kind, question: question, baggage: CallBaggage.current(), stamp: clock.nanoseconds)
         try call.addAll(arguments)
     }
 
@@ -204,7 +206,8 @@ final class CallChannel: Sendable {
         case .client(let session, let sequence):
             do {
                 return try await queue.call(
-                    .ofSession(.withdraw(session, sequence: sequence)), deadline: deadline(within: timeout))
+                    .ofSession(.withdraw(session, sequence: sequence), stamp: clock.nanoseconds),
+                    deadline: deadline(within: timeout))
             } catch {
                 try Task.checkCancellation()
                 throw error
@@ -219,6 +222,7 @@ final class CallChannel: Sendable {
     func open(
         delivery: OrderedMulticast.DeliveryOrder = .total, _ replica: @escaping @Sendable () -> any Replica
     ) async throws {
+        try await clock.waitUntilCompared(deadline: deadline)
         let (group, shard, queue, placement, positionMax) = (group, shard, queue, placement, options.positionMax)
         let screen = ArgumentScreen(group, methods: methods, on: queue.poller)
         queue.poller.run { loop in
@@ -245,7 +249,7 @@ final class CallChannel: Sendable {
             group: group, schema: schema, plan: placement.plan, hasState: actorType != nil, place: place,
             partition: partition, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
             build: options.build ?? actorType.map(BuildID.of) ?? 0,
-            time: Timestamp(nanoseconds: lockstep_realtime_ns()),
+            time: Timestamp(nanoseconds: clock.nanoseconds),
             directory: registry.pollers.log?[group].map(DataDirectory.init)
         )
         // A separate task: a cancelled caller must not leave a registration without a replica.

@@ -15,7 +15,7 @@ final class GroupRegistry: Sendable {
     private let ringSize: Int
     private let region: SharedMemoryRegion
     let logger: Logger
-    private let clock = HybridClock()
+    private let clock: HybridClock
     private let state = Mutex(State())
 
     private struct State {
@@ -42,6 +42,7 @@ final class GroupRegistry: Sendable {
         currentView = view
         self.logger = logger
         self.pollers = pollers
+        clock = HybridClock(pollers.clock)
         self.calls = calls
         self.region = region
         self.catalogueQueue = catalogueQueue

@@ -28,7 +28,8 @@ struct ClientRequestHandler: Sendable {
                     )
                 }
                 try await order(
-                    .ofClient(method, id, baggage: baggage, arguments: arguments), channel, patience: patience, number,
+                    .ofClient(method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds),
+                    channel, patience: patience, number,
                     reply
                 )
             case .query(let call): try ask(call, number, reply)
@@ -47,7 +48,8 @@ struct ClientRequestHandler: Sendable {
     private func order(
         _ record: SessionRecord, _ channel: CallChannel, _ number: UInt64, _ reply: @escaping Reply
     ) async throws {
-        try await order(try .ofSession(record), channel, patience: .max, number, reply)
+        try await order(
+            try .ofSession(record, stamp: channel.clock.nanoseconds), channel, patience: .max, number, reply)
     }
 
     private func order(

@@ -1,4 +1,3 @@
-import CLockstep
 import LockstepFabric
 import Logging
 
@@ -48,7 +47,7 @@ final class EffectDriver {
     /// for one. `now` is on the monotonic clock.
     private func proposeDue(_ effects: inout Effects, at now: Int64) -> Bool {
         var isFull = false
-        let present = lockstep_realtime_ns()
+        let present = worker.registry.pollers.clock.nanoseconds
         effects.timers.proposeDue(at: now) { place, timer in
             // A clock may have been set back meanwhile. No timer runs before its time in the group.
             let stamp = max(present, timer.due.nanoseconds)

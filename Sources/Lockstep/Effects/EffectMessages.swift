@@ -27,9 +27,9 @@ extension CallArguments {
     }
 
     /// Returns the message that a call of another group, or an external effect, is done or has failed for good.
-    static func ofDone(_ done: DoneEffect) throws -> CallArguments {
+    static func ofDone(_ done: DoneEffect, stamp: Int64) throws -> CallArguments {
         var message = CallArguments()
-        message.begin(CallHeader(.done))
+        message.begin(CallHeader(.done, stamp: stamp))
         try message.add(done)
         return message
     }

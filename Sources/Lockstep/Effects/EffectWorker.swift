@@ -51,7 +51,7 @@ struct EffectWorker: Sendable {
 
     private func report(_ done: DoneEffect) async {
         do {
-            let message = try CallArguments.ofDone(done)
+            let message = try CallArguments.ofDone(done, stamp: registry.pollers.clock.nanoseconds)
             try await queue.send(message, for: .none)
         } catch {
             // The group has ended here, or another member has taken over: the effect runs again, and its ID identifies

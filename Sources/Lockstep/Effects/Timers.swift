@@ -1,4 +1,3 @@
-import CLockstep
 import HeapModule
 
 /// The timers of a replica. They are replicated state, except for the record of which ones this node has proposed.
@@ -93,15 +92,13 @@ struct Timers {
 
     func write(to writer: inout StateWriter) { pending.write(to: &writer, as: Self.name) }
 
-    init(from reader: StateReader) throws {
-        pending = try PendingEffects(from: reader, as: Self.name)
-        measureByWallClock()
-    }
+    /// Reads the timers. None of them is due before ``plan(from:)`` has been called.
+    init(from reader: StateReader) throws { pending = try PendingEffects(from: reader, as: Self.name) }
 
-    /// Plans timers whose delays began on another node or before a replay: only the wall clock gives the remaining time.
-    mutating func measureByWallClock() {
+    /// Plans timers whose delays began on another node or before a replay, by the time that remains after `present`.
+    mutating func plan(from present: Timestamp) {
         alarms = Heap()
-        let (start, present) = (now(), Timestamp(nanoseconds: lockstep_realtime_ns()))
+        let start = now()
         for (place, timer) in pending.values { noteDue(place, timer, since: start, present: present) }
     }
 }

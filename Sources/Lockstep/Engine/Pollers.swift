@@ -11,6 +11,8 @@ final class Pollers: Sendable {
     let all: [Poller]
     /// The updates that take long, here and at the other members.
     let stalls = StallBoard()
+    /// The time with which the node stamps its updates.
+    let clock = ClusterClock()
     /// The log of the node's durable groups; nil if the node has no data directory.
     let log: NodeLog?
     private let tasks: [PollerTasks]

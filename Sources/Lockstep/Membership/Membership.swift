@@ -64,6 +64,16 @@ public actor Membership {
         rendezvous.network?.rdma.device.flatMap { NodeStatus.RDMA($0) }
     }
 
+    // MARK: - Clocks
+
+    /// Returns the wall clock's time in nanoseconds. Tests replace it.
+    var readWallClock: @Sendable () -> Int64 = { lockstep_realtime_ns() }
+    var clocks: ClockComparison
+    /// The time since which each clock has disagreed with the cluster's time, by its member's incarnation.
+    var disagreeingSince: [UInt64: Int64] = [:]
+    /// The clocks that were found wrong in the last ten minutes, by the names of their members.
+    var wrongClocks: [String: WrongClock] = [:]
+
     // MARK: - Leaving
 
     /// The reason why this node leaves though it was not asked to.
@@ -95,6 +105,8 @@ public actor Membership {
         machine = MembershipMachine(
             me: me, view: view, region: resources.region.region, layout: resources.layout,
             settings: configuration.membershipSettings, now: now())
+        clocks = ClockComparison(me: me.incarnation)
+        resources.pollers.clock.isCompared.store(false, ordering: .relaxed)
         resources.calls.begin(over: rendezvous.mesh)
         do {
             try thread.start { self.assumeIsolated { $0.run() } }
@@ -125,6 +137,8 @@ public actor Membership {
         }
         fabric.connect(only: [:])
         mirrors = [:]
+        // No task may wait for a comparison that will not come.
+        resources.pollers.clock.isCompared.store(true, ordering: .relaxed)
         ended.succeed(ending ?? .hasLeft)
     }
 
@@ -135,7 +149,7 @@ public actor Membership {
         noteDeaths()
         noteStarved()
         exchangeStalls()
-        machine.hostTime = UInt64(lockstep_realtime_ns())
+        compareClocks()
         let isGreeting = machine.hastenFirstEcho()
         let effects = machine.step(now: now())
         for effect in effects { perform(effect) }

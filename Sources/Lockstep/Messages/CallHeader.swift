@@ -1,4 +1,3 @@
-import CLockstep
 import LockstepProtocol
 
 /// The header that precedes the arguments of a call, or the content of any other kind of message.
@@ -9,7 +8,7 @@ import LockstepProtocol
 /// | 4 | the version of this layout, 1 |
 /// | 5 | the ``Kind`` |
 /// | 6–7 | the size of the baggage, which follows the header |
-/// | 8–15 | the sender's clock, in nanoseconds since the beginning of 1970; in an answer, the number of the question |
+/// | 8–15 | the sender's ``ClusterClock``, in nanoseconds since the beginning of 1970; in an answer, the number of the question |
 ///
 /// Numbers are little-endian. The baggage follows: a map of strings for a call, the origin for a forwarded call, the
 /// place for a timer, and for a client's call its ``ClientCallID``, then such a map if there is one. If all members are
@@ -77,8 +76,8 @@ struct CallHeader {
         self.stampOrQuestion = stampOrQuestion
     }
 
-    /// Creates the header of a message, stamped with the present time by default.
-    init(_ kind: Kind, method: UInt32 = 0, baggageSize: Int = 0, stamp: Int64 = lockstep_realtime_ns()) {
+    /// Creates the header of a message, whose stamp by default does not advance the group's time.
+    init(_ kind: Kind, method: UInt32 = 0, baggageSize: Int = 0, stamp: Int64 = 0) {
         self.init(kind, method: method, baggageSize: baggageSize, stampOrQuestion: stamp)
     }
 
@@ -148,9 +147,10 @@ extension CallArguments {
     }
 
     /// Begins a call of a method.
-    mutating func begin(_ method: UInt32, as kind: CallHeader.Kind = .call, question: UInt64? = nil, baggage: [UInt8]?)
-    {
-        begin(CallHeader(kind, method: method, baggageSize: baggage?.count ?? 0))
+    mutating func begin(
+        _ method: UInt32, as kind: CallHeader.Kind = .call, question: UInt64? = nil, baggage: [UInt8]?, stamp: Int64 = 0
+    ) {
+        begin(CallHeader(kind, method: method, baggageSize: baggage?.count ?? 0, stamp: stamp))
         guard baggage != nil || question != nil else { return }
         withWriter { writer in
             if let baggage { baggage.withUnsafeBytes { writer.writeRaw($0) } }

@@ -60,8 +60,9 @@ struct Diagnosis {
         if report.clockStepSeconds != 0 {
             add(
                 .warning, .clock, "The wall clock has stepped by \(text(report.clockStepSeconds)).",
-                "Timers follow that clock. Let the time service slew it, and do not suspend the host.")
+                "Let the time service slew the clock, and do not suspend the host.")
         }
+        for clock in report.wrongClocks { add(.warning, .clock, clock.text, WrongClock.advice) }
     }
 
     private mutating func check(_ group: GroupReport, on poller: NodeReport.PollerReport) {

@@ -40,6 +40,8 @@ struct NodeReport: Sendable {
     var throttledSeconds = 0.0
     /// The size of a step of the wall clock that was noticed in the last ten minutes; otherwise 0.
     var clockStepSeconds = 0.0
+    /// The clocks that were found wrong in the last ten minutes.
+    var wrongClocks: [WrongClock] = []
     /// The members that most of the recent readings have found delaying a group by ``GroupReport/shortDelay`` or more.
     var oftenLate: [String] = []
     var problems: [NodeProblem] = []

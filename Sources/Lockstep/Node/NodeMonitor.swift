@@ -157,6 +157,7 @@ extension Incarnation {
         report.view = view.number
         report.members = view.members.map { ($0, membership.inbox.link(to: $0.incarnation)?.0) }
         report.changes = await membership.changes
+        report.wrongClocks = await membership.wrongClocks.values.sorted { $0.member < $1.member }
         if report.pollers[0].isWedged, registry.pollers.lease.age > 1_000_000_000 {
             report.obstacle =
                 "The members have not agreed on a view after view \(view.number): a majority may be unreachable."

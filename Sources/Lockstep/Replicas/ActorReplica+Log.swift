@@ -107,7 +107,7 @@ extension ActorReplica: RunnerHost {
         // The log has no record of the messages that changed nothing, so it cannot tell the outcomes of calls.
         (system.isReplaying, history.value) = (false, CallHistory())
         if executed.count == counts.value.executed.count { counts.value.executed = executed }
-        system.withEffects { $0.timers.measureByWallClock() }
+        system.planTimers()
         queue.changes.begin(at: system.version)
         // A caller that has waited through a recovery may wait for an update that was replayed.
         nonisolated(unsafe) let replica = self

@@ -1,5 +1,3 @@
-import CLockstep
-
 /// The identity of a client's update, shared by all attempts at it. It travels before the baggage of the call.
 ///
 /// | bytes | content |
@@ -60,7 +58,7 @@ extension CallArguments {
     /// The message of a client's update; the arguments are encoded already.
     static func ofClient(
         _ method: UInt32, _ id: ClientCallID, baggage: [UInt8], arguments: [UInt8],
-        stamp: Int64 = lockstep_realtime_ns()
+        stamp: Int64
     ) -> CallArguments {
         var call = CallArguments()
         let size = ClientCallID.size + baggage.count
@@ -72,7 +70,7 @@ extension CallArguments {
     }
 
     /// Returns the message for a session event.
-    static func ofSession(_ record: SessionRecord, stamp: Int64 = lockstep_realtime_ns()) throws -> CallArguments {
+    static func ofSession(_ record: SessionRecord, stamp: Int64) throws -> CallArguments {
         var message = CallArguments()
         message.begin(CallHeader(.session, stamp: stamp))
         try message.add(record)

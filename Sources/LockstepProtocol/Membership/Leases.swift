@@ -45,10 +45,13 @@ struct Leases {
         beats.removeAll { $0.at < now - settings.leaseTerm }
     }
 
+    /// Returns the time at which this node sent a heartbeat; nil if that was more than a lease's term ago.
+    func time(ofBeat beat: UInt64) -> Int64? { beats.last { $0.beat == beat }?.at }
+
     /// Records that a peer's row echoes a heartbeat and grants it.
     mutating func noteTaken(_ beat: UInt64, from member: MemberRecord) {
-        guard let sent = beats.last(where: { $0.beat == beat }) else { return }
-        change(member) { $0.taken = sent.at }
+        guard let sent = time(ofBeat: beat) else { return }
+        change(member) { $0.taken = sent }
     }
 
     /// Returns the end of the lease granted by all `members` other than `holder`.

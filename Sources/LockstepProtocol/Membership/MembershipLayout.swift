@@ -41,6 +41,8 @@ package struct MembershipLayout: Hashable, Sendable {
     var dead: Int { start + 40 }
     /// The offset of the host's report on the duration of an update that stalls, or stalled, this node.
     var stall: Int { start + 48 }
+    /// The offset of this node's wall clock at its last heartbeat.
+    var wallClock: Int { start + 56 }
     /// The last heartbeat that this node has seen of a peer: an ``Echo``.
     func echo(of peer: Peer) -> Int { start + 64 + peer.index * 8 }
 

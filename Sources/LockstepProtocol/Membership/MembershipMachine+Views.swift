@@ -81,6 +81,16 @@ extension MembershipMachine {
     /// The ``stall`` of another member; 0 if its row cannot be read.
     package func stall(of member: MemberRecord) -> UInt64 { detector.row(of: member)?.stall ?? 0 }
 
+    /// Returns another member's wall clock at its last heartbeat, and a time before that heartbeat by the clock of
+    /// ``step(now:)``. Returns nil if the member has echoed no recent heartbeat of this node.
+    package func wallClock(of member: MemberRecord) -> (time: Int64, readAfter: Int64)? {
+        // The echo is read first, because it is written after the clock.
+        guard let row = detector.row(of: member), let sent = leases.time(ofBeat: row.echo(of: me.peer).beat),
+            case let time = row.wallClock, (1..<1 << 62).contains(time)
+        else { return nil }
+        return (Int64(time), sent)
+    }
+
     func row(of member: MemberRecord) -> MembershipRow? {
         member == me ? own.reader : detector.row(of: member)
     }

@@ -62,6 +62,8 @@ package struct MembershipMachine: ~Copyable {
     var isChangeWanted = false
     /// The host's time, which this node copies into its proposals without interpreting it.
     package var hostTime: UInt64 = 0
+    /// The host's wall clock, which heartbeats carry unless it is 0. The other members read it with ``wallClock(of:)``.
+    package var wallClock: UInt64 = 0
     /// True if a channel was missing, or broke, since the view began: some of its data may be lost.
     var hasLostData = false
     /// The trace so far of the change that ends this view.
@@ -255,6 +257,7 @@ package struct MembershipMachine: ~Copyable {
         let beat = UInt64(detector.awake)
         own.write(beat, at: layout.heartbeat)
         if own.reader.stall != stall { own.write(stall, at: layout.stall) }
+        if wallClock != 0 { own.write(wallClock, at: layout.wallClock) }
         leases.noteBeat(beat)
         for peer in detector.connected {
             let heartbeat = detector.row(at: peer)?.heartbeat ?? 0

@@ -197,7 +197,7 @@ struct RecoveryTests {
         var timers = Timers()
         let then = Timestamp(nanoseconds: 0)
         try timers.set(.init(due: then + .seconds(3600), call: []), at: .init(version: 1, index: 0), present: then)
-        timers.measureByWallClock()
+        timers.plan(from: then + .seconds(3600))
         let due = timers.nextDue()
         #expect(try #require(due) <= now())
     }
