@@ -12,9 +12,19 @@ extension NodeStatus {
             "rank": .integer(UInt64(rank)),
             "pollers": .list(pollers.map(\.json)),
             "members": .list(members.map(\.json)),
+            "hearsMajority": .flag(hearsMajority),
+            "tolerance": tolerance?.json ?? .null,
             "changes": .list(changes.map(\.json)),
             "rdma": rdma?.json ?? .null,
             "groups": .list(groups.map(\.json)),
+        ])
+    }
+}
+
+extension FailureTolerance {
+    fileprivate var json: JSONText {
+        .object([
+            "failures": .integer(UInt64(failures)), "limitingGroup": limitingGroup.map { .text($0.name) } ?? .null,
         ])
     }
 }
@@ -53,6 +63,7 @@ extension NodeStatus.Member {
             "labels": .text("\(labels)"),
             "link": link.map { .text($0.rawValue) } ?? .null,
             "linkReason": linkReason.map(JSONText.text) ?? .null,
+            "isHeard": .flag(isHeard),
         ])
     }
 }

@@ -7,7 +7,8 @@ extension NodeStatus {
     var text: String {
         let processes = members.map { member in
             let notes = [
-                member.role == .member ? nil : member.role.rawValue, "process \(member.processID)",
+                member.isHeard ? nil : "NOT HEARD", member.role == .member ? nil : member.role.rawValue,
+                "process \(member.processID)",
                 member.link.map { "over \($0.rawValue)" },
             ]
             return "\(member.name) (\(notes.compactMap(\.self).joined(separator: ", ")))"
@@ -19,7 +20,8 @@ extension NodeStatus {
             """
         let silence =
             hearsMajority
-            ? "" : "  no majority is heard: bring the silent members back, or see `lockstep members forget`\n"
+            ? tolerance.map { "  the cluster tolerates \($0)\n" } ?? ""
+            : "  no majority is heard. \(OutageAdvice.text)\n"
         let hosted = groups.map { $0.text(on: members[rank].name) }.joined()
         return head + silence + links + (rdma?.text ?? "") + changes.map(\.text).joined() + hosted
     }

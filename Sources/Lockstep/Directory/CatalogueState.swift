@@ -158,6 +158,21 @@ struct CatalogueState: Codable, Sendable {
         }.sorted()
     }
 
+    /// Returns the least number of further failures that the majority of a view and each group tolerate.
+    ///
+    /// - Parameter silent: The incarnations of the members that this node does not hear.
+    func tolerance(in view: View, without silent: Set<UInt64>) -> FailureTolerance {
+        let heard = view.members.filter { !silent.contains($0.incarnation) }
+        let ofView = max(0, heard.count(where: \.role.votes) - (view.members.count(where: \.role.votes) / 2 + 1))
+        let ofGroups = groups.lazy.compactMap { name, entry in
+            entry.toleratedFailures(among: heard, in: view).map { (failures: max(0, $0), name: name) }
+        }
+        guard let least = ofGroups.min(by: <), least.failures < ofView else {
+            return FailureTolerance(failures: ofView, limitingGroup: nil)
+        }
+        return FailureTolerance(failures: least.failures, limitingGroup: GroupID(least.name))
+    }
+
     /// True if all members know that this node is about to leave.
     func isLeaving(_ view: View) -> Bool { groups.values.contains { $0.isLeaving(view.me.incarnation) } }
 

@@ -61,7 +61,8 @@ extension Membership {
                 .notExecuted,
                 """
                 "\(member.name)" cannot be removed: this node cannot reach a majority of view \(machine.view.number). \
-                If the silent members have ended for good, use `lockstep members forget`.
+                Start the missing nodes or repair the network. Only if the silent members have ended for good, use \
+                `lockstep members forget`.
                 """)
         }
         rendezvous.mesh.send(.leave, to: member.incarnation)

@@ -20,8 +20,9 @@ extension Membership {
             log(
                 .warning,
                 """
-                no view begins before a member is heard again that alone has the state of a group. If it has ended for good, say so \
-                with `lockstep members forget`
+                no view begins before a member is heard again that alone has the state of a group. Resume its process or repair \
+                the network; the cluster then recovers by itself. Only if the member has ended for good, use \
+                `lockstep members forget`, which loses that state
                 """, naming: peers)
         }
     }
@@ -40,13 +41,19 @@ extension Membership {
         }
     }
 
+    /// The incarnations of the members of the view that are dead or silent.
+    var silentMembers: Set<UInt64> {
+        guard ending == nil else { return [] }
+        let suspects = machine.suspects
+        return Set(machine.view.members.filter { suspects.contains($0.peer) }.map(\.incarnation))
+    }
+
     private func noteMajority(_ isHeard: Bool) {
         asking.take()?.cancel()
         guard !isHeard else { return logger.info("a majority of the view is heard again") }
         logger.error(
             """
-            less than a majority of the view is heard: nothing new is delivered until that changes. If the silent members have \
-            ended for good, say so with `lockstep members forget`
+            less than a majority of the view is heard: nothing new is delivered until that changes. \(OutageAdvice.text)
             """)
         resources.pollers.run { $0.failInFlight(.noMajority) }
         asking = Task { try await askForLaterViews() }

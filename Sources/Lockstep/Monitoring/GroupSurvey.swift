@@ -38,6 +38,8 @@ final class GroupSurvey: Sendable {
 
     private struct State {
         var pollers: [PollerAnswer] = []
+        /// The catalogue at the first poller's last answer.
+        var catalogue: CatalogueState?
         /// The last answers about each group, by its shard.
         var groups: [GroupReport?] = []
         /// The shards that pollers have read since the last reading, and those of them in which a member was behind.
@@ -66,6 +68,9 @@ final class GroupSurvey: Sendable {
     }
 
     private let state = Mutex(State())
+
+    /// The cluster's groups at the last reading; nil if the first poller has never answered.
+    var catalogue: CatalogueState? { state.withLock { $0.catalogue } }
 
     /// Adds the pollers, the groups in the order of their hosting, and their resources. One reading may run at a time.
     func read(_ registry: GroupRegistry, into report: inout NodeReport) async {
@@ -135,6 +140,7 @@ final class GroupSurvey: Sendable {
         let report = NodeReport.PollerReport(mode: loop.mode, isWedged: loop.isWedged)
         state.withLock { state in
             state.pollers[poller.index].report = report
+            if poller.index == 0 { state.catalogue = catalogue }
             state.end(.poller(poller.index))
         }
     }

@@ -26,6 +26,7 @@ struct Diagnosis {
     private(set) var problems: [NodeProblem] = []
 
     init(_ report: NodeReport, since earlier: NodeReport?) {
+        checkSilence(report)
         checkNode(report)
         for group in report.groups { check(group, on: report.pollers[group.poller]) }
         checkMembers(report)
@@ -43,6 +44,22 @@ struct Diagnosis {
 
     private func text(_ seconds: Double) -> String {
         abs(seconds) < 10 ? "\(Int(seconds * 1000)) ms" : "\(Int(seconds)) s"
+    }
+
+    /// Names the members that are not heard. They come first, since they cause most other problems of an outage.
+    private mutating func checkSilence(_ report: NodeReport) {
+        let names = report.members.map(\.member).filter { report.silent.contains($0.incarnation) }.map {
+            "\"\($0.name)\""
+        }
+        guard !names.isEmpty else { return }
+        let silence = "This node does not hear \(names.joined(separator: ", "))"
+        if report.hearsMajority {
+            add(
+                .warning, .member, "\(silence), and the view has not changed yet.",
+                "If this lasts, start the missing nodes or repair the network; the cluster then recovers by itself.")
+        } else {
+            add(.failure, .member, "\(silence), so it has no majority and delivers nothing new.", OutageAdvice.text)
+        }
     }
 
     private mutating func checkNode(_ report: NodeReport) {

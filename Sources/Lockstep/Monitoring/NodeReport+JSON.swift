@@ -5,7 +5,8 @@ extension NodeReport {
         return """
             {"cluster":\(text: cluster),"node":\(text: node),"time":\(Double(time) / 1e9),"state":\(text: state.rawValue),\
             "ready":\(notReady == nil),"notReady":\(text: notReady),"view":\(number: view),"clients":\(clients),\
-            "problems":\(problems, Self.json),"members":\(members, Self.json),"views":\(changes, Self.json),\
+            "problems":\(problems, Self.json),"hearsMajority":\(hearsMajority),\
+            "tolerance":\(tolerance.map(Self.json) ?? "null"),"members":\(members, json(ofMember:)),"views":\(changes, Self.json),\
             "pollers":\(pollers, Self.json),"bucketSeconds":\(DurationHistogram.bounds, { $0.description }),\
             "groups":\(groups, Self.json),"disk":\(disk.map(Self.json) ?? "null"),"locks":\(locks, Self.json),\
             "resources":\(resources, Self.json)}
@@ -24,12 +25,17 @@ extension NodeReport {
         """
     }
 
-    private static func json(_ entry: (member: View.Member, link: NodeStatus.Link?)) -> String {
+    private static func json(_ tolerance: FailureTolerance) -> String {
+        #"{"failures":\#(tolerance.failures),"limitingGroup":\#(text: tolerance.limitingGroup?.name)}"#
+    }
+
+    private func json(ofMember entry: (member: View.Member, link: NodeStatus.Link?)) -> String {
         let (member, link) = entry
         let labels = member.labels.sorted.map { "\(text: $0.key):\(text: $0.value)" }.joined(separator: ",")
         return """
             {"name":\(text: member.name),"role":\(text: member.role.rawValue),"processID":\(member.processID),\
-            "address":\(text: member.address?.description),"labels":{\(labels)},"link":\(text: link?.rawValue)}
+            "address":\(text: member.address?.description),"labels":{\(labels)},"link":\(text: link?.rawValue),\
+            "isHeard":\(!silent.contains(member.incarnation))}
             """
     }
 

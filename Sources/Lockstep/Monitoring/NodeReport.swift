@@ -32,6 +32,10 @@ struct NodeReport: Sendable {
     var members: [(member: View.Member, link: NodeStatus.Link?)] = []
     var expected = 0
     var changes: [ViewChangeReport] = []
+    /// The incarnations of the members that are dead or silent.
+    var silent: Set<UInt64> = []
+    var hearsMajority = true
+    var tolerance: FailureTolerance?
     var pollers: [PollerReport] = []
     var groups: [GroupReport] = []
     var disk: DiskReport?

@@ -156,7 +156,10 @@ extension StatusPage {
           if (!status) return ["", "Connecting"];
           if (status.state === "joining") return ["warning", `${status.node} is joining`];
           if (status.state !== "member") return ["failure", `${status.node} is out of the cluster`];
+          if (!status.hearsMajority) return ["failure", "No majority"];
           if (status.problems.some(isFailure)) return ["failure", "Unhealthy"];
+          const silent = status.members.filter(member => !member.isHeard).map(member => member.name);
+          if (silent.length) return ["warning", `Waiting for ${list(silent, 3)}`];
           const slow = [...slowMembers(status).keys()], lost = [...lostMembers(status).keys()];
           if (slow.length) return ["warning", `${list(slow, 3)} ${slow.length > 1 ? "are" : "is"} slow`];
           if (lost.length) return ["warning", `Running without ${list(lost, 3)}`];
@@ -171,6 +174,13 @@ extension StatusPage {
           if (status.notReady) return status.problems.some(({ text }) => text === status.notReady) ? "" : status.notReady;
           const active = whole(status.groups.filter(group => group.state === "active").length);
           return `${count(status.members.length, "member")}; ${active} of ${count(status.groups.length, "group")} active here.`;
+        }
+
+        function tolerance(status) {
+          if (!status?.tolerance || !status.hearsMajority || failure) return "";
+          const { failures, limitingGroup } = status.tolerance;
+          const limit = limitingGroup ? `, limited by the group ${limitingGroup}` : "";
+          return `The cluster tolerates ${failures ? count(failures, "more failure") : "no more failures"}${limit}.`;
         }
 
         // Sections.
@@ -191,8 +201,9 @@ extension StatusPage {
             element("div", { class: "bar" }, element("h3", {}, name), badge(tone, state)),
             element("p", {}, text), notes.map(note));
           const slow = slowMembers(status);
-          const present = status.members.map(({ name, role, link, address, processID, labels }) => card(
-            name, ...(slow.has(name) ? ["warning", "slow"] : ["good", role]), slow.get(name),
+          const present = status.members.map(({ name, role, link, address, processID, labels, isHeard }) => card(
+            name, ...(!isHeard ? ["failure", "not heard"] : slow.has(name) ? ["warning", "slow"] : ["good", role]),
+            isHeard ? slow.get(name) : "Dead, stopped, or cut off from this node.",
             dotted(name === status.node ? "this node" : link ?? "not connected", address, `process\u00a0${processID}`),
             dotted(...Object.entries(labels).sort().map(label => label.join(" ")))));
           const lost = [...lostMembers(status)].map(([name, text]) => card(name, "failure", "gone", text));
@@ -218,6 +229,7 @@ extension StatusPage {
           if (group.divergence) return { urgency: 2, tone: "failure", word: "diverged" };
           if (group.state === "failed") return { urgency: 2, tone: "failure", word: "failed" };
           if (!["active", "spare"].includes(group.state)) return { urgency: 1, tone: "warning", word: group.state };
+          if (!answers.at(-1).hearsMajority) return { urgency: 1, tone: "failure", word: "stopped" };
           if (delays(group).length) return { urgency: 1, tone: "warning", word: "delayed" };
           return { urgency: 0, tone: "good", word: group.state };
         }
@@ -296,6 +308,7 @@ extension StatusPage {
           $("health").className = tone;
           show("verdict", text);
           show("summary", withCode(summary(status)));
+          show("tolerance", tolerance(status));
           show("pause", isPaused ? "Resume" : "Pause");
           if (!status) return;
           show("cluster", status.cluster);

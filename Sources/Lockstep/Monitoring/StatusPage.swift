@@ -21,6 +21,7 @@ enum StatusPage {
             <div role="status"><h2 id="verdict">Connecting</h2></div>
             <noscript>This page needs JavaScript. Its data is in <a href="status.json">status.json</a>.</noscript>
             <p id="summary"></p>
+            <p id="tolerance"></p>
             <ul id="problems"></ul>
             <details id="more" hidden><summary id="more-count"></summary><ul id="more-problems"></ul></details>
           </section>

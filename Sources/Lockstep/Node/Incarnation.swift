@@ -118,7 +118,7 @@ final class Incarnation: Sendable {
 
     func status() async throws -> NodeStatus {
         var status = try await registry.status(
-            ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts,
+            ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts, silent: membership.silentMembers,
             link: { membership.inbox.link(to: $0.incarnation) })
         status.hearsMajority = await membership.asking == nil
         return status

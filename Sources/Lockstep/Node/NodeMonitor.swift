@@ -157,6 +157,8 @@ extension Incarnation {
         report.view = view.number
         report.members = view.members.map { ($0, membership.inbox.link(to: $0.incarnation)?.0) }
         report.changes = await membership.changes
+        (report.silent, report.hearsMajority) = await (membership.silentMembers, membership.asking == nil)
+        report.tolerance = survey.catalogue?.tolerance(in: view, without: report.silent)
         report.wrongClocks = await membership.wrongClocks.values.sorted { $0.member < $1.member }
         if report.pollers[0].isWedged, registry.pollers.lease.age > 1_000_000_000 {
             report.obstacle =

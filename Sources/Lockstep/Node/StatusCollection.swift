@@ -6,23 +6,26 @@ extension GroupRegistry {
     ///
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
     func status(
-        ofCluster cluster: String, _ changes: [ViewChangeReport], rdma: NodeStatus.RDMA?,
+        ofCluster cluster: String, _ changes: [ViewChangeReport], rdma: NodeStatus.RDMA?, silent: Set<UInt64>,
         link: (View.Member) -> (NodeStatus.Link, reason: String)?
     ) async throws -> NodeStatus {
         let pollers = try await pollerStatuses()
+        let view = view
         let members = view.members.map { member in
             let link = link(member)
             return NodeStatus.Member(
                 name: member.name, incarnation: member.incarnation, processID: member.processID, role: member.role,
-                labels: member.labels, link: link?.0, linkReason: link?.reason
+                labels: member.labels, link: link?.0, linkReason: link?.reason,
+                isHeard: !silent.contains(member.incarnation)
             )
         }
-        let began = try await within(Self.patience) {
-            try await self.on(self.pollers.first) { .some($0.catalogue.state.began) }
+        let catalogue = try await within(Self.patience) {
+            try await self.on(self.pollers.first) { $0.catalogue.state }
         }
         return NodeStatus(
-            cluster: cluster, began: began ?? nil, view: view.number, rank: view.rank, members: members,
-            changes: changes, pollers: pollers, rdma: rdma, groups: try await groupStatuses()
+            cluster: cluster, began: catalogue?.began, view: view.number, rank: view.rank, members: members,
+            changes: changes, pollers: pollers, rdma: rdma, groups: try await groupStatuses(),
+            tolerance: catalogue?.tolerance(in: view, without: silent)
         )
     }
 

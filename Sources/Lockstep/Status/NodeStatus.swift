@@ -25,6 +25,8 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     public let groups: [Group]
     /// False if the node hears less than a majority of its view, and so delivers nothing new.
     public internal(set) var hearsMajority = true
+    /// The number of further failures that the cluster tolerates; nil if the node was too busy to report it.
+    public internal(set) var tolerance: FailureTolerance?
 
     /// A member of the view.
     public struct Member: Sendable, Hashable, Codable {
@@ -42,6 +44,8 @@ public struct NodeStatus: Sendable, Hashable, Codable {
         public let link: Link?
         /// The reason for the choice of transport, in words; nil if ``link`` is nil.
         public let linkReason: String?
+        /// False if the member is dead or silent, and the view has not changed yet.
+        public internal(set) var isHeard = true
     }
 
     /// The transport between two nodes.

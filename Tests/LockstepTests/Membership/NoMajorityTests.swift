@@ -41,6 +41,27 @@ struct NoMajorityTests {
         await leave(nodes)
     }
 
+    @Test("A node without a majority names the silent members, and gives the safe advice first")
+    func tellsTheTruth() async throws {
+        let nodes = try await cluster.found()
+        _ = await endOthers(of: nodes, try await hostLedger(on: nodes)[0])
+        try await cluster.log.wait(for: "less than a majority", OutageAdvice.text)
+        var report = await nodes[0].lifecycle.monitor.report()
+        while report.silent.count < 2 || report.hearsMajority {
+            try await Task.sleep(for: .milliseconds(20))
+            report = await nodes[0].lifecycle.monitor.report()
+        }
+        #expect(
+            report.problems.first?.text.hasPrefix("This node does not hear \"b\", \"c\", so it has no majority") == true
+        )
+        #expect(report.problems.first?.advice.hasPrefix("Start the missing nodes or repair the network") == true)
+        #expect(report.json.split(separator: #""isHeard":false"#).count == 3)
+        let status = try await nodes[0].status()
+        #expect(status.members.map(\.isHeard) == [true, false, false])
+        #expect(status.tolerance?.failures == 0)
+        await leave(nodes)
+    }
+
     /// Nothing else wakes the poller between the calls.
     @Test("Consecutive calls without a majority each end at their deadline")
     func endsCallsThatComeOneByOne() async throws {
