@@ -1,3 +1,4 @@
+import LockstepFleet
 import Testing
 
 @testable import Lockstep

@@ -44,7 +44,8 @@ extension CallChannel {
         do {
             var call = CallArguments()
             call.begin(
-                number, as: changesNothing ? .askedQuery : .askedUpdate, question: question, baggage: baggage)
+                number, as: changesNothing ? .askedQuery : .askedUpdate, question: question, baggage: baggage,
+                stamp: clock.nanoseconds)
             try call.addAll(arguments)
             try await queue.send(call, for: .posting(deadline: deadline))
         } catch {

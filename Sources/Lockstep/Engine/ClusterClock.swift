@@ -8,8 +8,13 @@ import Synchronization
 /// the message, so they need not agree on any clock.
 final class ClusterClock: Sendable {
     private let offset = Atomic<Int64>(lockstep_realtime_ns() - now())
+    private let compared = Atomic<Bool>(true)
+
     /// False while a new member has yet to read the clocks of the other members.
-    let isCompared = Atomic<Bool>(true)
+    var isCompared: Bool {
+        get { compared.load(ordering: .acquiring) }
+        set { compared.store(newValue, ordering: .releasing) }
+    }
 
     /// The nanoseconds since the beginning of 1970.
     @inline(__always)
@@ -23,6 +28,6 @@ final class ClusterClock: Sendable {
 
     /// Waits until the wall clock has been compared with the clocks of the other members, or until the deadline.
     func waitUntilCompared(deadline: Int64) async throws {
-        while !isCompared.load(ordering: .acquiring), now() < deadline { try await sleep(for: .microseconds(200)) }
+        while !isCompared, now() < deadline { try await sleep(for: .microseconds(200)) }
     }
 }

@@ -16,9 +16,7 @@ extension Membership {
         clocks.compare(own: wall - after...wall - before, others: others)
         let clock = resources.pollers.clock
         clock.set(offset: clocks.offset)
-        if clocks.isConclusive, !clock.isCompared.load(ordering: .relaxed) {
-            clock.isCompared.store(true, ordering: .releasing)
-        }
+        if clocks.isConclusive, !clock.isCompared { clock.isCompared = true }
         (machine.wallClock, machine.hostTime) = (UInt64(clamping: wall), UInt64(clamping: clock.nanoseconds))
         noteWrongClocks(at: after)
     }

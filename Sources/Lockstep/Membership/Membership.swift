@@ -106,7 +106,7 @@ public actor Membership {
             me: me, view: view, region: resources.region.region, layout: resources.layout,
             settings: configuration.membershipSettings, now: now())
         clocks = ClockComparison(me: me.incarnation)
-        resources.pollers.clock.isCompared.store(false, ordering: .relaxed)
+        resources.pollers.clock.isCompared = false
         resources.calls.begin(over: rendezvous.mesh)
         do {
             try thread.start { self.assumeIsolated { $0.run() } }
@@ -138,7 +138,7 @@ public actor Membership {
         fabric.connect(only: [:])
         mirrors = [:]
         // No task may wait for a comparison that will not come.
-        resources.pollers.clock.isCompared.store(true, ordering: .relaxed)
+        resources.pollers.clock.isCompared = true
         ended.succeed(ending ?? .hasLeft)
     }
 

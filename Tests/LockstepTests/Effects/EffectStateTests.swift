@@ -45,7 +45,9 @@ struct EffectStateTests {
         var writer = StateWriter()
         effects.write(to: &writer)
         let bytes = try writer.finish().encoded()
-        return try atStart { try Effects(from: StateReader(bytes)) }
+        var restored = try Effects(from: StateReader(bytes))
+        atStart { restored.timers.plan(from: Timestamp(nanoseconds: start)) }
+        return restored
     }
 
     private func proposed(_ effects: inout Effects, at time: Int64) -> [EffectID.Place] {

@@ -56,7 +56,7 @@ struct NoMajorityTests {
         )
         #expect(report.problems.first?.advice.hasPrefix("Start the missing nodes or repair the network") == true)
         #expect(report.json.split(separator: #""isHeard":false"#).count == 3)
-        let status = try await nodes[0].status()
+        let status = try await nodes[0].status
         #expect(status.members.map(\.isHeard) == [true, false, false])
         #expect(status.tolerance?.failures == 0)
         await leave(nodes)

@@ -19,7 +19,7 @@ struct ToleranceTests {
                         try await node.host(group, placement: placement, options: options) { Diary(actorSystem: $0) })
                 }
                 try await diaries[0].add(1)
-                return try await nodes[0].status().tolerance?.description
+                return try await nodes[0].status.tolerance?.description
             }
             #expect(try await tolerance(hosting: "wide", .replicas(3, atLeast: 1)) == "2 more failures")
             #expect(
