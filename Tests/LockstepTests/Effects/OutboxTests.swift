@@ -297,7 +297,8 @@ struct RelayedCallTests {
     ) async throws {
         let cluster = TestCluster(size: 2)
         // The books begin on "b" and "c" before "a" joins.
-        async let (b, c) = (cluster.join("b"), cluster.join("c"))
+        async let b = cluster.join("b")
+        async let c = cluster.join("c")
         let others = try await [b, c]
         let placement = obstacle == .isSpare ? ReplicaPlacement.replicas(2, atLeast: 1) : .everyone
         var books: [Books.Handle] = []

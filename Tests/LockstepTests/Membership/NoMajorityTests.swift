@@ -43,21 +43,24 @@ struct NoMajorityTests {
 
     @Test("A node without a majority names the silent members, and gives the safe advice first")
     func tellsTheTruth() async throws {
+        // Of three members, the last two could form a view before the second of them ends.
+        let cluster = TestCluster(size: 2, seeds: NodeAddress.free(2), failureTimeout: .milliseconds(300))
         let nodes = try await cluster.found()
-        _ = await endOthers(of: nodes, try await hostLedger(on: nodes)[0])
+        _ = try await hostLedger(on: nodes)
+        await nodes[1].membership.leave(isAbrupt: true)
         try await cluster.log.wait(for: "less than a majority", OutageAdvice.text)
         var report = await nodes[0].lifecycle.monitor.report()
-        while report.silent.count < 2 || report.hearsMajority {
+        while report.silent.isEmpty || report.hearsMajority {
             try await Task.sleep(for: .milliseconds(20))
             report = await nodes[0].lifecycle.monitor.report()
         }
         #expect(
-            report.problems.first?.text.hasPrefix("This node does not hear \"b\", \"c\", so it has no majority") == true
+            report.problems.first?.text.hasPrefix("This node does not hear \"b\", so it has no majority") == true
         )
         #expect(report.problems.first?.advice.hasPrefix("Start the missing nodes or repair the network") == true)
-        #expect(report.json.split(separator: #""isHeard":false"#).count == 3)
+        #expect(report.json.contains(#""isHeard":false"#))
         let status = try await nodes[0].status
-        #expect(status.members.map(\.isHeard) == [true, false, false])
+        #expect(status.members.map(\.isHeard) == [true, false])
         #expect(status.tolerance?.failures == 0)
         await leave(nodes)
     }
