@@ -15,7 +15,7 @@ final class GroupRegistry: Sendable {
     private let ringSize: Int
     private let region: SharedMemoryRegion
     let logger: Logger
-    private let clock = HybridClock()
+    private let clock: HybridClock
     private let state = Mutex(State())
 
     private struct State {
@@ -42,11 +42,16 @@ final class GroupRegistry: Sendable {
         currentView = view
         self.logger = logger
         self.pollers = pollers
+        clock = HybridClock(pollers.clock)
         self.calls = calls
         self.region = region
         self.catalogueQueue = catalogueQueue
         callTimeout = configuration.callTimeout
         ringSize = configuration.ringBytes
+        calls.onRelayed { [weak self, relay = CallRelay()] part, caller, reply in
+            guard let self else { return reply(.refused(LockstepError.hasLeft.message)) }
+            relay.take(part, from: caller, in: self, reply: reply)
+        }
     }
 
     /// Reserves the name of a group that this node is about to host.

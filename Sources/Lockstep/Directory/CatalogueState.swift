@@ -119,6 +119,14 @@ struct CatalogueState: Codable, Sendable {
         return entry.hosts.values.count { $0.status == .whole }
     }
 
+    /// Returns the members that have the state of an active group and send in it, in rank order.
+    func senders(of group: GroupID, in view: View) -> [View.Member] {
+        guard let entry = groups[group.name], entry.stage == .active else { return [] }
+        return view.members.filter { member in
+            entry.hosts[member.incarnation].map { $0.status == .whole && $0.place.ringSize > 0 } ?? false
+        }
+    }
+
     /// The members that have the state of each group, where not every voting member has it.
     ///
     /// - Parameter restored: The groups whose state this node was given.
@@ -154,6 +162,21 @@ struct CatalogueState: Codable, Sendable {
         groups.compactMap { name, entry in
             entry.harm(without: member, in: view, handsOver: handsOver).map { "\"\(name)\" \($0)" }
         }.sorted()
+    }
+
+    /// Returns the least number of further failures that the majority of a view and each group tolerate.
+    ///
+    /// - Parameter silent: The incarnations of the members that this node does not hear.
+    func tolerance(in view: View, without silent: Set<UInt64>) -> FailureTolerance {
+        let heard = view.members.filter { !silent.contains($0.incarnation) }
+        let ofView = max(0, heard.count(where: \.role.votes) - (view.members.count(where: \.role.votes) / 2 + 1))
+        let ofGroups = groups.lazy.compactMap { name, entry in
+            entry.toleratedFailures(among: heard, in: view).map { (failures: max(0, $0), name: name) }
+        }
+        guard let least = ofGroups.min(by: <), least.failures < ofView else {
+            return FailureTolerance(failures: ofView, limitingGroup: nil)
+        }
+        return FailureTolerance(failures: least.failures, limitingGroup: GroupID(least.name))
     }
 
     /// True if all members know that this node is about to leave.
