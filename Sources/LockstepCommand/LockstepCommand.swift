@@ -40,5 +40,6 @@ struct LockstepCommand: AsyncParsableCommand {
         PerfCommand.self, SimCommand.self, SoakCommand.self, StatusCommand.self, MembersCommand.self,
         DrainCommand.self, RemoveCommand.self,
         LogCommand.self, DoctorCommand.self, CertificateCommand.self, FleetWorkerCommand.self, FleetClientCommand.self,
+        JournalProcessCommand.self,
     ]
 }

@@ -22,6 +22,11 @@ package struct SoakCommand: ParsableCommand {
             With --rolling one member after the other gets SIGTERM and is started again. No call of a client or of a staying \
             member may fail, and the leaving member must answer its calls in flight.
 
+            With --hosts each member of a durable group has a network namespace of its own, and so have two clients. \
+            Waves of faults kill, stop and restart any number of hosts, and partition the network. After each wave the \
+            network heals and the dead hosts of some majority are started. Then the cluster must answer every member and \
+            client without an operator. This needs root and iproute2; without them the exit code is 77.
+
             The events of a cluster follow from its seed, the moments when processes get to run do not. The exit code \
             is 1 if anything was wrong; then the seed and the last events are printed.
             """
@@ -59,6 +64,19 @@ package struct SoakCommand: ParsableCommand {
     @Option(help: "With --durable or --rolling: end after so many restarts of all members, and not after --minutes.")
     var restarts: Int?
 
+    @Option(
+        help: "Run on this many hosts, 3 to 9, which are network namespaces, and check that the cluster comes back.")
+    var hosts: Int?
+
+    @Option(help: "With --hosts: end after so many faults, and not after --minutes.")
+    var faults: Int?
+
+    @Option(parsing: .upToNextOption, help: "With --hosts: inject only these kinds of faults.")
+    var only: [HostFault] = []
+
+    @Option(help: "With --hosts: the members' failureTimeout in milliseconds, for a busy machine. Without it 100.")
+    var failureTimeout: Int?
+
     @Flag(help: "Print the result as one line of JSON.")
     var json = false
 
@@ -83,17 +101,53 @@ package struct SoakCommand: ParsableCommand {
         if durable, coordination || tcp || canary {
             throw ValidationError("--durable cannot be combined with --coordination, --tcp or --canary.")
         }
+        try validateHosts()
+    }
+
+    private func validateHosts() throws {
+        guard let hosts else {
+            if faults == nil, only.isEmpty, failureTimeout == nil { return }
+            throw ValidationError("--faults, --only and --failure-timeout need --hosts.")
+        }
+        try ValidationError.check(hosts, in: 3...9, named: "--hosts")
+        if let faults { try ValidationError.check(faults, in: 1...1_000_000, named: "--faults") }
+        if let failureTimeout { try ValidationError.check(failureTimeout, in: 20...5000, named: "--failure-timeout") }
+        if size != nil || pollers != 1 || coordination || tcp || canary || durable || rolling {
+            throw ValidationError(
+                "--hosts cannot be combined with --members, --pollers, --coordination, --tcp, --canary, --durable or --rolling."
+            )
+        }
     }
 
     package func run() throws {
         Interruption.watch()
         let seed = seed ?? UInt64(UInt32.random(in: .min ... .max))
         let report: any SoakResult =
-            if rolling { try soakRolling() } else if durable { try soakDurable(from: seed) } else {
+            if let hosts { try soak(hosts: hosts, from: seed) } else if rolling { try soakRolling() } else if durable {
+                try soakDurable(from: seed)
+            } else {
                 try soak(from: seed)
             }
         Terminal.write(json ? report.json.line + "\n" : report.text)
         if report.violation != nil { throw ProgramExit.failure }
+    }
+
+    private func soak(hosts: Int, from first: UInt64) throws -> HostSoakReport {
+        var setup = HostSoakReport.Setup(hosts: hosts)
+        if !only.isEmpty { setup.kinds = only }
+        if let failureTimeout { setup.failureTimeout = failureTimeout }
+        let (report, progress) = (HostSoakReport(setup, seed: first), ProgressLine())
+        defer { progress.clear() }
+        func isOver() -> Bool { faults.map { report.faults.count >= $0 } ?? (report.seconds >= 60 * minutes) }
+        repeat {
+            let run = try HostSoakRun(seed: first &+ report.clusters, reportingTo: report)
+            report.clusters += 1
+            try run.run(faults: min(HostSoakReport.faultsPerCluster, (faults ?? .max) - report.faults.count)) {
+                progress.show("\(report.seconds.fixed(0)) s: \(report.faults.count) faults")
+                return isOver()
+            }
+        } while !isOver() && report.violation == nil
+        return report
     }
 
     private func soakRolling() throws -> RollingSoak {
@@ -159,3 +213,4 @@ private protocol SoakResult {
 extension SoakReport: SoakResult {}
 extension RollingSoak: SoakResult {}
 extension DurableSoakReport: SoakResult {}
+extension HostSoakReport: SoakResult {}
