@@ -38,6 +38,8 @@ final class HostSoakRun {
         let path = "\(folder.path)/soak.log"
         try Data().write(to: URL(fileURLWithPath: path))
         logFile = try FileHandle(forWritingTo: URL(fileURLWithPath: path))
+        // The members must not inherit the file.
+        _ = fcntl(logFile.fileDescriptor, F_SETFD, FD_CLOEXEC)
     }
 
     deinit {
