@@ -16,5 +16,5 @@ extension CatalogueEntry {
     }
 
     /// The names of the nodes of which a durable group needs a majority; none for a group in memory.
-    private var durableVoters: [String] { durable?.vote.sets.last.map { Array($0.holders.values) } ?? [] }
+    private var durableVoters: [String] { durable?.vote.sets.last.map { Array($0.voters.values) } ?? [] }
 }

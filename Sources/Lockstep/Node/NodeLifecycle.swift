@@ -17,6 +17,7 @@ final class NodeLifecycle: Sendable {
     let nodeLocals = NodeLocals()
     private let logger: Logger
     private let state: Mutex<State>
+    private let registries: Lineage<GroupRegistry>
     private let hostServer = Mutex<HostServer?>(nil)
 
     private struct State {
@@ -32,6 +33,7 @@ final class NodeLifecycle: Sendable {
     private struct Hosted {
         /// The channel of the group's handle.
         let channel: CallChannel
+        let channels: Lineage<CallChannel>
         let open: @Sendable (Incarnation) async throws -> CallChannel
     }
 
@@ -41,6 +43,7 @@ final class NodeLifecycle: Sendable {
         self.configuration = configuration
         self.logger = logger
         state = Mutex(State(incarnation: incarnation))
+        registries = Lineage(incarnation.registry)
         serveHost()
         acceptRemoval(of: incarnation)
         guard configuration.rejoin == .automatically else { return }
@@ -123,7 +126,7 @@ final class NodeLifecycle: Sendable {
             }
             let isPresent = state.withLock { state in
                 guard state.incarnation === incarnation else { return false }
-                state.hosted.append(Hosted(channel: channel, open: open))
+                state.hosted.append(Hosted(channel: channel, channels: Lineage(channel), open: open))
                 return true
             }
             if isPresent { return channel }
@@ -224,10 +227,11 @@ final class NodeLifecycle: Sendable {
         }
         guard let before else { return false }
         acceptRemoval(of: next)
-        before.incarnation.registry.supersede(by: next.registry)
+        for former in registries.add(next.registry) { former.supersede(by: next.registry) }
         for group in before.hosted {
             do {
-                group.channel.supersede(by: try await group.open(next))
+                let channel = try await group.open(next)
+                for former in group.channels.add(channel) { former.supersede(by: channel) }
             } catch {
                 logger.error(
                     "a group is not hosted any more",

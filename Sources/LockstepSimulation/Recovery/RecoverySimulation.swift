@@ -45,7 +45,7 @@ private final class RecoveryRun {
     init(_ simulation: RecoverySimulation) {
         let random = SharedRandom(SeededRandom(seed: simulation.seed))
         var setup = random.draw { DurableSetup(&$0) }
-        while setup.isOneHost || setup.nodeCount < 3 || setup.replicas != nil {
+        while setup.isOneHost || setup.nodeCount < 3 || !setup.hasFixedVoters {
             setup = random.draw { DurableSetup(&$0) }
         }
         let faults = random.oneIn(3) ? simulation.faults.subtracting(Self.untimely) : simulation.faults

@@ -112,6 +112,31 @@ struct FoundingTests {
         await leave(nodes)
     }
 
+    @Test("A node that rejoins again and again releases its former incarnations, and its references keep working")
+    func formerIncarnationsAreReleased() async throws {
+        let cluster = TestCluster(size: 2)
+        let nodes = try await cluster.found()
+        let diaries = try await hostEverywhere("diary", on: nodes) { Diary(actorSystem: $0) }
+        func rejoin(thenAdd number: Int) async throws {
+            let former = nodes[1].membership
+            await former.depart(because: .excluded(view: 0))
+            while nodes[1].membership === former
+                || diaries[1].group.channel.current.registry !== nodes[1].lifecycle.incarnation.registry
+            {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            try await diaries[1].add(number)
+        }
+        try await rejoin(thenAdd: 0)
+        let resolved = try Diary.resolve(id: "diary", using: nodes[1].actorSystem)
+        try await rejoin(thenAdd: 1)
+        weak let third = nodes[1].lifecycle.incarnation.registry
+        try await rejoin(thenAdd: 2)
+        #expect(try await resolved.all() == [0, 1, 2])
+        while third != nil { try await Task.sleep(for: .milliseconds(10)) }
+        await leave(nodes)
+    }
+
     @Test("A member releases the memory of a former member whose place a newcomer takes")
     func displacedMemoryIsReleased() async throws {
         let cluster = TestCluster(size: 1)
