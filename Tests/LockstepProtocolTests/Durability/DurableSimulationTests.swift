@@ -15,7 +15,7 @@ struct DurableSimulationTests {
     @Test(
         "The durable simulation finds a violation when a rule is disabled",
         arguments: [
-            ("write-ahead", 1), ("persisted-before-published", 3), ("torn-or-damaged", 54), ("void-beyond-trim", 11),
+            ("write-ahead", 8), ("persisted-before-published", 1), ("torn-or-damaged", 54), ("void-beyond-trim", 1),
             ("floor", 2), ("mark", 2), ("keep-marked", 4), ("directories", 9),
         ] as [(String, UInt64)])
     func everyRuleIsNeeded(name: String, seed: UInt64) throws {
