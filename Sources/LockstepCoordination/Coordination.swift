@@ -1,4 +1,5 @@
 import Lockstep
+import Synchronization
 
 /// This process's access to the locks, semaphores, elections and barriers that the members of a cluster and its clients
 /// share by name.
@@ -20,7 +21,8 @@ public final class Coordination: Sendable {
         /// locks, and waits for their end for at most four fifths of this time.
         ///
         /// Nil stands for five times `NodeConfiguration.failureTimeout`. It should not be less than twice that, since a
-        /// member cannot tell a view change from being cut off until the change is over.
+        /// member cannot tell a view change from being cut off until the change is over. Each member keeps its holds for its
+        /// own value, so a release may change the value one member at a time.
         public var grace: Duration?
         /// The options of this node for the two groups behind all that is shared: a value, an item or a message takes
         /// up to a quarter of `ringBytes`, and with `.dedicatedThread` heavy use does not hold up the node's other
@@ -30,8 +32,7 @@ public final class Coordination: Sendable {
         /// With `durability` set to `.everyMember`, maps, registers, counters, latches and queues outlive a restart of all nodes, and
         /// fencing tokens go on growing. The former members count as silent: ``grace`` after the recovery their locks are free, and
         /// each item that they worked on has one more failed attempt. Tokens can repeat only where updates are given up: after
-        /// `lockstep log recover --accept-loss`, or when a backup is restored. ``grace`` is part of the stored state and must be the
-        /// same at each start: set it, or it changes with `NodeConfiguration.failureTimeout`.
+        /// `lockstep log recover --accept-loss`, or when a backup is restored.
         public var group = {
             var options = GroupOptions()
             options.changesKept = 1 << 16
@@ -55,11 +56,16 @@ public final class Coordination: Sendable {
     let consistency: Consistency
     /// The time out of touch after which this process holds nothing, even without word from the cluster.
     private let forgottenAfter: Duration?
+    /// The ``Options/grace`` of a member; nil in a client, whose holds end with its session.
+    private let grace: Duration?
+    /// The incarnation of this node that has declared its grace to the coordinator.
+    private let declaredBy = Mutex<UInt64?>(nil)
 
     private init(
         _ coordinator: Coordinator.Handle, _ store: Store.Handle, patience: Duration, on executor: (any TaskExecutor)?,
-        _ consistency: Consistency, forgottenAfter: Duration? = nil
+        _ consistency: Consistency, grace: Duration? = nil, forgottenAfter: Duration? = nil
     ) {
+        self.grace = grace
         (self.coordinator, self.store, self.consistency) = (coordinator, store, consistency)
         self.forgottenAfter = forgottenAfter
         let scopes = Scopes(patience: patience) { coordinator.group.timeSinceLeaseExpired }
@@ -91,12 +97,12 @@ public final class Coordination: Sendable {
         options.build = 0
         options.allowedAtMemoryLimit = Self.allowedAtMemoryLimit
         let coordinator = try await host.host(Self.turns, placement: placement, options: options) {
-            Coordinator(grace: grace, actorSystem: $0)
+            Coordinator(actorSystem: $0)
         }
         options.allowedAtMemoryLimit = ["remove"]
         let store = try await host.host(Self.values, placement: placement, options: options) { Store(actorSystem: $0) }
         // The local replica has executed every published change, and running on its thread saves a wake-up.
-        self.init(coordinator, store, patience: patience, on: host.executor, .local)
+        self.init(coordinator, store, patience: patience, on: host.executor, .local, grace: grace)
     }
 
     convenience init(_ client: Client, _ policy: MemberPolicy) async throws {
@@ -112,7 +118,7 @@ public final class Coordination: Sendable {
     /// The coordinator's updates that end a hold or a wait, or empty a queue.
     private static let allowedAtMemoryLimit: Set = [
         "leave", "depart", "end", "quit", "count", "unattend", "forget", "take", "finish", "fail", "handBack",
-        "forgetResult", "discard",
+        "forgetResult", "discard", "declare",
     ]
     private static let turns: GroupID = "coordination.turns"
     private static let values: GroupID = "coordination.values"
@@ -132,12 +138,16 @@ public final class Coordination: Sendable {
     /// Sends a request, and waits for its turn if that has not come.
     ///
     /// - Parameters:
-    ///   - request: Sends the request; returns a token if it is granted at once.
+    ///   - send: Sends the request; returns a token if it is granted at once.
     ///   - withdraw: Takes the request back, whatever has become of it.
     func turn(
-        at key: String, within timeout: Duration?, _ request: @escaping @Sendable (Ticket) async throws -> UInt64?,
+        at key: String, within timeout: Duration?, _ send: @escaping @Sendable (Ticket) async throws -> UInt64?,
         withdraw: @escaping @Sendable (Ticket) async throws -> Void
     ) async throws -> (ticket: Ticket, token: UInt64) {
+        let request: @Sendable (Ticket) async throws -> UInt64? = { [self] ticket in
+            try await declareGrace()
+            return try await send(ticket)
+        }
         let (ticket, turn) = requests.open(key)
         let asking = timeout.map { _ in Task.immediate { [self] in await ask(ticket, turn, request) } }
         do {
@@ -161,6 +171,15 @@ public final class Coordination: Sendable {
         } catch {
             turn.end(.failure(error))
         }
+    }
+
+    /// Tells the coordinator this member's grace, once in each incarnation. The member's requests follow it in the order.
+    private func declareGrace() async throws {
+        guard let grace, case let incarnation = coordinator.group.incarnation,
+            declaredBy.withLock({ $0 != incarnation })
+        else { return }
+        _ = try await coordinator.pipeline.declare(grace: grace)
+        declaredBy.withLock { $0 = incarnation }
     }
 
     private func token(of turn: Turn, within timeout: Duration?) async throws -> UInt64 {

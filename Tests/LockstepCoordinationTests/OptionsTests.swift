@@ -1,3 +1,4 @@
+import LockstepTesting
 import Testing
 
 @testable import Lockstep
@@ -5,6 +6,26 @@ import Testing
 
 @Suite("Coordination options", .timeLimit(.minutes(1)))
 struct OptionsTests {
+    @Test("Members with different values of `grace` share locks, and have equal replicas")
+    func differentGraces() async throws {
+        try await withCluster(of: 2) { nodes in
+            var shared: [Coordination] = []
+            for (node, seconds) in zip(nodes, [5, 10]) {
+                var options = Coordination.Options()
+                options.grace = .seconds(seconds)
+                shared.append(try await node.coordination(options))
+            }
+            for coordination in shared { try await coordination.lock("door").withLock { _ in } }
+            try await nothingIsLeft(shared)
+            var hashes: Set<UInt64> = []
+            for coordination in shared {
+                _ = try await coordination.coordinator.isIdle()
+                hashes.insert(try await coordination.coordinator.group.status().stateHash)
+            }
+            #expect(hashes.count == 1)
+        }
+    }
+
     @Test("A spare takes over the coordination state when a replica leaves")
     func aMemberWithoutAReplicaTakesOverFromOneThatLeaves() async throws {
         var options = Coordination.Options()

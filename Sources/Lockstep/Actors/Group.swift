@@ -33,6 +33,9 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         }
     }
 
+    /// The present incarnation of this member; nil in a client.
+    package var incarnation: UInt64? { (try? channel)?.current.registry.view.me.incarnation }
+
     /// Ends a client's session locally at once, even if no member can be reached. The group ends it when it has not
     /// heard from the client for ``ClientConfiguration/sessionTimeout``. Does nothing on a member.
     package func abandonSession() {

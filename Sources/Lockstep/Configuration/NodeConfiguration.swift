@@ -41,7 +41,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var stallTimeout: Duration = .seconds(10)
     /// A member that is silent for this long is left out of the next view: at least 20 milliseconds. On one host the
     /// death of a process is noticed at once, so this is for processes that hang or are stopped; one that only gets no
-    /// processor, because the host is busy, is given up to twenty times as long. All members should use the same value.
+    /// processor, because the host is busy, is given up to twenty times as long. Members may differ in it while a release
+    /// changes it: the shortest value then decides when a member is suspected.
     public var failureTimeout: Duration = .milliseconds(100)
     /// The node's role in its cluster. ``expecting`` counts nodes of all roles, and at least one must vote.
     public var role = NodeRole.member

@@ -13,8 +13,10 @@ distributed actor Coordinator: ViewAware, ClientAware {
         case leads(office: String, Leader?)
     }
 
-    /// The time that a silent member keeps its holds: see ``Coordination/Options/grace``.
-    private let grace: Duration
+    /// The time that each member keeps its holds when it is silent, by incarnation: see ``Coordination/Options/grace``.
+    private var graces: [UInt64: Duration] = [:]
+    /// The grace of a member that has declared none: the last that any member has declared.
+    private var grace = Duration.zero
     /// The time of the first token, in microseconds. A token is this base plus a version, so a new cluster's tokens
     /// exceed the tokens of earlier clusters of the same name.
     private var tokenBase: UInt64 = 0
@@ -23,11 +25,6 @@ distributed actor Coordinator: ViewAware, ClientAware {
     private var assemblies: [String: Assembly] = [:]
     private var latches: [String: Latch] = [:]
     private var queues: [String: ItemQueue] = [:]
-
-    init(grace: Duration, actorSystem: LockstepSystem) {
-        self.actorSystem = actorSystem
-        self.grace = grace
-    }
 
     // MARK: - Gates
 
@@ -308,13 +305,20 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     // MARK: - Death
 
+    /// Records the grace of the calling member, which declares it before its first request.
+    distributed func declare(grace: Duration) {
+        graces[context.caller.incarnation] = grace
+        self.grace = grace
+    }
+
     func viewChanged(_ view: GroupView) {
+        defer { for member in view.gone { graces[member.incarnation] = nil } }
         // A member that left or died has stopped. A silent member may not know yet that it is excluded.
         takeBack(from: (view.change.left + view.change.failed).map { .member($0.incarnation) })
         let silent = view.change.silent.map(\.incarnation)
         guard !silent.isEmpty else { return }
         do {
-            try after(grace).release(silent)
+            try after(silent.map { graces[$0] ?? grace }.reduce(.zero, max)).release(silent)
         } catch {
             preconditionFailure("a coordinator leaves one timer for a view, and has room for a million: \(error)")
         }

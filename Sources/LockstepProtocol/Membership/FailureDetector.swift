@@ -133,7 +133,12 @@ struct FailureDetector {
     /// True once each interval: then a heartbeat is due.
     mutating func isBeatDue() -> Bool {
         guard awake >= nextBeat else { return false }
-        nextBeat = awake + settings.heartbeatInterval
+        // Echoes go with heartbeats, so a peer with a shorter timeout needs more of them.
+        nextBeat =
+            awake
+            + connected.reduce(settings.heartbeatInterval) {
+                min($0, settings.heartbeatInterval(forTimeout: row(at: $1)?.timeout ?? 0))
+            }
         return true
     }
 
@@ -206,8 +211,23 @@ package struct MembershipSettings: Hashable, Sendable {
     /// The duration of a lease by its holder's clock, chosen so that the lease is over, and the grant as well, when the
     /// holder has been silent for the timeout.
     var leaseTerm: Int64 { timeout - timeout / 4 }
-    /// The length of a grant by the grantor's clock, which allows clock rates to differ by a tenth.
-    var grantTerm: Int64 { leaseTerm + leaseTerm / 10 }
+
+    /// Returns the length of a grant by the grantor's clock, which allows clock rates to differ by a tenth. The holder
+    /// counts its lease by its own timeout, which may be longer than the grantor's.
+    func grantTerm(forTimeout holderTimeout: Int64) -> Int64 {
+        var longer = self
+        longer.timeout = max(timeout, min(holderTimeout, Self.timeoutMax))
+        return longer.leaseTerm + longer.leaseTerm / 10
+    }
+
+    /// Returns the interval of heartbeats that a peer needs. Its timeout is 0 until its row has arrived.
+    func heartbeatInterval(forTimeout peerTimeout: Int64) -> Int64 {
+        guard peerTimeout > 0, peerTimeout < timeout else { return heartbeatInterval }
+        return max(1, peerTimeout / (timeout / heartbeatInterval))
+    }
+
+    /// The longest timeout that a node can have: an hour.
+    private static let timeoutMax: Int64 = 3_600_000_000_000
 
     package init(
         timeout: Int64 = 100_000_000, heartbeatInterval: Int64 = 10_000_000, backoff: Int64 = 5_000_000,

@@ -70,9 +70,11 @@ struct Leases {
     }
 
     /// Returns the time at which this node's grants to a member expire; nil if they have expired.
-    func waitsFor(_ member: MemberRecord) -> Int64? {
+    ///
+    /// - Parameter timeout: The member's own timeout.
+    func waitsFor(_ member: MemberRecord, timeout: Int64) -> Int64? {
         guard let given = justGiven.contains(member.peer) ? now : grants(of: member)?.given else { return nil }
-        let end = given + settings.grantTerm
+        let end = given + settings.grantTerm(forTimeout: timeout)
         return now < end ? end : nil
     }
 

@@ -34,6 +34,8 @@ package struct MembershipLayout: Hashable, Sendable {
     var dead: Int { start + 40 }
     /// The offset of the host's report on the duration of an update that stalls, or stalled, this node.
     var stall: Int { start + 48 }
+    /// This node's ``MembershipSettings/timeout``. Members differ in it while a release changes it.
+    var timeout: Int { start + 56 }
     /// The last heartbeat that this node has seen of a peer: an ``Echo``.
     func echo(of peer: Peer) -> Int { start + 64 + peer.index * 8 }
 

@@ -32,7 +32,8 @@ extension MembershipMachine {
     mutating func mayBeRead(without survivors: [MemberRecord]) -> Bool {
         guard rules.contains(.grant) else { return false }
         let ends = view.members.filter { !survivors.contains($0) }.compactMap { member in
-            detector.isDead(member) || slot(of: member)?.isWedged == true ? nil : leases.waitsFor(member)
+            detector.isDead(member) || slot(of: member)?.isWedged == true
+                ? nil : leases.waitsFor(member, timeout: row(of: member)?.timeout ?? 0)
         }
         grantsEnd = ends.max()
         return grantsEnd != nil

@@ -93,6 +93,7 @@ package struct MembershipMachine: ~Copyable {
         detector = FailureDetector(me: me.peer, settings: settings, rules: rules, now: now)
         leases = Leases(settings: settings, now: now)
         own = OwnMembershipRow(layout: self.layout, region: region, publishesAhead: rules.contains(.ahead))
+        own.write(UInt64(settings.timeout), at: layout.timeout)
         own.write(me.incarnation, at: layout.incarnation)
         if role == .member {
             own.begin(view.number)

@@ -11,6 +11,7 @@ struct MembershipRow {
     var dead: PeerSet { PeerSet(bits: mirror.loadAcquiring(layout.dead)) }
     var isLeaving: Bool { mirror.loadAcquiring(layout.leaving) == 1 }
     var stall: UInt64 { mirror.loadAcquiring(layout.stall) }
+    var timeout: Int64 { Int64(clamping: mirror.loadAcquiring(layout.timeout)) }
     func echo(of peer: Peer) -> Echo { Echo(word: mirror.loadAcquiring(layout.echo(of: peer))) }
 
     /// The record of a learner that wants to be a member.

@@ -59,6 +59,29 @@ struct FailureDetectorTests {
         #expect(!pair.isHeard(at: 210))
     }
 
+    @Test("A node with a longer timeout than a peer sends heartbeats as often as that peer needs them")
+    func heartbeatsFollowTheShortestTimeout() {
+        let layout = MembershipLayout(start: 0)
+        let memory = SimulatedMemory(size: layout.size)
+        memory.region.store(UInt64(100), at: layout.timeout)
+        let settings = MembershipSettings(timeout: 1000, heartbeatInterval: 200, backoff: 5)
+        var detector = FailureDetector(me: Peer(0), settings: settings, rules: .all, now: 0)
+        detector.connect(Peer(1), incarnation: 7, MembershipRow(layout: layout, mirror: memory.mirror))
+        let isDue = detector.isBeatDue()
+        #expect(isDue && detector.deadline == 20)
+    }
+
+    @Test("A member with a longer timeout is not left out before its own lease has ended")
+    func grantsFollowTheHoldersTimeout() {
+        let holder = MemberRecord(peer: Peer(1), incarnation: 7)
+        var leases = Leases(settings: MembershipSettings(timeout: 100, heartbeatInterval: 10, backoff: 5), now: 0)
+        leases.give(1, to: holder)
+        leases.begin(0)
+        leases.begin(700)
+        #expect(leases.waitsFor(holder, timeout: 100) == nil)
+        #expect(leases.waitsFor(holder, timeout: 1000) == 825)
+    }
+
     @Test("A new peer gets a grace period")
     func newPeerGetsAGracePeriod() {
         let pair = Pair(grace: 1_000)
