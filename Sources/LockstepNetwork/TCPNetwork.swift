@@ -105,7 +105,7 @@ extension StreamSecurity {
     #if TLS
         /// The node's certificate and key; nil without TLS.
         var certificate: TLSCredentials? {
-            if case .tls(let credentials) = self { credentials as? TLSCredentials } else { nil }
+            if case .tls(let credentials) = self { credentials.current as? TLSCredentials } else { nil }
         }
     #endif
 }

@@ -24,7 +24,12 @@ extension StreamCaller {
         switch security {
         case .plaintext: self.security = .plaintext
         case .tls(let certificate):
-            self.security = .tls(try network.credentials(certificate.files(of: node), of: node, logger: logger))
+            let files = certificate.files(of: node)
+            let credentials = try RenewingCredentials(files, logger: logger) { [network] () throws(LockstepError) in
+                try network.credentials(files, of: node, logger: logger)
+            }
+            credentials.watch(every: .seconds(1))
+            self.security = .tls(credentials)
         }
     }
 }

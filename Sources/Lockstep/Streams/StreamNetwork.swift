@@ -44,7 +44,17 @@ package protocol StreamNetwork: AnyObject, Sendable {
 }
 
 /// The certificate and the key of a node, read and checked.
-package protocol StreamCredentials: Sendable {}
+package protocol StreamCredentials: Sendable {
+    /// The time from which peers refuse the credentials, in seconds since 1970.
+    var validUntil: Int { get }
+
+    /// The credentials for a new connection, which are later ones after a renewal.
+    var current: any StreamCredentials { get }
+}
+
+extension StreamCredentials {
+    package var current: any StreamCredentials { self }
+}
 
 /// An address at which a node listens.
 package protocol StreamPort: Sendable {

@@ -8,6 +8,9 @@
 /// `lockstep certificate` makes such a folder for each node. The files are read when the node joins. If one is missing
 /// or wrong, or does not fit the others, ``Node/join(_:logger:progress:)`` throws ``LockstepError/Code/invalidConfiguration``,
 /// which says what to do.
+///
+/// A node or client reads the files again within seconds of a change, and uses them for new connections. While the changed
+/// files are not valid together, it keeps the former ones and logs a warning.
 public struct NodeCertificate: Sendable, Hashable {
     private enum Source: Sendable, Hashable {
         case ofThisHost

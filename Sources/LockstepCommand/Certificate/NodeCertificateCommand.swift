@@ -74,7 +74,7 @@ struct NodeCertificateCommand: ParsableCommand {
               \(out)/\(names[0])  to  \(copy)
 
             There the fabric .tcp() finds it. Elsewhere, name it: .tcp(.tls(.folder("FOLDER"))).
-            \(renew ? "Nodes take it when they join again." : "Before they end, say the same with --renew.")
+            \(renew ? "A running node uses its new files within seconds." : "Run this command again with --renew before the certificates expire.")
             """
     }
 }

@@ -51,7 +51,7 @@ extension Finding {
         let mend =
             report.isAuthority
             ? "Make another authority, and let nodes trust both (authority.pem may have several) while they change over."
-            : "Make it anew with lockstep certificate node --renew, and let the node join again."
+            : "Make it anew with lockstep certificate node --renew."
         let fact = "\(path): \(owner), "
         if owner.isEmpty {
             return .bad(

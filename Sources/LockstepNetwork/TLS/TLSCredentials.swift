@@ -5,7 +5,8 @@
     import NIOCore
     import NIOSSL
 
-    /// The credentials with which a node identifies itself and verifies its peers: read and checked when it joins.
+    /// The credentials with which a node identifies itself and verifies its peers: read and checked when it joins,
+    /// and again when the files change.
     struct TLSCredentials: StreamCredentials {
         private static let secondsADay = 86_400
         /// The number of days before the certificate expires from which the log warns.
@@ -15,6 +16,7 @@
         let files: NodeCertificate.Files
         let own: PeerCertificate
         let context: NIOSSLContext
+        let validUntil: Int
 
         /// - Throws: ``LockstepError/Code/invalidConfiguration``, naming the file and the problem.
         init(_ files: NodeCertificate.Files, of node: NodeIdentity, logger: Logger) throws(LockstepError) {
@@ -32,6 +34,9 @@
             let chain = try Self.certificates(PEMFile(what: "The node's certificate", path: files.certificate))
             let keyFile = PEMFile(what: "The key of the node's certificate", path: files.key, isSecret: true)
             own = PeerCertificate(chain[0])
+            // While the authority changes, the file has the old and the new one.
+            let authorityEnd: Int = authorities.map { PeerCertificate($0).validUntil }.max() ?? .max
+            validUntil = chain.map { PeerCertificate($0).validUntil }.reduce(authorityEnd) { min($0, $1) }
             var configuration = TLSConfiguration.makeServerConfiguration(
                 certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.key(keyFile)))
             configuration.minimumTLSVersion = .tlsv13
@@ -100,6 +105,6 @@
             }
         }
 
-        static let renewal = "renew it with `lockstep certificate node --renew`, and let the node join again"
+        static let renewal = "renew it with `lockstep certificate node --renew`"
     }
 #endif

@@ -1,0 +1,90 @@
+import Glibc
+import Logging
+import Synchronization
+
+/// Credentials that follow their files, so that new connections use a renewed certificate or authority.
+///
+/// Changed files are read when they have stayed the same for one interval. If they are not valid together, as in the middle of
+/// a renewal, the former credentials stay in use.
+final class RenewingCredentials: StreamCredentials {
+    typealias Read = @Sendable () throws(LockstepError) -> any StreamCredentials
+
+    private struct State {
+        var credentials: any StreamCredentials
+        /// The versions of the files that are in use, and those of the last look.
+        var used: [FileVersion?]
+        var seen: [FileVersion?]
+        /// The last error that was logged.
+        var flaw: String?
+        var isLooking = false
+    }
+
+    private let paths: [String]
+    private let read: Read
+    private let logger: Logger
+    private let state: Mutex<State>
+
+    /// Reads the credentials.
+    ///
+    /// - Parameter read: Reads the files and checks them.
+    init(_ files: NodeCertificate.Files, logger: Logger, read: @escaping Read) throws(LockstepError) {
+        (paths, self.read, self.logger) = ([files.certificate, files.key, files.authority], read, logger)
+        let versions = paths.map(FileVersion.init)
+        state = Mutex(State(credentials: try read(), used: versions, seen: versions))
+    }
+
+    var current: any StreamCredentials { state.withLock { $0.credentials } }
+    var validUntil: Int { current.validUntil }
+
+    /// Looks at the files once in each interval, until the credentials are released.
+    func watch(every interval: Duration) {
+        Task { [weak self] in
+            while (try? await sleep(for: interval)) != nil, let self {
+                // A file system may hang, so each look has a thread of its own, and looks do not pile up.
+                guard !state.withLock({ exchange(&$0.isLooking, with: true) }) else { continue }
+                BlockingThread.run(named: "lockstep-disk") {
+                    self.look()
+                    self.state.withLock { $0.isLooking = false }
+                }
+            }
+        }
+    }
+
+    /// Takes the files if they have changed, and have not changed since the last look. It blocks.
+    func look() {
+        let versions = paths.map(FileVersion.init)
+        guard state.withLock({ exchange(&$0.seen, with: versions) == versions && $0.used != versions }) else { return }
+        do {
+            let credentials = try read()
+            guard paths.map(FileVersion.init) == versions else { return }
+            state.withLock { ($0.credentials, $0.used, $0.flaw) = (credentials, versions, nil) }
+            logger.notice(
+                "new connections use the renewed certificate files",
+                metadata: ["valid until": "\(utcText(credentials.validUntil))"])
+        } catch {
+            // The next look tries again: a certificate may not be valid yet.
+            let flaw = error.message
+            guard state.withLock({ exchange(&$0.flaw, with: flaw) }) != flaw else { return }
+            logger.warning(
+                "the changed certificate files cannot be used, so the former ones stay in use",
+                metadata: ["reason": "\(flaw)"])
+        }
+    }
+}
+
+/// The numbers that change when a file is written or replaced, or gets another owner or mode.
+private struct FileVersion: Equatable {
+    let inode: ino_t
+    let size: Int
+    let seconds: Int
+    let nanoseconds: Int
+
+    /// Returns nil if the file is missing. Symbolic links are followed, as Kubernetes renews a secret by replacing one.
+    init?(_ path: String) {
+        var status = stat()
+        guard stat(path, &status) == 0 else { return nil }
+        (inode, size, seconds, nanoseconds) = (
+            status.st_ino, Int(status.st_size), status.st_ctim.tv_sec, status.st_ctim.tv_nsec
+        )
+    }
+}
