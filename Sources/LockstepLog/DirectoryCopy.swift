@@ -2,6 +2,8 @@
 package struct DirectoryCopy {
     /// The file that marks a copy until all of it is durable.
     static let marker = "unfinished"
+    /// The limit of snapshots that are opened ahead: half of the usual limit of a process.
+    private static let openFilesMax = 512
 
     private let disk: any Disk
     private let lock: any Sendable
@@ -36,7 +38,20 @@ package struct DirectoryCopy {
             history.snapshots.map { ($0.file, $0.bytes) }
                 + history.extents.map { ($0.segment.file, $0.bytes.upperBound) }
         }
-        for (name, size) in Dictionary(sizes, uniquingKeysWith: max) { try copy(name, size: size, from: store.disk) }
+        // A running node frees its oldest files first. It deletes snapshots, which stay readable once they are open.
+        let files = Dictionary(sizes, uniquingKeysWith: max)
+        let snapshots = manifest.groups.values.flatMap(\.snapshots).map(\.file)
+        let segments = manifest.groups.values.flatMap(\.extents).map(\.segment).sorted { $0.number < $1.number }
+        var opened: [String: any DiskFile] = [:]
+        for name in snapshots.prefix(Self.openFilesMax) {
+            opened[name] = try store.disk.open(name, forWriting: false, isDirect: false)
+        }
+        var copied: Set<String> = []
+        for name in segments.map(\.file) + snapshots where copied.insert(name).inserted {
+            let source =
+                try opened.removeValue(forKey: name) ?? store.disk.open(name, forWriting: false, isDirect: false)
+            try copy(source, to: name, size: files[name] ?? 0)
+        }
         for (group, history) in manifest.groups {
             let source = store.reader(of: group)
             guard let damage = try HistoryReader(history: history, disk: disk, pin: source.pin).findDamage().first
@@ -50,8 +65,7 @@ package struct DirectoryCopy {
         withExtendedLifetime(lock) {}
     }
 
-    private func copy(_ name: String, size: Int, from other: any Disk) throws(LogError) {
-        let source = try other.open(name, forWriting: false, isDirect: false)
+    private func copy(_ source: any DiskFile, to name: String, size: Int) throws(LogError) {
         let target = try disk.open(name, forWriting: true, isDirect: false)
         let (buffer, step) = (BlockBuffer(), 8 << 20)
         for offset in stride(from: 0, to: size, by: step) {

@@ -28,6 +28,13 @@ package protocol Disk: Sendable {
 
     /// Returns another directory of the same host.
     func directory(at path: String) -> any Disk
+
+    /// True if other programs can delete or replace the files.
+    var isExposed: Bool { get }
+}
+
+extension Disk {
+    package var isExposed: Bool { false }
 }
 
 /// An open file, which is closed when it is released.
@@ -41,9 +48,14 @@ package protocol DiskFile: Sendable {
 
     /// Makes the contents durable. After a failure they are unknown, whatever a later call reports.
     func sync() throws(LogError)
+
+    /// False if the path with which the file was opened no longer leads to it.
+    var isInPlace: Bool { get }
 }
 
 extension DiskFile {
+    package var isInPlace: Bool { true }
+
     /// Reads a range of the file into a buffer, as far as the file goes. A sector that the disk cannot read is damage.
     func read(_ range: Range<Int>, into buffer: BlockBuffer) throws(LogError) {
         let count = try min(range.upperBound, size()) - range.lowerBound

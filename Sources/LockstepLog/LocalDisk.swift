@@ -5,6 +5,7 @@ import Glibc
 package struct LocalDisk: Disk {
     package let path: String
     package var blockBytes: Int { BlockBuffer.alignment }
+    package var isExposed: Bool { true }
 
     /// - Parameter path: Absolute, or relative to the present working directory.
     package init(_ path: String) {
@@ -66,6 +67,7 @@ package struct LocalDisk: Disk {
 private final class LocalFile: DiskFile {
     let path: String
     let descriptor: Int32
+    private let identity: (device: dev_t, inode: ino_t)
 
     init(_ path: String, _ flags: Int32) throws(LogError) {
         let descriptor = open(path, flags | O_CLOEXEC, 0o600)
@@ -73,10 +75,19 @@ private final class LocalFile: DiskFile {
             throw errno == ENOENT && flags == O_RDONLY
                 ? .damaged(path, "it is missing") : .failed("open", path, errno: errno)
         }
-        (self.path, self.descriptor) = (path, descriptor)
+        var status = stat()
+        fstat(descriptor, &status)
+        (self.path, self.descriptor, identity) = (path, descriptor, (status.st_dev, status.st_ino))
     }
 
     deinit { close(descriptor) }
+
+    var isInPlace: Bool {
+        var status = stat()
+        // Any other error, such as a lack of memory, says nothing about the file.
+        guard stat(path, &status) == 0 else { return errno != ENOENT && errno != ENOTDIR }
+        return (status.st_dev, status.st_ino) == identity
+    }
 
     func size() throws(LogError) -> Int { try attempt("read", path) { lseek(descriptor, 0, SEEK_END) } }
 

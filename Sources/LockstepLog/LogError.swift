@@ -4,6 +4,7 @@ import Glibc
 package enum LogError: Error, Equatable, CustomStringConvertible {
     case failed(_ action: String, _ path: String, errno: Int32)
     case damaged(_ path: String, _ reason: String)
+    case replaced(_ path: String)
     case locked(_ path: String)
     case newerFormat(_ path: String, format: UInt64)
     case otherOwner(_ path: String, LogOwner)
@@ -24,6 +25,12 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
             return "This process cannot \(action) \"\(path)\": \(String(cString: strerror(errno))). \(mend)"
         case .damaged(let path, let reason):
             return "The file \"\(path)\" is damaged: \(reason)."
+        case .replaced(let path):
+            return """
+                "\(path)" was deleted or replaced while its node ran, so the node stores no more updates. Keep other programs \
+                away from the data directory. Start the node with an empty directory, which the other members fill; if they \
+                have lost their files too, restore a backup.
+                """
         case .locked(let path):
             return "Another node uses the data directory \"\(path)\". End it, or give each node a directory of its own."
         case .newerFormat(let path, let format):

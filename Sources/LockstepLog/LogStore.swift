@@ -31,8 +31,12 @@ package final class LogStore: Sendable {
         /// Nil until this process has begun a segment: nothing is written behind a batch that may be torn.
         var tail: (any DiskFile)?
         let buffer = BlockBuffer()
+        /// The files that the manifest named, and that were missing, when the directory was opened.
+        let missing: Set<String>
 
-        init(_ lock: any Sendable, _ manifests: ManifestFiles) { (self.lock, self.manifests) = (lock, manifests) }
+        init(_ lock: any Sendable, _ manifests: ManifestFiles, missing: Set<String>) {
+            (self.lock, self.manifests, self.missing) = (lock, manifests, missing)
+        }
     }
 
     package enum Access: Sendable {
@@ -62,7 +66,7 @@ package final class LogStore: Sendable {
         (self.disk, self.segmentBytes, damagedManifests) = (disk, segmentBytes, manifests.damaged)
         state = Mutex(
             State(manifest: manifest, lastFile: manifest.files.union(files).compactMap(Self.number).max() ?? 0))
-        writer = lock.map { Writer($0, manifests) }
+        writer = lock.map { Writer($0, manifests, missing: manifest.files.subtracting(files)) }
     }
 
     private static func choose(_ found: Manifest?, _ access: Access, _ files: [String], _ disk: any Disk)
@@ -163,6 +167,8 @@ package final class LogStore: Sendable {
         tail.segment.encode(items, at: tail.offset, into: writer.buffer, blockBytes: disk.blockBytes)
         try file.write(writer.buffer.bytes, at: tail.offset)
         try file.sync()
+        // A write to a deleted file succeeds, and is lost with the process.
+        guard file.isInPlace else { throw .replaced("\(disk.path)/\(tail.segment.file)") }
         let written = tail.offset..<tail.offset + writer.buffer.count
         state.withLock { state in
             for (group, record) in records {
@@ -178,6 +184,7 @@ package final class LogStore: Sendable {
     private func tail(withRoomFor size: Int) throws(LogError) -> (any DiskFile, Manifest.Tail) {
         var manifest = manifest
         if let file = openWriter.tail, let tail = manifest.tail, tail.offset + size <= tail.size { return (file, tail) }
+        try checkFiles()
         if state.withLock({ $0.spares.isEmpty }) { try makeSpare() }
         let name = state.withLock { $0.spares.removeLast() }
         let segment = Segment(
@@ -198,13 +205,42 @@ package final class LogStore: Sendable {
 
     /// Applies changes, all or none, and frees the files that are no longer needed.
     package func apply(_ changes: [Change]) throws(LogError) {
+        try checkFiles()
         var manifest = manifest
         for (group, apply) in changes {
-            let empty = GroupHistory(number: UInt64(manifest.groups.count + 1))
-            apply(&manifest.groups[group, default: empty])
+            var history =
+                manifest.groups[group] ?? GroupHistory(number: (manifest.groups.values.map(\.number).max() ?? 0) + 1)
+            apply(&history)
+            manifest.groups[group] = history
         }
         try save(manifest)
         try collect()
+    }
+
+    /// Removes groups and records deletions, all or none, and frees the files that are no longer needed.
+    package func remove(_ groups: [String], recording deleted: [DeletedHistory]) throws(LogError) {
+        try checkFiles()
+        var manifest = manifest
+        for group in groups { manifest.groups[group] = nil }
+        manifest.deleted = deleted
+        try save(manifest)
+        try collect()
+    }
+
+    /// Throws if another program has deleted or replaced the directory, or a file that the next start needs.
+    package func checkFiles() throws(LogError) {
+        guard disk.isExposed else { return }
+        let writer = openWriter
+        guard (writer.lock as? any DiskFile)?.isInPlace != false else { throw .replaced(disk.path) }
+        // Read before the list: another thread may add a spare.
+        let (manifest, spares) = state.withLock { ($0.manifest, $0.spares) }
+        // The list needs a descriptor, and a lack of those is no reason to end the node.
+        guard let files = try? Set(disk.list()) else { return }
+        let lost = manifest.files.union(spares).subtracting(files).subtracting(writer.missing)
+        let tail = writer.tail?.isInPlace == false ? manifest.tail?.segment.file : nil
+        let name =
+            writer.manifests.findReplaced(among: files) ?? tail ?? lost.filter { $0 != manifest.damagedFile }.min()
+        if let name { throw .replaced("\(disk.path)/\(name)") }
     }
 
     private func save(_ manifest: Manifest) throws(LogError) {

@@ -6,6 +6,17 @@ package struct LogOwner: Sendable, Hashable, Codable {
     package init(cluster: String, node: String) { (self.cluster, self.node) = (cluster, node) }
 }
 
+/// A history of a group that was deleted. A later group of the same name has another origin.
+package struct DeletedHistory: Sendable, Hashable, Codable {
+    /// The number of deletions that a cluster and a data directory remember.
+    package static let countMax = 1000
+
+    package let group: String
+    package let origin: UInt64
+
+    package init(group: String, origin: UInt64) { (self.group, self.origin) = (group, origin) }
+}
+
 /// The table of contents of a data directory. Only the batches behind ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files.
@@ -21,6 +32,10 @@ package struct Manifest: Sendable, Codable {
     package internal(set) var damagedFile: String?
     /// The time at which a backup was made, in nanoseconds since 1970; nil in a data directory.
     package var backupTime: Int64?
+    /// The groups of which a backup may lack answered updates; nil in a data directory.
+    package var incompleteGroups: [String]?
+    /// The latest deletions, oldest first; nil before the first deletion.
+    package internal(set) var deleted: [DeletedHistory]?
 
     package struct Tail: Sendable, Codable {
         package let segment: Segment
@@ -90,6 +105,8 @@ struct ManifestFiles {
     private(set) var damaged: [String] = []
     private var revision: UInt64 = 0
     private var hasSyncedNames = false
+    /// The checksum of the copies that this process has written last.
+    private var written: UInt64?
 
     init(on disk: any Disk, _ coding: ManifestCoding) { (self.disk, self.coding) = (disk, coding) }
 
@@ -135,6 +152,19 @@ struct ManifestFiles {
             try file.sync()
             if !hasSyncedNames { try disk.sync() }
         }
-        hasSyncedNames = true
+        (hasSyncedNames, written) = (true, buffer[word: 0])
+    }
+
+    /// Returns the name of a copy that is missing, or is not the one that this process has written.
+    func findReplaced(among files: Set<String>) -> String? {
+        guard let written else { return names.first { !files.contains($0) && !damaged.contains($0) } }
+        return names.first { name in
+            guard files.contains(name) else { return true }
+            var checksum: UInt64 = 0
+            let count = withUnsafeMutableBytes(of: &checksum) {
+                try? disk.open(name, forWriting: false, isDirect: false).read(into: $0, at: 0)
+            }
+            return count != nil && checksum != written
+        }
     }
 }

@@ -24,6 +24,8 @@ final class NodeLog: Sendable {
     private let closed = PendingReply(onCancel: .waitsOn)
 
     private static let batchBytesMax = 1 << 20
+    /// The time between two checks that all files are still there. Each batch checks the file that it is written to.
+    private static let checkInterval = Duration.seconds(1)
 
     typealias Completion = @Sendable (_ failure: LockstepError?) -> Void
 
@@ -177,7 +179,12 @@ final class NodeLog: Sendable {
     }
 
     private func write() throws {
+        var checkAt = Self.checkInterval.deadline
         while case let wakes = sleeper.wakes, let work = takeWork() {
+            if now() >= checkAt {
+                try store.checkFiles()
+                checkAt = Self.checkInterval.deadline
+            }
             switch work.first {
             case nil: sleeper.sleep(since: wakes)
             case .append: try append(work)
@@ -241,6 +248,8 @@ final class NodeLog: Sendable {
             if isAsleep, let session = sessions.first(where: \.isBehind) {
                 apply((session.log.group.name, { _ in }), in: session)
             }
+            // An idle writer checks its files too.
+            if isAsleep, store.disk.isExposed { sleeper.wake() }
             (lastTurn, looks) = (turn, turn == lastTurn && !isAsleep ? looks + 1 : 0)
             let isAwaited =
                 sessions.contains(where: \.isBehind) || groups.values.contains { $0.owesVote.load(ordering: .relaxed) }

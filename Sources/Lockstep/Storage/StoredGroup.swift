@@ -97,7 +97,7 @@ extension LockstepError {
     package init(_ error: LogError) {
         let code: Code =
             switch error {
-            case .failed, .damaged: .storageFailed
+            case .failed, .damaged, .replaced: .storageFailed
             case .locked, .otherOwner, .empty, .notEmpty, .unfinished, .backup: .invalidConfiguration
             case .newerFormat: .incompatible
             }

@@ -57,7 +57,7 @@ struct LogRestoreCommand: ParsableCommand {
             }
         }
         Terminal.write(
-            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)Start the other nodes empty, or restore them with --id \(origin).\n"
+            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)\(source.manifest.gaps)Start the other nodes empty, or restore them with --id \(origin).\n"
         )
     }
 }

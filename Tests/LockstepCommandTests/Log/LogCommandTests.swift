@@ -93,6 +93,22 @@ struct LogCommandTests {
         #expect(error?.message.contains("another history") == true)
     }
 
+    @Test("The backup of a directory that lacks a group's state is not called complete, and its restore says so")
+    func backupOfASpare() async throws {
+        try await logs.run("a") { try await $0[0].add("first") }
+        let store = try LogStore.open(LocalDisk(logs["a"]), .write)
+        // A spare records the votes of the holders, and has no entries.
+        let stored = store.reader(of: "notes").history.stored
+        store.close()
+        let empty = Manifest(owner: LogOwner(cluster: logs.cluster, node: "b"), identity: 7)
+        let spare = try LogStore.open(LocalDisk(logs["b"]), .create(empty))
+        try spare.apply([("notes", { @Sendable in $0.stored = stored })])
+        spare.close()
+        let lines = try await logs.expect("backup @b --to @backup", code: 2, says: "Use a backup of a for it.")
+        #expect(!lines.joined().contains("complete and verified"))
+        try await logs.expect("restore @backup --to @b2 --cluster c --name b", says: "has no state of \"notes\"")
+    }
+
     @Test("A backup overwrites nothing, cannot start a node, and cannot be restored if unfinished")
     func refusesWrongDirectories() async throws {
         try await logs.run("a") { notes in
