@@ -38,7 +38,7 @@ struct LockstepCommand: AsyncParsableCommand {
 
     private static let commands: [any ParsableCommand.Type] = [
         PerfCommand.self, SimCommand.self, SoakCommand.self, StatusCommand.self, MembersCommand.self,
-        DrainCommand.self, RemoveCommand.self,
+        DrainCommand.self, RemoveCommand.self, GroupCommand.self,
         LogCommand.self, DoctorCommand.self, CertificateCommand.self, FleetWorkerCommand.self, FleetClientCommand.self,
     ]
 }

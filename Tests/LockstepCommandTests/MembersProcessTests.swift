@@ -37,6 +37,23 @@ struct MembersProcessTests {
         await a.leave()
     }
 
+    @Test("`group delete` deletes a group on all members, and refuses a name that no group has")
+    func deletesAGroup() async throws {
+        async let first = join("a")
+        async let second = join("b")
+        let (a, b) = try await (first, second)
+        _ = try await a.host("notes") { Notebook(actorSystem: $0) }
+        let notes = try await b.host("notes") { Notebook(actorSystem: $0) }
+        try await notes.add("first")
+        #expect(try await CommandRun(["group", "delete", "note", "--cluster", cluster]).status == .code(1))
+        let run = try await CommandRun(["group", "delete", "notes", "--cluster", cluster])
+        #expect(run.status == .code(0), "\(run.text)")
+        let error = await #expect(throws: LockstepError.self) { try await notes.add("second") }
+        #expect(error?.code == .groupDeleted)
+        await b.leave()
+        await a.leave()
+    }
+
     @Test("`members forget` requires --yes and removes only a silent member")
     func forgetsAMemberThatHasEnded() async throws {
         async let first = join("a")

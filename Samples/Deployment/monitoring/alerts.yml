@@ -84,3 +84,10 @@ groups:
         annotations:
           summary: "The wall clock of {{ $labels.instance }} has stepped."
           reason: Timers follow the wall clock. A working time service corrects less than a second.
+      - alert: LockstepCertificateExpires
+        expr: lockstep_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} or its authority expires in {{ $value | humanizeDuration }}."
+          reason: Open connections outlast the expiry, so it shows only when a member or a client cannot connect. Two weeks leave time to renew.

@@ -4,10 +4,20 @@ extension LockstepError {
         LockstepError(
             .stateLost,
             """
-            Every member that had the state of "\(group)" is gone. Host the group under another name to start with a \
-            new state.
+            Every member that had the state of "\(group)" is gone. To start with a new state, delete the group with \
+            `lockstep group delete`, or host it under another name.
             """
         )
+    }
+
+    static func deleted(_ group: GroupID) -> LockstepError {
+        LockstepError(
+            .groupDeleted,
+            "The group \"\(group)\" was deleted. Host it again on every member to begin a new group of that name.")
+    }
+
+    static func isBeingDeleted(_ group: GroupID) -> LockstepError {
+        LockstepError(.groupDeleted, "The members are still deleting a former group \"\(group)\". Host it again later.")
     }
 
     static func suspended(_ group: GroupID, _ reason: String) -> LockstepError {

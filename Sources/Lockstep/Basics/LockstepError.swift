@@ -52,6 +52,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let rendezvousFailed = Code("rendezvousFailed")
         /// This node does not host the group.
         public static let groupNotHosted = Code("groupNotHosted")
+        /// The group was deleted. The call was not executed.
+        public static let groupDeleted = Code("groupDeleted")
         /// This node hosts the group already.
         public static let groupHostedTwice = Code("groupHostedTwice")
         /// Not every member hosts the group yet. The call was not executed.

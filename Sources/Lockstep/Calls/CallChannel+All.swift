@@ -46,6 +46,7 @@ extension CallChannel {
             call.begin(
                 number, as: changesNothing ? .askedQuery : .askedUpdate, question: question, baggage: baggage)
             try call.addAll(arguments)
+            try checkBeforeLogging(call)
             try await queue.send(call, for: .posting(deadline: deadline))
         } catch {
             queue.questions.finish(question, because: CallChannel.noAnswer("The member was not asked"))

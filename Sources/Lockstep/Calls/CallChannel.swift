@@ -1,4 +1,5 @@
 import CLockstep
+import LockstepFabric
 import LockstepProtocol
 import Synchronization
 
@@ -13,6 +14,7 @@ final class CallChannel: Sendable {
     /// The methods by full name, without names that overloads share.
     private let namedMethods: [String: ActorSchema.Method]
     private let timeoutNanoseconds: Int64
+    let loggedArguments: LoggedArguments
     /// Longer calls are encoded in memory of their own.
     private static let scratchSize = 1024
     let shard: Int
@@ -39,6 +41,7 @@ final class CallChannel: Sendable {
         self.placement = placement
         self.registry = registry
         timeoutNanoseconds = registry.callTimeout.nanoseconds
+        loggedArguments = options.durability == .inMemory ? LoggedArguments() : LoggedArguments(schema)
         methods = Dictionary(schema.methods.map { ($0.number, $0) }) { first, _ in first }
         namedMethods = Dictionary(grouping: schema.methods, by: \.name).compactMapValues { $0.count == 1 ? $0[0] : nil }
         let poller = registry.pollers.place(group, shard: shard, on: partition)
@@ -101,6 +104,7 @@ final class CallChannel: Sendable {
         return try withUnsafeTemporaryAllocation(byteCount: Self.scratchSize, alignment: 8) { scratch in
             var call = CallArguments(lent: scratch)
             try encode(method, arguments, into: &call)
+            if loggedArguments.isNeeded { try checkBeforeLogging(call) }
             let deadline = deadline(within: timeout)
             let caller: SendQueue.Caller =
                 isAwaited ? .awaiting(deadline: deadline) : .pipelining(deadline: deadline)
@@ -119,7 +123,24 @@ final class CallChannel: Sendable {
                 one release.
                 """)
         }
-        try await queue.call(CallArguments(message: message), deadline: deadline, returning: Void.self)
+        let call = CallArguments(message: message)
+        do {
+            try checkBeforeLogging(call)
+        } catch {
+            // While builds differ, the replicas refuse the call themselves, and it is tried again until the builds agree.
+            guard try await onPoller({ $0.shards.value[$1]?.value.active?.value.part.mixesBuilds == true }) else {
+                throw error
+            }
+        }
+        try await queue.call(call, deadline: deadline, returning: Void.self)
+    }
+
+    /// Throws if an update of a durable group has arguments that this build cannot decode.
+    func checkBeforeLogging(_ call: CallArguments) throws {
+        try call.withBytes { bytes in
+            guard let header = CallHeader(bytes) else { return }
+            try loggedArguments.check(header.arguments(in: bytes), of: header.method)
+        }
     }
 
     /// Encodes a query and hands it to the poller.
@@ -283,6 +304,8 @@ final class CallChannel: Sendable {
             throw LockstepError(.incompatible, "This node cannot host \"\(group)\": \(reason).")
         case .stateLost:
             throw LockstepError.stateLost(group)
+        case .deleted:
+            throw LockstepError.isBeingDeleted(group)
         case .tooMany:
             throw LockstepError(
                 .unsupported,

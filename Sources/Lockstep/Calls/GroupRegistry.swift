@@ -1,4 +1,5 @@
 import LockstepFabric
+import LockstepLog
 import Logging
 import Synchronization
 
@@ -24,6 +25,10 @@ final class GroupRegistry: Sendable {
         var hosted: [CallChannel] = []
         /// The groups that this node is about to host.
         var reserved: Set<GroupID> = []
+        /// The groups whose replicas and logs this node is removing.
+        var deleting: Set<GroupID> = []
+        /// The latest groups that were deleted while this node hosted them, oldest first.
+        var deleted: [GroupID] = []
         /// The number of shards ever assigned; the catalogue's is the first.
         var shardsEver = CatalogueShard.index + 1
         /// Memory that was taken and that no member knows of.
@@ -67,6 +72,8 @@ final class GroupRegistry: Sendable {
         let shard = try state.withLock { state throws(LockstepError) in
             if let departure = state.departure { throw departure }
             guard view.me.role.hosts else { throw Self.isWitness }
+            guard !state.deleting.contains(group) else { throw LockstepError.isBeingDeleted(group) }
+            state.deleted.removeAll { $0 == group }
             guard state.groups[group] == nil, state.reserved.insert(group).inserted else {
                 throw LockstepError(
                     .groupHostedTwice, "This node hosts \"\(group)\" already. Host it once, and share its handle."
@@ -118,6 +125,25 @@ final class GroupRegistry: Sendable {
     func release(_ group: GroupID) {
         state.withLock { _ = $0.reserved.remove(group) }
     }
+
+    /// Keeps a name from being hosted until ``endDeleting(_:)``, and returns the channel that it had, which is forgotten.
+    /// It waits for a call of `host` that has reserved the name.
+    func beginDeleting(_ group: GroupID) async throws -> CallChannel? {
+        while !state.withLock({ state in
+            state.deleting.insert(group)
+            return !state.reserved.contains(group)
+        }) {
+            try await sleep(for: .milliseconds(1))
+        }
+        return state.withLock { state in
+            guard let channel = state.groups.removeValue(forKey: group) else { return nil }
+            state.hosted.removeAll { $0 === channel }
+            state.deleted = (state.deleted + [group]).suffix(DeletedHistory.countMax)
+            return channel
+        }
+    }
+
+    func endDeleting(_ group: GroupID) { state.withLock { _ = $0.deleting.remove(group) } }
 
     /// Forgets every group, because the node has left, and returns their channels.
     @discardableResult
@@ -213,6 +239,7 @@ final class GroupRegistry: Sendable {
         if let successor { return try successor.channel(to: group, named: type(), isMeant: isMeant) }
         if let departure { throw departure }
         guard let channel = found else {
+            if state.withLock({ $0.deleted.contains(group) }) { throw LockstepError.deleted(group) }
             throw LockstepError(
                 .groupNotHosted, "This node does not host \"\(group)\". Call `node.host` for it first."
             )

@@ -491,7 +491,9 @@ final class ClientLoop: SocketLoop {
     }
 
     private func note(_ error: LockstepError, of call: ClientCall, _ link: ClientLink) {
-        if error.code == .sessionExpired, let session = call.session { end(session, error) }
+        if error.code == .sessionExpired || error.code == .groupDeleted, let session = call.session {
+            end(session, error)
+        }
         let mayHaveRun = error.code == .outcomeUnknown
         guard error.mayGoWellElsewhere, call.target == nil, call.mayBeSentAgain || !mayHaveRun else {
             return fail(call, error)

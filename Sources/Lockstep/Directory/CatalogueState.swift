@@ -13,12 +13,18 @@ struct CatalogueState: Codable, Sendable {
     private var lastShardID = CatalogueShard.id
     /// The time at which the first group was hosted.
     private(set) var began: Timestamp?
+    private(set) var deletions = Deletions()
+    /// The shard IDs of deleted groups, which are used again.
+    private var freeShardIDs: [Int] = []
+    /// The members that host all groups of their release, by incarnation. A member says so only if it lacks a group.
+    private(set) var complete: Set<UInt64> = []
 
     // MARK: - Updates
 
     /// Records that a member hosts a group. The group begins when all members of the view host it; if it is active
     /// already, the member may get a replica from the next view on.
     mutating func host(_ registration: Registration, on node: View.Member, in view: View) -> Registration.Outcome {
+        guard !deletions.delays(registration) else { return .deleted }
         guard groups[registration.group] != nil || groups.count < Self.groupsMax else { return .tooMany }
         var entry = groups[registration.group] ?? makeEntry(registration)
         guard entry.stage != .lost else { return .stateLost }
@@ -79,9 +85,43 @@ struct CatalogueState: Codable, Sendable {
     mutating func enter(_ view: View) {
         let members = Set(view.members.map(\.incarnation))
         for group in groups.keys { groups[group]?.enter(view, members) }
+        complete.formIntersection(members)
+        removeDeleted()
+        deletions.enter(view)
+    }
+
+    /// Records that a member will host no further group of its release.
+    mutating func noteComplete(_ node: View.Member) { complete.insert(node.incarnation) }
+
+    /// Records a step in the deletion of groups. A deleted group runs until the view ends.
+    mutating func note(_ update: Deletions.Update, on node: View.Member, in view: View) {
+        switch update {
+        case .request(let group):
+            deletions.noteRequest(DeletedHistory(group: group, origin: node.incarnation &+ deletions.round))
+        case .recorded(let histories):
+            deletions.add(histories)
+            for history in histories where groups[history.group]?.origins.contains(history.origin) == true {
+                deletions.close(history.group)
+            }
+        case .done(let round):
+            deletions.noteDone(round, by: node.incarnation, in: view)
+        }
+    }
+
+    private mutating func removeDeleted() {
+        for (group, closing) in deletions.closing.sorted(by: { $0.key < $1.key }) {
+            guard let entry = groups.removeValue(forKey: group) else { continue }
+            freeShardIDs.append(entry.shardID)
+            if closing.erasesAnyLog, !entry.origins.isEmpty {
+                deletions.add(entry.origins.map { DeletedHistory(group: group, origin: $0) })
+            }
+            // A former member that still runs may read the rings of a raw group in place.
+            if entry.rings?.waitsFor.isEmpty != false { deletions.release(entry.hosts.mapValues(\.place), of: group) }
+        }
     }
 
     private mutating func makeEntry(_ registration: Registration) -> CatalogueEntry {
+        if let free = freeShardIDs.popLast() { return CatalogueEntry(shardID: free, registration) }
         lastShardID += 1
         return CatalogueEntry(shardID: lastShardID, registration)
     }
@@ -89,7 +129,29 @@ struct CatalogueState: Codable, Sendable {
     // MARK: - Derived state
 
     /// True if some group is to have other replicas, or to drop an update: for that a view has to begin.
-    func wantsView(in view: View) -> Bool { groups.values.contains { $0.wantsView(in: view) } }
+    func wantsView(in view: View) -> Bool { runsDeletedGroup || groups.values.contains { $0.wantsView(in: view) } }
+
+    /// True if a deleted group waits for the end of the view.
+    var runsDeletedGroup: Bool { deletions.closing.keys.contains { groups[$0] != nil } }
+
+    /// Returns true if a member has hosted a group, and the group was not deleted since.
+    func contains(_ group: GroupID) -> Bool { groups[group.name] != nil }
+
+    /// Returns the groups that other members host and this node does not, with those of `stored` that it does not host.
+    func unhosted(in view: View, stored: some Sequence<String>) -> [String] {
+        Set(groups.filter { !$1.hosts.isEmpty }.keys).union(stored)
+            .filter { groups[$0]?.hosts[view.me.incarnation] == nil }.sorted()
+    }
+
+    /// Returns true if a member of the view runs a release without a group.
+    func isInRollout(_ group: GroupID, in view: View) -> Bool {
+        !complete.isEmpty && groups[group.name]?.isInRollout(in: view, complete: complete) == true
+    }
+
+    /// Returns true if a group does not count on this node's replica yet.
+    func isAdmitting(_ group: GroupID, in view: View) -> Bool {
+        groups[group.name]?.isAdmitting(view.me.incarnation, in: view) == true
+    }
 
     /// True if every member that had the state of a group is gone.
     func isLost(_ group: GroupID) -> Bool { groups[group.name]?.stage == .lost }
@@ -141,11 +203,18 @@ struct CatalogueState: Codable, Sendable {
     }
 
     /// True if this node may leave the cluster without a loss that others could prevent.
-    func mayLeave(_ view: View) -> Bool { groups.values.allSatisfy { $0.mayLeave(view.me.incarnation, in: view) } }
+    func mayLeave(_ view: View) -> Bool { groupsToHandOver(in: view).isEmpty }
+
+    /// Returns the groups for which this node has to stay in the cluster.
+    func groupsToHandOver(in view: View) -> [String] {
+        groups.filter { _, entry in
+            !entry.mayLeave(view.me.incarnation, in: view) && !entry.ends(with: view.me, in: view, complete: complete)
+        }.keys.sorted()
+    }
 
     /// Returns the harm that a member's departure would do to each group, with the remedy, as readable text.
     func harms(without member: View.Member, in view: View, handsOver: Bool) -> [String] {
-        groups.compactMap { name, entry in
+        groups.filter { !$1.ends(with: member, in: view, complete: complete) }.compactMap { name, entry in
             entry.harm(without: member, in: view, handsOver: handsOver).map { "\"\(name)\" \($0)" }
         }.sorted()
     }

@@ -19,6 +19,10 @@ enum CatalogueUpdate: Codable, Sendable {
     case undecodable(group: String, RefusedUpdate)
     /// A step in the recovery of a durable group, or in a change of its holders.
     case durable(group: String, DurableEntry.Update)
+    /// A step in the deletion of groups.
+    case deletion(Deletions.Update)
+    /// The sender hosts all groups of its release.
+    case complete
 
     init(_ payload: UnsafeRawBufferPointer) throws { self = try WireReader.value(in: payload) }
 
@@ -81,6 +85,8 @@ struct Registration: Codable, Sendable {
         case misplaced
         /// Every member that had the group's state is gone.
         case stateLost
+        /// The members are deleting a group of this name, or the member's log is of a deleted group.
+        case deleted
         /// The cluster has ``CatalogueState/groupsMax`` groups.
         case tooMany
     }

@@ -10,6 +10,7 @@ final class EffectDriver {
     private let queue: SendQueue
     private let worker: EffectWorker
     private let tasks: PollerTasks
+    private let loggedArguments: LoggedArguments
     /// True while this member runs the group's effects.
     private(set) var runsEffects = false
     /// The outbox's effects that this member has begun.
@@ -19,7 +20,10 @@ final class EffectDriver {
     /// True if the log has said in this view that timers wait.
     private var hasWarned = false
 
-    init(queue: SendQueue, worker: EffectWorker, tasks: PollerTasks) {
+    init(
+        queue: SendQueue, worker: EffectWorker, tasks: PollerTasks, loggedArguments: LoggedArguments = LoggedArguments()
+    ) {
+        self.loggedArguments = loggedArguments
         self.queue = queue
         self.worker = worker
         self.tasks = tasks
@@ -52,7 +56,7 @@ final class EffectDriver {
         effects.timers.proposeDue(at: now) { place, timer in
             // A clock may have been set back meanwhile. No timer runs before its time in the group.
             let stamp = max(present, timer.due.nanoseconds)
-            isFull = !propose { try .ofTimer(place, call: timer.call, stamp: stamp, sizeMax: queue.payloadMax) }
+            isFull = !propose { try .ofTimer(place, call: timer.call, stamp: stamp, sizeMax: sizeMax(for: timer.call)) }
             return !isFull
         }
         effects.sessions.proposeDue(at: now) { key, heard in
@@ -60,6 +64,15 @@ final class EffectDriver {
             return !isFull
         }
         return !isFull
+    }
+
+    /// Returns the size limit of a timer's message: 0 if its arguments must stay out of the log.
+    private func sizeMax(for call: [UInt8]) -> Int {
+        call.withUnsafeBytes { bytes in
+            guard let header = CallHeader(bytes) else { return queue.payloadMax }
+            return (try? loggedArguments.check(header.arguments(in: bytes), of: header.method)) == nil
+                ? 0 : queue.payloadMax
+        }
     }
 
     /// Returns the due time of the next timer or end of a session that was not proposed here.

@@ -144,6 +144,12 @@ final class Catalogue: Replica, ReplicaState {
                 if update.view == view.number { state.note(update, in: group) }
                 note("refuses an update of", group, sender, update.reason)
                 pending?.succeed(())
+            case .deletion(let update):
+                state.note(update, on: sender, in: view)
+                pending?.succeed(())
+            case .complete:
+                state.noteComplete(sender)
+                pending?.succeed(())
             case .durable(let group, let update):
                 state.note(update, in: group, on: sender)
                 pending?.succeed(())

@@ -113,6 +113,7 @@ extension PollerLoop {
         answerReplicaWaiters()
         answerLeaveWaiters()
         guard catalogue.isWhole else { return }
+        onCatalogue?(catalogue.state, view)
         reportEnds()
         for case let engine? in shards.value.engines where !engine.value.hasFailed {
             guard let entry = catalogue.state.durable(engine.value.group) else { continue }

@@ -33,6 +33,8 @@ final class PollerLoop {
     private var isStopped = false
     private var replicaWaiters: [ReplicaWaiter] = []
     private var leaveWaiters: [PendingReply] = []
+    /// Receives the whole catalogue after each change, and at each view.
+    var onCatalogue: ((CatalogueState, View) -> Void)?
     /// The ended nodes whose end a group may still wait for.
     var ended: Set<UInt64> = []
     /// True if this node was last told that it may leave; nil before it is told.

@@ -48,6 +48,9 @@ final class Pollers: Sendable {
         return poller
     }
 
+    /// Forgets the poller of a deleted group.
+    func forget(_ group: GroupID, shard: Int) { placed.withLock { ($0.groups[group], $0.shards[shard]) = (nil, nil) } }
+
     /// The poller of a group; the first if the node does not host it.
     func poller(of group: GroupID) -> Poller { placed.withLock { $0.groups[group] } ?? first }
 

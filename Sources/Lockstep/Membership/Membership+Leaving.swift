@@ -20,7 +20,12 @@ extension Membership {
             while true {
                 try await sleep(for: .seconds(5))
                 let given = exchange.given.map { "\(($0 * 100).rounded(.down)) %" }.joined(separator: ", ")
-                logger.info("this node stays until it has handed over its state", metadata: ["given": "\(given)"])
+                resources.pollers.first.run { [logger] loop in
+                    let groups = loop.catalogue.state.groupsToHandOver(in: loop.view).prefix(10).joined(separator: ", ")
+                    logger.info(
+                        "this node stays until it has handed over its state",
+                        metadata: ["groups": "\(groups)", "given": "\(given)"])
+                }
             }
         }
         try? await handedOver.value(as: Void.self)

@@ -74,6 +74,11 @@ final class GroupSurvey: Sendable {
         state.withLock { state in
             while state.pollers.count < pollers.count { state.pollers.append(PollerAnswer()) }
             while state.groups.count <= shards.last ?? 0 { state.groups.append(nil) }
+            // Deleted groups leave their shards.
+            let hosted = Set(shards)
+            for shard in state.groups.indices where !hosted.contains(shard) {
+                (state.groups[shard], state.apart[shard]) = (nil, nil)
+            }
         }
         await ask(pollers) { [self] loop, poller in
             let isComplete = state.withLock { $0.pollers[poller.index].begin(groups: shards.count) }
@@ -143,6 +148,9 @@ final class GroupSurvey: Sendable {
         guard let replica = loop.replica(shard: shard), let engine = loop.shards.value[shard] else { return }
         let name = engine.value.group.name
         let (groupState, reason) = engine.value.state(in: loop.view, catalogue)
+        let waitsForRollout =
+            [.waiting, .recovering, .suspended].contains(groupState)
+            && catalogue.isInRollout(engine.value.group, in: loop.view)
         let delayedBy = engine.value.isActive && !engine.value.hasFailed ? engine.value.slowMembers(at: now()) : []
         let early = ResourceUse(.waitingCalls, engine.value.early.count, of: CallLimit.waitingMax)
         let backlog = ResourceUse(.transferBacklog, engine.value.backlog?.bytes ?? 0, of: Backlog.bytesMax)
@@ -153,7 +161,7 @@ final class GroupSurvey: Sendable {
         let isFree = state.withLock { state in
             state.fresh.append(shard)
             if state.groups[shard] == nil { state.groups[shard] = GroupReport(name: name, poller: poller.index) }
-            state.groups[shard]?.note(groupState, reason, delayedBy)
+            state.groups[shard]?.note(groupState, reason, delayedBy, waitsForRollout: waitsForRollout)
             if !delayedBy.isEmpty { state.delayed.append(shard) }
             state.pollers[poller.index].resources.keepFullest(early, of: name)
             state.pollers[poller.index].resources.keepFullest(backlog, of: name)
@@ -208,7 +216,7 @@ extension ShardEngine {
         if let suspension = catalogue.suspension(of: group) {
             return (.suspended, LockstepError.suspended(group, suspension).message)
         }
-        if backlog != nil { return (.restoring, nil) }
+        if backlog != nil || catalogue.isAdmitting(group, in: view) { return (.restoring, nil) }
         if isActive { return (durable?.isLive == false ? .recovering : .active, nil) }
         if catalogue.durable(group)?.stage == .recovering { return (.recovering, nil) }
         if queue.refusal != nil { return (.spare, nil) }
@@ -221,8 +229,11 @@ extension GroupReport {
     fileprivate init(_ channel: CallChannel) { self.init(name: channel.group.name, poller: channel.queue.poller.index) }
 
     /// Changes the state, unless the group has failed: that lasts, and its poller may not know it.
-    fileprivate mutating func note(_ state: State, _ reason: String?, _ delayedBy: [GroupStatus.SlowMember]) {
+    fileprivate mutating func note(
+        _ state: State, _ reason: String?, _ delayedBy: [GroupStatus.SlowMember], waitsForRollout: Bool = false
+    ) {
         guard self.state != .failed else { return }
+        self.waitsForRollout = waitsForRollout
         (self.state, self.reason, self.delayedBy) = (state, reason, delayedBy)
     }
 }

@@ -61,6 +61,9 @@ extension NodeReport {
             single(
                 "lockstep_log_written_bytes_total", "The bytes written to the log.",
                 disk.map { Double($0.writtenBytes) }),
+            single(
+                "lockstep_certificate_expiry_timestamp_seconds", "The time at which the node's certificate expires.",
+                certificateExpiry.map { Double($0) }),
             family("lockstep_problems", "The problems that the node reports.", by: topic) { index in
                 Double(problems.count { $0.topic == topics[index] })
             },

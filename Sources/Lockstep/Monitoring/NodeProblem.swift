@@ -57,6 +57,14 @@ struct Diagnosis {
                 "Poller \(index) has been busy for \(text(poller.busySeconds)), and its groups wait.",
                 "The log names the method when it ends. Split its work, or host its group on a dedicated thread.")
         }
+        if let expiry = report.certificateExpiry, case let left = expiry - Int(report.time / 1_000_000_000),
+            left < 14 * 86_400
+        {
+            add(
+                left > 0 ? .warning : .failure, .node,
+                "The node's certificate or its authority is valid until \(utcText(expiry)). After that no new connection opens.",
+                "Renew the files with `lockstep certificate node --renew`. The node uses them without a restart.")
+        }
         if report.clockStepSeconds != 0 {
             add(
                 .warning, .clock, "The wall clock has stepped by \(text(report.clockStepSeconds)).",
@@ -71,7 +79,7 @@ struct Diagnosis {
                 "Restart the member whose replica is wrong, and look for an update that is not deterministic.")
         }
         if let obstacle = group.obstacle {
-            let passes = [.restoring, .recovering, .busy].contains(group.state)
+            let passes = [.restoring, .recovering, .busy].contains(group.state) || group.waitsForRollout
             add(
                 passes ? .warning : .failure, .group, obstacle,
                 "`lockstep status` shows its replicas and their progress.")

@@ -35,6 +35,8 @@ struct NodeReport: Sendable {
     var pollers: [PollerReport] = []
     var groups: [GroupReport] = []
     var disk: DiskReport?
+    /// The time at which the node's certificate expires, in seconds since 1970; nil without TLS.
+    var certificateExpiry: Int?
     /// One entry for each kind. Among the resources of groups, the fullest counts.
     var resources: [ResourceUse] = []
     var throttledSeconds = 0.0
@@ -47,7 +49,7 @@ struct NodeReport: Sendable {
     /// The reason why callers should use another node; nil if this one is ready.
     var notReady: String? {
         obstacle ?? pollers.firstIndex(where: \.isStuck).map { "Poller \($0) does not answer." }
-            ?? groups.first { !$0.state.isReady }?.obstacle
+            ?? groups.first { !$0.state.isReady && !$0.waitsForRollout }?.obstacle
     }
 
     var locks: [LockStatus] { groups.flatMap { $0.replica.locks } }
@@ -74,6 +76,8 @@ struct GroupReport: Sendable {
     /// The last known state; `busy` if the poller has never answered.
     var state = State.busy
     var reason: String?
+    /// True if the group cannot serve because a member runs a release without it. Only further restarts change that.
+    var waitsForRollout = false
     /// The time for which the group's thread has left a question unanswered. The other values are that old.
     var busySeconds = 0.0
     var replicas: [View.Member] = []

@@ -31,7 +31,8 @@ extension GroupRegistry {
             let replica: @Sendable () -> ActorReplica<Replica> = { [self, logger] in
                 let poller = channel.queue.poller
                 let driver = EffectDriver(
-                    queue: channel.queue, worker: worker, tasks: pollers.executor(of: poller))
+                    queue: channel.queue, worker: worker, tasks: pollers.executor(of: poller),
+                    loggedArguments: channel.loggedArguments)
                 // The progress of a dedicated thread is not watched.
                 let progress = thread == nil ? poller.progress : PollerProgress()
                 let replica = ActorReplica(

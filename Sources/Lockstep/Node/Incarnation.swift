@@ -11,6 +11,8 @@ final class Incarnation: Sendable {
     let registry: GroupRegistry
     let logger: Logger
     let survey = GroupSurvey()
+    let deleter: GroupDeleter
+    let hosting: HostingProgress
     private let cluster: String
     private let watchdogs = Mutex<[Watchdog]>([])
     /// Nil if the node has no memory limit.
@@ -27,6 +29,13 @@ final class Incarnation: Sendable {
         self.cluster = cluster
         self.logger = logger
         memoryWatch = MemoryWatch(limitBytes: membership.configuration.memoryLimitBytes, registry)
+        let catalogue = CatalogueFeed(registry.pollers)
+        deleter = GroupDeleter(registry: registry, catalogue: catalogue, configuration: membership.configuration)
+        hosting = HostingProgress(registry, catalogue, patience: membership.configuration.joinTimeout)
+        // Both tasks throw only when the node is out of its cluster, or about to be.
+        Task { [deleter] in try? await deleter.run() }
+        Task { [hosting] in try? await hosting.run() }
+        Task { catalogue.end(because: await membership.waitForEnd()) }
     }
 
     /// Joins the cluster, with new resources.

@@ -107,7 +107,7 @@ public final class Node: Sendable {
         try check(options, placement)
         if let replay = try LogReplay.requested.get() { return try await replay.host(group, on: self, options, make) }
         return Replica.Handle(
-            Group(try await lifecycle.host { try await $0.registry.host(group, options, placement, perform, make) })
+            Group(try await hostUntilDeleted(group) { try await $0.host(group, options, placement, perform, make) })
         )
     }
 
@@ -138,7 +138,7 @@ public final class Node: Sendable {
                 .invalidConfiguration, "A raw group has no state, and cannot be durable. Host a replicated actor.")
         }
         return RawGroup(
-            try await lifecycle.host { try await $0.registry.hostRaw(group, order, options, placement, make) })
+            try await hostUntilDeleted(group) { try await $0.hostRaw(group, order, options, placement, make) })
     }
 
     private func check(_ options: GroupOptions, _ placement: ReplicaPlacement) throws(LockstepError) {
@@ -229,6 +229,9 @@ public final class Node: Sendable {
     /// Stays until the task is cancelled, the node leaves or its service group shuts down, and leaves within
     /// ``NodeConfiguration/leaveTimeout``.
     ///
+    /// Call this after hosting the groups of the release: a group that the node still lacks a second later counts as dropped,
+    /// and no longer keeps the node from being ready.
+    ///
     /// The node leaves on `SIGTERM` too, unless other code in the process handles that signal. A program that ends with
     /// this call then exits with code 0, even as the first process of a container, which the signal would not end. A
     /// second signal ends the process at once.
@@ -237,6 +240,7 @@ public final class Node: Sendable {
     ///   if the others went on without it, or ``LockstepError/Code/notMember`` if its own thread was stuck or
     ///   the time to leave ran out.
     public func run() async throws {
+        lifecycle.incarnation.hosting.noteRunning()
         let termination = Termination.ofThisProcess()
         let stay = { @Sendable [membership] in
             await withTaskGroup(of: Void.self) { group in

@@ -85,6 +85,7 @@ final class NodeLifecycle: Sendable {
                 isDrained = true
             case .remove(let name, let isForced): try await incarnation.remove(name, isForced: isForced)
             case .listMembers: break
+            case .delete(let group): try await incarnation.deleteExisting(GroupID(group))
             }
             return view
         }
@@ -108,6 +109,7 @@ final class NodeLifecycle: Sendable {
             let channel = try await open(incarnation)
             let isPresent = state.withLock { state in
                 guard state.incarnation === incarnation else { return false }
+                state.hosted.removeAll(where: \.channel.isDeleted)
                 state.hosted.append(Hosted(channel: channel, open: open))
                 return true
             }
@@ -162,6 +164,7 @@ final class NodeLifecycle: Sendable {
     private func keep() async {
         while case let ending = await incarnation.membership.waitForEnd(), ending.code == .excluded {
             await incarnation.leave(because: ending)
+            state.withLock { $0.hosted.removeAll(where: \.channel.isDeleted) }
             guard let next = await comeBack() else { return }
             guard await move(to: next) else { return await next.leave() }
         }

@@ -164,6 +164,10 @@ extension Incarnation {
             // A rolling restart must not go on between this node's joining and its hosting.
             report.obstacle = report.obstacle ?? "The node hosts no group yet."
         }
+        report.obstacle = report.obstacle ?? hosting.obstacle
+        if case .tls(let credentials)? = membership.rendezvous.network?.endpoint.caller.security {
+            report.certificateExpiry = credentials.validUntil
+        }
         if let log = registry.pollers.log { report.read(log) }
         if let memoryWatch {
             report.add([ResourceUse(.memory, ResidentMemory.usedBytes ?? 0, of: memoryWatch.limitBytes)])

@@ -13,6 +13,8 @@ package enum NodeOrder: Codable, Sendable {
     case remove(String, isForced: Bool)
     /// Change nothing, and answer with the members.
     case listMembers
+    /// Delete a group on all members: see ``Node/delete(_:)``.
+    case delete(group: String)
 
     /// The time that both ends have for an order and its answer.
     static let patience = Duration.seconds(5)

@@ -1,0 +1,43 @@
+/// Keeps the calls whose arguments cannot be decoded out of the log of a durable group.
+///
+/// Such a call runs nowhere. But a later build could not tell it from a call that has run and that only the later build
+/// rejects, and would refuse to load the log.
+struct LoggedArguments: Sendable {
+    /// The updates whose arguments need the check, by number.
+    private var methods: [UInt32: ActorSchema.Method] = [:]
+
+    /// The types that decode all that they encode.
+    private static let plainTypes: [Any.Type] = [
+        Bool.self, Int.self, Int32.self, Int64.self, UInt.self, UInt8.self, UInt32.self, UInt64.self, Double.self,
+        String.self, [UInt8].self,
+    ]
+
+    /// Creates the check of a group in memory, which lets all calls pass.
+    init() {}
+
+    init(_ schema: ActorSchema) {
+        let isPlain: (Any.Type) -> Bool = { type in Self.plainTypes.contains { $0 == type } }
+        for method in schema.methods
+        where method.kind == .update && method.parameters.types.contains(where: { !isPlain($0) }) {
+            methods[method.number] = method
+        }
+    }
+
+    var isNeeded: Bool { !methods.isEmpty }
+
+    /// Throws ``LockstepError/Code/decodingFailed`` if this build cannot decode the arguments of a call.
+    func check(_ arguments: UnsafeRawBufferPointer, of number: UInt32) throws(LockstepError) {
+        guard let method = methods[number] else { return }
+        do {
+            try method.parameters.check(arguments)
+        } catch {
+            throw LockstepError(
+                .decodingFailed,
+                """
+                The arguments of "\(method.name)" cannot be decoded, so the call was not sent: \(error). Check that \
+                `init(from:)` of their types reads what `encode(to:)` writes.
+                """,
+                cause: error)
+        }
+    }
+}

@@ -1,0 +1,34 @@
+import ArgumentParser
+import Lockstep
+import LockstepFleet
+
+/// The commands for the groups of a running cluster.
+struct GroupCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "group", abstract: "Delete a group of a running cluster.", subcommands: [GroupDeleteCommand.self])
+}
+
+/// `lockstep group delete`: deletes a group on all members.
+struct GroupDeleteCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "delete", abstract: "Delete a group with its state and its log, on all members.",
+        discussion: """
+            Run this on the host of any member. Only a backup brings the state back. A node that is away erases its log when \
+            it joins. A program that hosts the name again begins a new, empty group.
+            """)
+
+    @Argument(help: "The group's name, as 'lockstep status' or 'lockstep log describe' prints it.")
+    var name: String
+
+    @Option(help: "The cluster; needed if nodes of several clusters run on this host.")
+    var cluster: String?
+
+    func run() throws {
+        let nodes = try StatusAddress.all(inOne: cluster)
+        guard let node = nodes.first(where: { (try? NodeOrder.listMembers.give(to: $0)) != nil }) else {
+            throw ProgramFailure("No member answers on this host. Run this on the host of a member.")
+        }
+        do { try NodeOrder.delete(group: name).give(to: node) } catch { throw ProgramFailure(error.message) }
+        Terminal.writeLine("The group \"\(name)\" is deleted from \(node.cluster).")
+    }
+}
