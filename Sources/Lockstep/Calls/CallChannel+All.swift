@@ -47,6 +47,7 @@ extension CallChannel {
                 number, as: changesNothing ? .askedQuery : .askedUpdate, question: question, baggage: baggage,
                 stamp: clock.nanoseconds)
             try call.addAll(arguments)
+            try checkBeforeLogging(call)
             try await queue.send(call, for: .posting(deadline: deadline))
         } catch {
             queue.questions.finish(question, because: CallChannel.noAnswer("The member was not asked"))

@@ -51,7 +51,7 @@ struct LogRestoreCommand: ParsableCommand {
             try copy.fill(from: source, as: manifest, coding: .wire) { $0.restore(as: origin) }
         }
         Terminal.write(
-            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)Start the other nodes empty, or restore them with --id \(origin).\n"
+            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)\(source.manifest.gaps)Start the other nodes empty, or restore them with --id \(origin).\n"
         )
     }
 }

@@ -45,9 +45,11 @@ package struct MembershipLayout: Hashable, Sendable {
     var wallClock: Int { start + 56 }
     /// The last heartbeat that this node has seen of a peer: an ``Echo``.
     func echo(of peer: Peer) -> Int { start + 64 + peer.index * 8 }
+    /// This node's ``MembershipSettings/timeout``. Members differ in it while a release changes it.
+    var timeout: Int { start + 64 + Peer.countMax * 8 }
 
     /// The range that a heartbeat changes.
-    package var pulse: Range<Int> { start..<start + 64 + Peer.countMax * 8 }
+    package var pulse: Range<Int> { start..<timeout + 8 }
 
     var record: CheckedBlock {
         CheckedBlock(start: pulse.upperBound, capacity: 3 + (MemberRecord.infoMax + 7) / 8)

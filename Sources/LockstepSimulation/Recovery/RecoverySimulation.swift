@@ -51,7 +51,8 @@ private final class RecoveryRun {
         let faults = random.oneIn(3) ? simulation.faults.subtracting(Self.untimely) : simulation.faults
         let start = Int64(random.pick(Self.faultTimes.lowerBound...Self.faultTimes.upperBound - 40_000))
         var scenario = random.draw {
-            ClusterScenario.draw(&$0, faults: faults, for: setup, founders: setup.nodeCount, start: start)
+            ClusterScenario.draw(
+                &$0, faults: faults, for: setup, nodeCount: setup.nodeCount, founders: setup.nodeCount, start: start)
         }
         scenario.healTime = Int64(Self.faultTimes.upperBound)
         (self.random, self.faults, trace) = (random, faults, SimulationTrace(isOn: simulation.isTraced))

@@ -120,7 +120,7 @@ struct FoundingTests {
         func rejoin(thenAdd number: Int) async throws {
             let former = nodes[1].membership
             await former.depart(because: .excluded(view: 0))
-            while nodes[1].membership === former
+            while try nodes[1].membership === former
                 || diaries[1].group.channel.current.registry !== nodes[1].lifecycle.incarnation.registry
             {
                 try await Task.sleep(for: .milliseconds(10))
