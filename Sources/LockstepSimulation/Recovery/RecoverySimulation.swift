@@ -171,7 +171,9 @@ private final class RecoveryWorkload: Workload {
     func heal() { answeredBefore = book.answeredCount }
 
     private var replicas: [CallProgram] {
-        world.alive.filter { $0.engine.member.has(DurableSetup.group) }.compactMap { $0.engine.program as? CallProgram }
+        world.alive.filter { !$0.engine.isTurning && $0.engine.member.has(DurableSetup.group) }.compactMap {
+            $0.engine.program as? CallProgram
+        }
     }
 
     /// True if an update was answered, and each node that may run has a replica that has shown all calls.
