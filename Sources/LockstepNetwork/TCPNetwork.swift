@@ -50,7 +50,9 @@ package final class TCPNetwork: StreamNetwork {
     ) throws(RendezvousError) -> any StreamSocket {
         let socket = try TCPSocket()
         _ = socket.send([purpose.rawValue], numbers: [])
-        ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        ClientBootstrap(group: loop)
+            .resolver(NameLookup(address, on: loop))
             .connectTimeout(.nanoseconds(ControlLimit.silenceNanoseconds))
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in

@@ -35,7 +35,7 @@ package struct Setting: Sendable {
         Setting("name", \.name, Formats.name, "The node's name, unique in its cluster."),
         Setting("expecting", \.expecting, Formats.count, "The number of nodes in the first view."),
         Setting("listen", \.listen, Formats.address.optional, "The address at which other hosts reach this node."),
-        Setting("seeds", \.seeds, Formats.seeds, "The nodes to ask for the cluster, in the same order on all nodes."),
+        Setting("seeds", \.seeds, Formats.seeds, "The nodes to ask for the cluster, the same on all nodes."),
         Setting("fabric", \.fabric, Formats.fabric, default: "auto", "The transport between nodes."),
         Setting(
             "security", \.security, Formats.security, default: "tls",

@@ -99,7 +99,7 @@ final class RecoverProcessTests: Sendable {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await self.withSurvivor(expecting: 2) { _ in Issue.record("it has joined alone") } }
             defer { tasks.cancelAll() }
-            try await status(once: "a is joining \(cluster): 1 of 2 nodes here (a). Durable groups wait for b;")
+            try await status(once: "a is joining \(cluster): 1 of 2 nodes here (a). Durable groups wait for b:")
             try await status("--json", once: "\"joining\"")
             try await recover("--accept-loss", code: 1, says: "Stop the node \"a\"")
         }

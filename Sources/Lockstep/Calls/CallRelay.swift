@@ -34,9 +34,12 @@ final class CallRelay: Sendable {
         if failures == 0, let local, local.queue.sends, local.queue.refusal == nil {
             return try await run(message, in: local, of: type)
         }
-        let senders = try await registry.on(registry.pollers.first) {
-            $0.catalogue.state.senders(of: target, in: $0.view)
+        let (senders, isDeleted) = try await registry.on(registry.pollers.first) { loop in
+            let state = loop.catalogue.state
+            let isDeleted = !state.contains(target) && !state.deletions.requests(for: target).isEmpty
+            return (state.senders(of: target, in: loop.view), isDeleted)
         }
+        guard !isDeleted else { throw ForwardedFailure(description: "\(LockstepError.deleted(target))") }
         guard !senders.isEmpty else {
             throw LockstepError(
                 .groupNotActive,
@@ -137,7 +140,8 @@ final class CallRelay: Sendable {
     }
 }
 
-/// The reason why a call between two groups has failed for good: its method has thrown, or does not fit the target.
+/// The reason why a call between two groups has failed for good: its method has thrown, or its target is
+/// deleted or lacks the method.
 struct ForwardedFailure: Error, CustomStringConvertible {
     let description: String
 }

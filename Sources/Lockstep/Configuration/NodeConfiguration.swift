@@ -13,8 +13,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var name: String
     /// The number of nodes that make the first view: 1 to 64. All of them must expect the same number.
     ///
-    /// Nodes that restart with durable groups need not all arrive: more than half of this number are enough. They wait
-    /// a moment for the rest, 200 milliseconds by default. The rule for ``seeds`` holds all the same.
+    /// Nodes that restart with durable groups need not all arrive: more than half of this number are enough, and so is
+    /// a majority of each group's voters. They wait a moment for the rest, 200 milliseconds by default. The rule for ``seeds`` holds all the same.
     public var expecting: Int
     /// The key that all nodes of the cluster must know: a node without it is refused.
     public var key = ClusterKey.ofThisUser
@@ -23,7 +23,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The address at which this node listens for nodes of other hosts: an address of this host that they can reach.
     /// Port 0 is one that the system chooses.
     public var listen: NodeAddress?
-    /// The addresses at which nodes of other hosts ask for the cluster; the same on all nodes, in the same order. A
+    /// The addresses at which nodes of other hosts ask for the cluster; the same on all nodes, in any order. A
     /// first view needs more than half of the seeds, whichever they are, so make every voting node a seed.
     public var seeds: [NodeAddress] = []
     /// The HTTP port for health checks, metrics and the live page; nil for none. It is open while the node joins, too.

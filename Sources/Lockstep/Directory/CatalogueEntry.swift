@@ -218,7 +218,8 @@ struct CatalogueEntry: Codable, Sendable {
 
     private func mayRecover(in view: View) -> Bool {
         guard stage == .waiting, let durable, hosts.values.contains(where: { !$0.isLeaving }) else { return false }
-        return missing(in: view).isEmpty && hosts.keys.allSatisfy(durable.hasOffered) && durable.awaitedLogs.isEmpty
+        return missing(in: view).allSatisfy(durable.isExcused) && hosts.keys.allSatisfy(durable.hasOffered)
+            && durable.awaitedLogs.isEmpty
     }
 
     /// Returns the holder set that a durable group should have; nil if too few replicas have the state.

@@ -37,7 +37,11 @@ struct CatalogueState: Codable, Sendable {
         guard entry.plan == registration.plan || entry.hosts.isEmpty else { return .placementDiffers("\(entry.plan)") }
         guard entry.partition == registration.partition else { return .pollerDiffers(entry.partition) }
         guard registration.place.isValid(in: node.regionSize) else { return .misplaced }
-        if let objection = entry.objection(to: registration.directory) { return .logRefused(objection) }
+        if let objection = entry.objection(to: registration.directory) {
+            groups[registration.group]?.durable?.excuse([node.incarnation])
+            return .logRefused(objection)
+        }
+        entry.durable?.excuse(complete)
         let place = entry.add(registration, of: node, in: view)
         groups[registration.group] = entry
         began = began ?? registration.time
@@ -97,7 +101,10 @@ struct CatalogueState: Codable, Sendable {
     }
 
     /// Records that a member will host no further group of its release.
-    mutating func noteComplete(_ node: View.Member) { complete.insert(node.incarnation) }
+    mutating func noteComplete(_ node: View.Member) {
+        complete.insert(node.incarnation)
+        for group in groups.keys { groups[group]?.durable?.excuse(complete) }
+    }
 
     /// Records a step in the deletion of groups. A deleted group runs until the view ends.
     mutating func note(_ update: Deletions.Update, on node: View.Member, in view: View) {
@@ -239,7 +246,8 @@ struct CatalogueState: Codable, Sendable {
     func tolerance(in view: View, without silent: Set<UInt64>) -> FailureTolerance {
         let heard = view.members.filter { !silent.contains($0.incarnation) }
         let ofView = max(0, heard.count(where: \.role.votes) - (view.members.count(where: \.role.votes) / 2 + 1))
-        let ofGroups = groups.lazy.compactMap { name, entry in
+        // A group that a release has dropped serves no call, and so limits nothing.
+        let ofGroups = groups.lazy.filter { !$0.value.hosts.isEmpty }.compactMap { name, entry in
             entry.toleratedFailures(among: heard, in: view).map { (failures: max(0, $0), name: name) }
         }
         guard let least = ofGroups.min(by: <), least.failures < ofView else {

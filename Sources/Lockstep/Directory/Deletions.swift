@@ -73,6 +73,9 @@ struct Deletions: Codable, Sendable {
     /// Returns all known deletions of groups of a name.
     func all(of group: GroupID) -> Set<DeletedHistory> { Set((histories + requests).filter { $0.group == group.name }) }
 
+    /// Returns the requests to delete a group of a name. Unlike the deleted histories, they were all made in this cluster.
+    func requests(for group: GroupID) -> Set<DeletedHistory> { Set(requests.filter { $0.group == group.name }) }
+
     /// Returns the members that have not reported the present round.
     func awaited(in view: View) -> [View.Member] {
         view.members.filter { $0.role.hosts && reported[$0.incarnation, default: 0] != round }

@@ -88,6 +88,8 @@ struct DurableEntry: Codable, Sendable {
     private var firstVotes = 0
     /// True if the next view begins a new history.
     private var needsNewHistory = false
+    /// The members that will not host the group, because their release lacks it or their directory was refused.
+    private var excused: Set<UInt64> = []
     /// A member that has hosted the group with a history, even if it is gone.
     private var memberWithHistory: String?
     /// The number of members that may host the group, and the number of witnesses.
@@ -132,6 +134,7 @@ struct DurableEntry: Codable, Sendable {
     mutating func keep(only view: View) {
         count(view.members)
         let members = Set(view.members.map(\.incarnation))
+        excused.formIntersection(members)
         offers = offers.filter { hosts[$0.key].map { members.contains($0.incarnation) } == true }
         hosts = hosts.filter { identity, host in
             members.contains(host.incarnation) || vote.sets.contains { $0.voters[identity] != nil }
@@ -150,6 +153,13 @@ struct DurableEntry: Codable, Sendable {
 
     /// Notes that an operator has drained or removed a node.
     mutating func retire(_ name: String) { retired.insert(name) }
+
+    /// Notes that some members will not host the group.
+    mutating func excuse(_ nodes: Set<UInt64>) { excused.formUnion(nodes) }
+
+    /// Returns true if a recovery need not wait for a member that does not host the group. A creation does wait, because it
+    /// counts the members instead of their offers.
+    func isExcused(_ member: View.Member) -> Bool { excused.contains(member.incarnation) && !offeredVote.sets.isEmpty }
 
     /// Notes that a replica cannot take the state.
     mutating func noteRefused(_ node: UInt64) { replicas[node] = nil }
@@ -321,8 +331,11 @@ struct DurableEntry: Codable, Sendable {
     var suspension: String? {
         let awaited = awaited
         guard !awaited.isEmpty else { return stage == .catchingUp ? "its replicas catch up" : nil }
-        let need = stage == .catchingUp ? "it needs replicas on a majority of its voters, so " : ""
-        return
-            "\(need)it waits for the data directories of \(awaited.joined(separator: ", ")); if they are lost for good, see `lockstep log recover`"
+        let wait = "it waits for the data directories of \(awaited.joined(separator: ", ")); start those nodes"
+        guard stage == .catchingUp else { return "\(wait). Only if they are lost for good, see `lockstep log recover`" }
+        return """
+            it needs replicas on a majority of its voters, so \(wait). If they have ended for good, use `lockstep remove`. \
+            Only if that is refused, see `lockstep log recover`
+            """
     }
 }

@@ -6,6 +6,7 @@
 /// 1. If more than half of the clocks agree, the node follows them.
 /// 2. Otherwise the node keeps the time that such a majority has last confirmed.
 /// 3. If no majority has confirmed a time, the node follows the earliest clock, since a group's time can never be set back.
+///    It keeps another member's earlier time when that member is gone.
 struct ClockComparison {
     /// The bounds of a clock's offset, in nanoseconds.
     typealias Offset = ClosedRange<Int64>
@@ -20,6 +21,8 @@ struct ClockComparison {
     private(set) var offset: Int64 = 0
     /// True once a majority of two or more clocks has agreed.
     private var isConfirmed = false
+    /// True if this node follows the time of another clock than its own.
+    private var followsAnother = false
     /// True if enough clocks have been read to find one that is wrong.
     private(set) var isConclusive = false
     /// The nanoseconds by which each wrong clock is ahead, by incarnation; negative if it is behind.
@@ -38,7 +41,7 @@ struct ClockComparison {
         }
         clocks = latest
         let followed = choose(own: own)
-        offset = followed.lowerBound
+        (offset, followsAnother) = (followed.lowerBound, !Self.agree(own, followed))
         isConclusive = isConfirmed || clocks.count > others.count
         errors = clocks.filter { !Self.agree($0.value, followed) }.mapValues { $0.lowerBound - offset }
     }
@@ -53,7 +56,7 @@ struct ClockComparison {
             isConfirmed = true
             return earliest(agreeing)
         }
-        let fallback = isConfirmed ? offset...offset : earliest(Array(all))
+        let fallback = isConfirmed ? offset...offset : earliest(all + (followsAnother ? [offset...offset] : []))
         return Self.agree(own, fallback) ? own : fallback
     }
 

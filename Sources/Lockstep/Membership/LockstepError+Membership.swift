@@ -46,6 +46,13 @@ extension LockstepError {
                 This node has left view \(view), because \(listed(members)) have founded another cluster meanwhile. Its \
                 groups in memory take the state of that cluster. \(Self.howToComeBack)
                 """)
+        case .losesHolders(let holders):
+            self.init(
+                .excluded,
+                """
+                This node has left view \(view), which waits for \(listed(holders)), the only members with the state of a group \
+                in memory. Durable groups are recovered in a new cluster, and groups in memory begin empty. \(Self.howToComeBack)
+                """)
         case .givesWay(let nodes):
             self.init(
                 .excluded,

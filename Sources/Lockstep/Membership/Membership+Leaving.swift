@@ -85,6 +85,7 @@ extension Membership {
         ending = error
         majority.continuation.yield(false)
         leaveAlarm?.cancel()
+        holderAlarm?.cancel()
         asking?.cancel()
         rendezvous.seeds?.tell(.stop)
         exchange.close()

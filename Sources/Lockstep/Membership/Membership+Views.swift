@@ -17,6 +17,7 @@ extension Membership {
         case .majority(let isHeard): noteMajority(isHeard)
         case .suspects(let peers): log(.info, "members are not heard", naming: peers)
         case .awaits(let peers):
+            limitWait(for: peers)
             log(
                 .warning,
                 """
@@ -46,6 +47,19 @@ extension Membership {
         guard ending == nil else { return [] }
         let suspects = machine.suspects
         return Set(machine.view.members.filter { suspects.contains($0.peer) }.map(\.incarnation))
+    }
+
+    /// Leaves the view if it still waits for some silent members after a while, and this node has durable groups. Those recover
+    /// in a new cluster, which they cannot while any member of this view has a majority.
+    private func limitWait(for holders: PeerSet) {
+        holderAlarm.take()?.cancel()
+        guard !holders.isEmpty, rendezvous.seeds != nil, resources.pollers.stake == .durable else { return }
+        let (view, names) = (machine.view.number, holders.compactMap { places[$0]?.name }.sorted())
+        let patience = Discovery.resumingPeriods * Discovery.period(for: configuration.failureTimeout)
+        holderAlarm = Task {
+            try await sleep(for: .nanoseconds(patience))
+            if ending == nil, machine.view.number == view { depart(because: .losesHolders(names)) }
+        }
     }
 
     private func noteMajority(_ isHeard: Bool) {

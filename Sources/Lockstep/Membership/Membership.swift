@@ -37,6 +37,9 @@ public actor Membership {
     /// Tells the server of clients whether this node is in a view and hears a majority of it, at each change.
     nonisolated let majority = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingNewest(1))
 
+    /// Ends this member if the view waits for too long for the only replicas of a group in memory.
+    var holderAlarm: Task<Void, any Error>?
+
     /// The reports of the last 16 view changes, as this node saw them, the latest last.
     public private(set) var changes: [ViewChangeReport] = []
 

@@ -58,10 +58,10 @@ struct GroupDeleter: Sendable {
         catalogue.latest?.state.contains(group) == true || manifest?.groups[group.name] != nil
     }
 
-    /// Waits until the members have removed every former group of a name, and returns the deletions of that name.
+    /// Waits until the members have removed every former group of a name, and returns the cluster's deletions.
     ///
     /// A node with a log of the group first hears from all data directories: one of them may know that it was deleted.
-    func waitUntilFree(_ group: GroupID, by deadline: Int64) async throws -> Set<DeletedHistory> {
+    func waitUntilFree(_ group: GroupID, by deadline: Int64) async throws -> Deletions {
         let hasLog = needsRound && manifest?.groups[group.name] != nil
         let reading = try await catalogue.first(by: deadline) { state, view in
             let deletions = state.deletions
@@ -69,7 +69,7 @@ struct GroupDeleter: Sendable {
                 && (!hasLog || deletions.round > 0 && deletions.isSettled(in: view))
         }
         guard let reading else { throw timedOut }
-        return reading.state.deletions.all(of: group)
+        return reading.state.deletions
     }
 
     private func settle(by deadline: Int64) async throws -> CatalogueFeed.Reading {

@@ -34,8 +34,8 @@ extension Node {
 private final class GroupLife: Sendable {
     private let group: GroupID
     private let open: @Sendable (GroupRegistry) async throws -> CallChannel
-    /// The channel of the program's handle, and the deletions of the name that came before this group.
-    private let first = Mutex<(channel: CallChannel, deletions: Set<DeletedHistory>)?>(nil)
+    /// The channel of the program's handle, and the requests to delete the name that came before this group.
+    private let first = Mutex<(channel: CallChannel, requests: Set<DeletedHistory>)?>(nil)
 
     init(_ group: GroupID, _ open: @escaping @Sendable (GroupRegistry) async throws -> CallChannel) {
         (self.group, self.open) = (group, open)
@@ -49,20 +49,28 @@ private final class GroupLife: Sendable {
         return try await incarnation.hosting.track(group) { () -> CallChannel in
             while true {
                 let deletions = try await incarnation.deleter.waitUntilFree(group, by: deadline)
-                if let former, former.channel.isDeleted || !deletions.isSubset(of: former.deletions) {
+                if let former, isDeleted(former.channel, by: deletions, since: former.requests) {
                     // The group was deleted while this node was out of the cluster.
                     former.channel.current.queue.state.withLock { $0.failure = .deleted(group) }
                     throw LockstepError.deleted(group)
                 }
                 do {
                     let channel = try await open(incarnation.registry)
-                    first.withLock { $0 = $0 ?? (channel, deletions) }
+                    first.withLock { $0 = $0 ?? (channel, deletions.requests(for: group)) }
                     return channel
                 } catch let error as LockstepError where error.code == .groupDeleted && now() < deadline {
                     try await sleep(for: .milliseconds(1))
                 }
             }
         }
+    }
+
+    /// Returns true if this group was deleted, and not only an earlier group of the same name.
+    private func isDeleted(_ channel: CallChannel, by deletions: Deletions, since requests: Set<DeletedHistory>) -> Bool
+    {
+        if channel.isDeleted || !deletions.requests(for: group).isSubset(of: requests) { return true }
+        let origin = channel.current.registry.pollers.log?.store.manifest.groups[group.name]?.stored.vote.origin
+        return origin.map { deletions.histories.contains(DeletedHistory(group: group.name, origin: $0)) } ?? false
     }
 }
 

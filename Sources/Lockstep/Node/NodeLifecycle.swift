@@ -231,17 +231,32 @@ final class NodeLifecycle: Sendable {
         guard let before else { return false }
         acceptRemoval(of: next)
         for former in registries.add(next.registry) { former.supersede(by: next.registry) }
-        for group in before.hosted {
+        for group in before.hosted { await host(group, in: next) }
+        monitor.follow(next)
+        return true
+    }
+
+    /// Hosts a group in a new incarnation. It tries again after a timeout, as long as that incarnation is a member.
+    private func host(_ group: Hosted, in next: Incarnation) async {
+        while !next.membership.ended.isAnswered, !Task.isCancelled {
             do {
                 let channel = try await group.open(next)
                 for former in group.channels.add(channel) { former.supersede(by: channel) }
+                return
+            } catch let error as LockstepError where [.timedOut, .excluded].contains(error.code) {
+                logger.warning(
+                    "a group is not hosted again yet",
+                    metadata: ["group": "\(group.channel.group)", "reason": "\(error)"])
+                try? await sleep(for: .milliseconds(10))
             } catch {
-                logger.error(
+                // The group's handles must not go on saying that the node will be back.
+                if let error = error as? LockstepError {
+                    group.channel.current.queue.state.withLock { $0.failure = error }
+                }
+                return logger.error(
                     "a group is not hosted any more",
                     metadata: ["group": "\(group.channel.group)", "reason": "\(error)"])
             }
         }
-        monitor.follow(next)
-        return true
     }
 }

@@ -32,10 +32,10 @@ extension Discovery {
 
     private func isEnough(_ others: [Contact]) -> Bool {
         let nodes = [own] + others.map(\.hello)
-        return hasSeeds(nodes.map(\.node)) && (nodes.count >= own.expected || nodes.mayRestart(onOneHost: false))
+        return hasSeeds(nodes.map(\.node)) && (nodes.count >= own.expected || nodes.mayRestart)
     }
 
-    /// The seeds that come before this node in the list; all of them if this node is no seed.
+    /// The seeds that come before this node; all of them if this node is no seed.
     private var earlierSeeds: [Contact] {
         let earlier = seeds.prefix { $0 != own.node.address }
         return contacts.filter { $0.hello.node.address.map(earlier.contains) == true }

@@ -28,6 +28,8 @@ struct Discovery {
         case superseded(by: [String])
         /// No view has a majority, and these nodes are enough for a new cluster.
         case givesWay(to: [String])
+        /// No view can begin without these silent members, which alone have the state of a group in memory.
+        case losesHolders([String])
     }
 
     /// Another node that this node reaches.
@@ -43,6 +45,7 @@ struct Discovery {
     }
 
     let own: RendezvousHello
+    /// The seeds, sorted, so that nodes agree on their precedence in whatever order they were given.
     let seeds: [NodeAddress]
     /// The time in which a call of a running cluster reaches a seed, in nanoseconds.
     let period: Int64
@@ -61,7 +64,8 @@ struct Discovery {
     var gathering = Gathering()
 
     init(_ own: RendezvousHello, seeds: [NodeAddress], period: Int64, rules: Rules = .all, now: Int64) {
-        (self.own, self.seeds, self.period, self.rules, lastStep) = (own, seeds, period, rules, now)
+        (self.own, self.period, self.rules, lastStep) = (own, period, rules, now)
+        self.seeds = seeds.sorted { ($0.host, $0.port) < ($1.host, $1.port) }
         if isSeed(own) { listen() }
     }
 
@@ -172,7 +176,7 @@ struct Discovery {
     // MARK: - Leaving a view
 
     /// The periods for which a member waits for members that it reaches, and that would give its view a majority again.
-    private static let resumingPeriods: Int64 = 25
+    static let resumingPeriods: Int64 = 25
 
     private mutating func departure(from mine: ClusterReport) -> Departure? {
         let serving = reports.filter(\.hasMajority)

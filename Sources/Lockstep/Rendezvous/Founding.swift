@@ -15,18 +15,15 @@ struct Founding: Sendable {
 }
 
 extension [RendezvousHello] {
-    /// Returns true if these nodes may form a first view although fewer are here than the first of them expects, because
+    /// True if these nodes may form a first view although fewer are here than the first of them expects, because
     /// they have durable groups to recover. A group whose voters are missing then waits alone, and delays no other group.
-    ///
-    /// - Parameter onOneHost: True if the kernel guarantees that no former member runs. Between hosts the missing nodes
-    ///   may still run, and no vote protects their groups in memory.
-    func mayRestart(onOneHost: Bool) -> Bool {
+    var mayRestart: Bool {
         let votes = flatMap(\.votes)
         guard let expected = first?.expected, !votes.isEmpty, contains(where: \.node.traits.role.votes) else {
             return false
         }
         return count > expected / 2 || votes.contains(where: \.acceptsLoss)
-            || onOneHost && votes.mayRecover(with: map(\.node.name))
+            || votes.mayRecover(with: map(\.node.name))
     }
 }
 

@@ -111,7 +111,7 @@ extension Registrar {
         let formerEnd = patienceEnd.take()
         guard let expected, let own = waiting.first(where: isHost) else { return }
         if waiting.count < expected {
-            guard waiting.compactMap(\.hello).mayRestart(onOneHost: true) else { return }
+            guard waiting.compactMap(\.hello).mayRestart else { return }
             let now = lockstep_monotonic_ns()
             let end = formerEnd ?? now + min(host.period, (host.deadline - now) / 4)
             guard now >= end else { return patienceEnd = end }

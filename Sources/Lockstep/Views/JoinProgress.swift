@@ -26,7 +26,7 @@ public struct JoinProgress: Sendable, Hashable, Codable, CustomStringConvertible
             """
         let members = """
             The nodes \(withoutMajority.joined(separator: ", ")) are in a view that has no majority. With durable groups \
-            they leave it by themselves. With only groups in memory they wait for the silent members; if those have ended \
+            they leave it by themselves, if a majority of their own `seeds` runs. With only groups in memory they wait for the silent members; if those have ended \
             for good, use `lockstep members forget`.
             """
         let holders = """

@@ -55,7 +55,10 @@ struct LogRecoverCommand: ParsableCommand {
         guard let accepted = explain(groups, on: node) else { return }
         try store.apply(accepted.map { name in (name, { @Sendable in $0.stored.acceptsLoss = true }) })
         Terminal.writeLine(
-            "The loss is accepted. Start all other surviving nodes, and then \"\(node)\": the log of a node that comes later does not count."
+            """
+            The loss is accepted. Start all other surviving nodes, and then "\(node)": the log of a node that comes later does not count. \
+            If half of the seeds or more are lost, first take them out of `seeds` on the surviving nodes.
+            """
         )
     }
 

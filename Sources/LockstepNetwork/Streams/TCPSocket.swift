@@ -165,12 +165,13 @@ final class TCPSocket: StreamSocket {
 
     /// Starts using the established connection.
     func begin(on channel: any Channel) {
-        let isHandedOver = state.withLock { state in
+        let (isClosed, isHandedOver) = state.withLock { state in
             (state.channel, state.attempts) = (channel, [])
-            if state.isClosed { channel.close(promise: nil) }
             beginSending(&state)
-            return state.successor != nil
+            return (state.isClosed, state.successor != nil)
         }
+        // Outside the lock, because closing calls `end` on this thread.
+        if isClosed { channel.close(promise: nil) }
         if isHandedOver { handOver(channel) }
     }
 

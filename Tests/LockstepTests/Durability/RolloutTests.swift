@@ -88,6 +88,18 @@ struct RolloutTests {
         }
     }
 
+    @Test("A group that one member's release has dropped recovers on the members that still host it")
+    func outageInARollout() async throws {
+        try await DurableCluster.with { cluster in
+            let members = try await cluster.startRelease(on: "abc", hosting: ["old", "diary"])
+            try await members[0].diary.add(1)
+            await members[0].node.leave()
+            try await cluster.startRelease(on: "a", hosting: ["diary"])
+            await cluster.crash("bc")
+            #expect(try await cluster.startRelease(on: "bc", hosting: ["old", "diary"])[0].diary.add(2) == 2)
+        }
+    }
+
     @Test("A restarted member is not ready between its calls of `host`")
     func betweenTwoGroups() async throws {
         try await DurableCluster.with { cluster in
@@ -221,6 +233,23 @@ struct DeletionTests {
         try await cluster.log.wait(for: "not hosted any more", "was deleted")
         #expect(await code { try await diary.add(2) } == .groupDeleted)
         await leave(nodes + [late])
+    }
+
+    @Test("A member that rejoins keeps a group that was hosted anew after a deletion and a restart of all")
+    func hostedAnew() async throws {
+        try await DurableCluster.with { cluster in
+            let former = try await cluster.startRelease(on: "abc", hosting: ["diary"])
+            try await former[0].diary.add(1)
+            try await former[0].node.delete("diary")
+            await cluster.crash()
+            let members = try await cluster.startRelease(on: "abc", hosting: ["diary"])
+            try await members[0].diary.add(2)
+            await members[0].node.membership.depart(because: .excluded(view: 0))
+            while await code(of: { _ = try await members[0].diary.all() }) == .excluded {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            #expect(try await members[0].diary.all() == [2])
+        }
     }
 
     @Test("A minority of the nodes cannot delete a durable group")

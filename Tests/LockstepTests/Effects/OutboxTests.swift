@@ -55,6 +55,15 @@ private final class Outside: Sendable {
 
 @Suite("Calls forwarded to other groups", .timeLimit(.minutes(1)))
 struct ForwardedCallTests {
+    @Test("A forwarded call to a deleted group fails, instead of waiting for a later group of that name")
+    func failsForADeletedGroup() async throws {
+        try await withTills { nodes, tills, _ in
+            try await nodes[0].delete("books")
+            try await tills[0].sell(1)
+            #expect(try await tills[0].failures(atLeast: 1)[0].contains("was deleted"))
+        }
+    }
+
     @Test("Forwarded calls run once and in order")
     func runOnceAndInTheirOrder() async throws {
         try await withTills { _, tills, books in

@@ -1,9 +1,14 @@
+import Dispatch
 import LockstepFabric
 import LockstepProtocol
 import LockstepTesting
+import NIOCore
+import NIOPosix
+import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepNetwork
 
 /// Hosts that know each other by TCP alone, so that the kernel does not report their deaths.
 @Suite("Founding a cluster between hosts", .timeLimit(.minutes(2)))
@@ -36,6 +41,22 @@ struct FoundingTests {
             try await startDiary(on: "abc", in: cluster)[0].add(0)
             await cluster.crash()
             #expect(try await startDiary(on: "bc", in: cluster)[0].add(1) == 2)
+        }
+    }
+
+    @Test("A majority of the voters restarts a cluster that expects more nodes than it has voters")
+    func fewerVotersThanExpected() async throws {
+        try await DurableCluster.with { cluster in
+            try await startDiary(on: "abc", in: cluster)[0].add(0)
+            await cluster.crash()
+            let nodes = try await cluster.start("ab") {
+                configure(&$0)
+                $0.expecting = 5
+            }
+            let diaries = try await hostEverywhere("diary", on: nodes, options: DurableCluster.options) {
+                Diary(actorSystem: $0)
+            }
+            #expect(try await diaries[0].add(1) == 2)
         }
     }
 
@@ -81,6 +102,60 @@ struct FoundingTests {
             let again = try await hostEverywhere("notes", on: restarted) { Diary(actorSystem: $0) }
             #expect(try await again[0].all() == [0])
         }
+    }
+
+    @Test("Durable groups come back when the only host of a group in memory is lost")
+    func onlyHostOfAGroupInMemory() async throws {
+        try await DurableCluster.with { cluster in
+            let nodes = try await cluster.start("abc") {
+                configure(&$0)
+                $0.failureTimeout = .milliseconds(300)
+            }
+            let diaries = try await hostEverywhere("diary", on: nodes, options: DurableCluster.options) {
+                Diary(actorSystem: $0)
+            }
+            var caches: [Diary.Handle] = []
+            for node in nodes {
+                caches.append(try await node.host("cache", placement: .replicas(1)) { Diary(actorSystem: $0) })
+            }
+            try await diaries[0].add(0)
+            while try await caches[0].group.status().placement.replicas != ["a"] {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            await cluster.crash("a")
+            try await cluster.lines.wait(for: "the only members with the state of a group in memory")
+            try await wait(for: diaries[2], toHave: [0])
+        }
+    }
+
+    @Test("Nodes that list the seeds in different orders found a cluster")
+    func seedsInAnyOrder() async throws {
+        try await DurableCluster.with { cluster in
+            let nodes = try await cluster.start("abc") {
+                configure(&$0)
+                if $0.name == "a" { $0.seeds.swapAt(0, 1) }
+            }
+            #expect(nodes[0].membership.view.members.count == 3)
+        }
+    }
+
+    @Test("A name that is slow to resolve delays no other name, and is looked up once at a time")
+    func slowName() async throws {
+        let (loop, latch) = (MultiThreadedEventLoopGroup.singleton.next(), DispatchSemaphore(value: 0))
+        let lookups = Atomic(0)
+        let slow = (0..<3).map { _ in
+            NameLookup(NodeAddress("lost.invalid", port: 1), on: loop) { _ in
+                lookups.add(1, ordering: .relaxed)
+                latch.wait()
+                return []
+            }
+        }
+        let found = try await NameLookup(NodeAddress("localhost", port: 7), on: loop).addresses.get()
+        #expect(found.contains { $0.ipAddress == "127.0.0.1" && $0.port == 7 })
+        latch.signal()
+        for lookup in slow { #expect(try await lookup.addresses.get().isEmpty) }
+        let count = lookups.load(ordering: .relaxed)
+        #expect(count == 1)
     }
 
     @Test("A node that lacks a majority of the seeds names them before it names any lossy step")

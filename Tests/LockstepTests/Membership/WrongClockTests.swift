@@ -39,13 +39,14 @@ struct ClockComparisonTests {
         #expect(follow(error) == 0)
     }
 
-    @Test("Two new members that disagree follow the earlier clock, and a single node follows its own")
+    @Test("Two new members that disagree follow the earlier clock, also when its member has left")
     mutating func noMajority() {
         #expect(follow(day, nil) == day)
         #expect(!comparison.isConclusive)
         #expect(follow(day, 0) == 0)
         #expect(comparison.isConclusive)
-        #expect(follow(2 * day) == 2 * day)
+        #expect(follow(day) == 0)
+        #expect(follow(day, day) == day)
     }
 
     @Test("A heartbeat that was long on its way does not make a clock wrong")

@@ -1,0 +1,67 @@
+import Dispatch
+import Glibc
+import Lockstep
+import NIOCore
+import NIOPosix
+import Synchronization
+
+/// Resolves the name of one host for one connection.
+///
+/// SwiftNIO's own resolver runs the lookups of an event loop one after another, so the name of a lost host, which may take
+/// seconds to fail, would delay the names of the hosts that run. Here each name has its own thread, and at most one lookup.
+final class NameLookup: Resolver, Sendable {
+    typealias Resolve = @Sendable (NodeAddress) -> [SocketAddress]
+
+    /// The connections that wait for each lookup in flight.
+    private static let waiting = Mutex<[NodeAddress: [EventLoopPromise<[SocketAddress]>]]>([:])
+
+    /// The addresses of the name; none if it is unknown.
+    let addresses: EventLoopFuture<[SocketAddress]>
+
+    /// Starts a lookup, or joins the lookup of the same address that is in flight.
+    ///
+    /// - Parameter resolve: The blocking lookup; tests make it slow.
+    init(_ address: NodeAddress, on loop: any EventLoop, resolve: @escaping Resolve = NameLookup.askSystem) {
+        if let literal = try? SocketAddress(ipAddress: address.host, port: address.port) {
+            addresses = loop.makeSucceededFuture([literal])
+            return
+        }
+        let promise = loop.makePromise(of: [SocketAddress].self)
+        addresses = promise.futureResult
+        let isFirst = Self.waiting.withLock { waiting in
+            waiting[address, default: []].append(promise)
+            return waiting[address]?.count == 1
+        }
+        guard isFirst else { return }
+        DispatchQueue(label: "lockstep-lookup").async {
+            let found = resolve(address)
+            for promise in Self.waiting.withLock({ $0.removeValue(forKey: address) }) ?? [] { promise.succeed(found) }
+        }
+    }
+
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        addresses.map { $0.filter { $0.protocol == .inet } }
+    }
+
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        addresses.map { $0.filter { $0.protocol == .inet6 } }
+    }
+
+    /// Does nothing, because the system cannot cancel a lookup.
+    func cancelQueries() {}
+
+    static let askSystem: Resolve = { address in
+        var (hints, list) = (addrinfo(), UnsafeMutablePointer<addrinfo>?.none)
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        guard getaddrinfo(address.host, "\(address.port)", &hints, &list) == 0, let list else { return [] }
+        defer { freeaddrinfo(list) }
+        return sequence(first: list.pointee) { $0.ai_next?.pointee }.compactMap { entry in
+            let bytes = UnsafeRawPointer(entry.ai_addr)
+            switch entry.ai_family {
+            case AF_INET: return bytes.map { SocketAddress($0.load(as: sockaddr_in.self), host: address.host) }
+            case AF_INET6: return bytes.map { SocketAddress($0.load(as: sockaddr_in6.self), host: address.host) }
+            default: return nil
+            }
+        }
+    }
+}
