@@ -15,8 +15,8 @@ struct CoordinationSimulationTests {
     /// Each flaw, a seed that shows it, and the guarantee that it breaks.
     static let flaws: [(flaw: CoordinationFlaw, seed: UInt64, property: Violation.Property)] = [
         (.twoHolders, 1, .holders), (.sameToken, 1, .tokens), (.newNumber, 3, .progress),
-        (.partOfAll, 4, .generations), (.kept, 4, .progress), (.untold, 486, .linearizability),
-        (.noGrace, 86, .linearizability), (.earlyFinish, 1, .items), (.missedNews, 12, .progress),
+        (.partOfAll, 1, .generations), (.kept, 4, .progress), (.untold, 104, .holders),
+        (.noGrace, 9, .holders), (.earlyFinish, 1, .items), (.missedNews, 12, .progress),
         (.silentMinority, 19, .following),
     ]
 

@@ -69,7 +69,8 @@ package struct ClusterHistory {
     }
 
     mutating func note(_ member: MemberRecord, holds group: GroupID, in view: UInt64) {
-        holdings[group, default: [:]][member] = view
+        // A member that was stopped may install an old view long after the others.
+        holdings[group, default: [:]].merge([member: view], uniquingKeysWith: max)
     }
 
     mutating func noteLeftOut(_ member: MemberRecord) { leftOut.insert(member) }

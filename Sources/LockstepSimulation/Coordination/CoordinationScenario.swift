@@ -34,19 +34,19 @@ struct CoordinationScenario: Sendable {
     }
 
     /// The time that a silent member keeps its holds, by the simulated clock.
-    let grace: Int64
+    private(set) var grace: Int64
     let sessionTimeout: Int64
     let clientCount: Int
     let usersPerMember: Int
     let usersPerClient: Int
     /// The errands from which the users of this run choose, one at a time.
-    let errands: [Errand]
+    private(set) var errands: [Errand]
     /// The number of primitives of each kind.
-    let keyCount: Int
+    private(set) var keyCount: Int
     /// The number of published changes that a replica keeps.
     let changesKept: Int
     /// The longest pause between two errands; holds last up to twice as long.
-    let longestPause: Int
+    private(set) var longestPause: Int
     /// The number of parties at a barrier, and whether all fail when one of them goes.
     let parties: Int
     let breaks: Bool
@@ -68,6 +68,8 @@ struct CoordinationScenario: Sendable {
         parties = random.pick([2, 2, 3])
         breaks = random.oneIn(2)
         drawEvents(&random, cluster.healTime)
+        // One lock with holds that outlast the grace, so that the member that is cut off often holds it.
+        if cluster.isolatesAMember { (errands, keyCount, longestPause, grace) = ([.lock], 1, 12_000, 2 * timeout) }
     }
 
     private mutating func drawEvents(_ random: inout SeededRandom, _ end: Int64) {
@@ -91,6 +93,21 @@ extension ClusterScenario {
         scenario.events.removeAll { timed in
             if case .updates = timed.event { true } else { false }
         }
+        // A copy of the generator, so that no other draw depends on these.
+        var other = random
+        if faults.contains(.partition), !scenario.isCoherent, scenario.founderCount >= 3, other.oneIn(3) {
+            scenario.drawIsolation(&other)
+        }
         return scenario
+    }
+
+    /// Draws the hazard for holds: a member is cut off from all others for longer than it keeps them.
+    private mutating func drawIsolation(_ random: inout SeededRandom) {
+        let node = random.pick(0...founderCount - 1)
+        let (others, time) = ((0..<nodeCount).filter { $0 != node }, Int64(random.pick(10_000...25_000)))
+        (isolatesAMember, healTime) = (true, max(healTime, time + 30_000))
+        for (from, to) in [([node], others), (others, [node])] {
+            events.append(Timed(time, .cut(from: from, to: to, duration: 30_000)))
+        }
     }
 }

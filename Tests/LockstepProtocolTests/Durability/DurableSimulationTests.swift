@@ -15,8 +15,8 @@ struct DurableSimulationTests {
     @Test(
         "The durable simulation finds a violation when a rule is disabled",
         arguments: [
-            ("write-ahead", 8), ("persisted-before-published", 1), ("torn-or-damaged", 54), ("void-beyond-trim", 1),
-            ("floor", 2), ("mark", 2), ("keep-marked", 4), ("directories", 9),
+            ("write-ahead", 1), ("persisted-before-published", 8), ("torn-or-damaged", 85), ("void-beyond-trim", 12),
+            ("floor", 4), ("mark", 4), ("keep-marked", 1), ("directories", 2),
         ] as [(String, UInt64)])
     func everyRuleIsNeeded(name: String, seed: UInt64) throws {
         let rules = try #require(Rules.without(name))

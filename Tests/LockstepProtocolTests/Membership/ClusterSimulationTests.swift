@@ -26,10 +26,10 @@ struct ClusterSimulationTests {
 
     /// The seeds that `docs/membership.md` names.
     static let brokenRules: [(name: String, seed: UInt64)] = [
-        ("hearing", 1959), ("stop", 11), ("majority", 2), ("wedge", 1), ("promise", 1613), ("quorum", 19), ("trim", 1),
-        ("same-ballot", 240), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 1447), ("grant", 2129),
+        ("hearing", 1959), ("stop", 11), ("majority", 1), ("wedge", 1), ("promise", 1053), ("quorum", 19), ("trim", 1),
+        ("same-ballot", 319), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 372), ("grant", 2129),
         ("query", 7),
-        ("votes", 85), ("state", 370), ("place", 718), ("canary", 25), ("clear", 53), ("announce", 27), ("screen", 2),
+        ("votes", 85), ("state", 370), ("canary", 25), ("clear", 53), ("announce", 27), ("screen", 2),
     ]
 
     @Test("The cluster simulation finds a violation when a rule is disabled", arguments: brokenRules)
@@ -37,6 +37,14 @@ struct ClusterSimulationTests {
         let rules = try #require(Rules.without(name))
         #expect(ClusterSimulation(seed: seed, rules: rules).run().violation != nil)
         #expect(ClusterSimulation(seed: seed).run().violation == nil)
+    }
+
+    /// With all faults, fewer than one seed in a thousand stops a member for so long at the right moment.
+    @Test("The cluster simulation finds a violation when a stopped member reads memory that a later view uses")
+    func placeIsNeeded() throws {
+        let (rules, faults) = (try #require(Rules.without("place")), [.pause, .leave] as ClusterFaults)
+        #expect(ClusterSimulation(seed: 336, faults: faults, rules: rules).run().violation != nil)
+        #expect(ClusterSimulation(seed: 336, faults: faults).run().violation == nil)
     }
 
     /// 199: a silent member was left out that alone had the state. 399: a group had just begun, with one replica that was left out
