@@ -22,7 +22,7 @@ extension NodeStatus {
             hearsMajority
             ? tolerance.map { "  the cluster tolerates \($0)\n" } ?? ""
             : "  no majority is heard. \(OutageAdvice.text)\n"
-        let hosted = groups.map { $0.text(on: members[rank].name) }.joined()
+        let hosted = groups.map { $0.text(on: members[rank].name, hasMajority: hearsMajority) }.joined()
         return head + silence + links + (rdma?.text ?? "") + changes.map(\.text).joined() + hosted
     }
 }
@@ -105,15 +105,18 @@ extension JoinProgress {
 
 extension NodeStatus.Group {
     /// Returns the group's lines in the status of a node.
-    func text(on node: String) -> String {
-        let lines = ["  \(id): \(summary(on: node))"] + notes.map { "    \($0)" } + methods.map { "    \($0)" }
+    func text(on node: String, hasMajority: Bool) -> String {
+        let summary = summary(on: node, hasMajority: hasMajority)
+        let lines = ["  \(id): \(summary)"] + notes.map { "    \($0)" } + methods.map { "    \($0)" }
         return lines.map { $0 + "\n" }.joined()
     }
 
-    private func summary(on node: String) -> String {
+    private func summary(on node: String, hasMajority: Bool) -> String {
         guard let status else { return "\(schema.type), busy with an update" }
         let state =
-            if !status.missing.isEmpty {
+            if !hasMajority {
+                "waits for a majority"
+            } else if !status.missing.isEmpty {
                 "waits for \(status.missing.joined(separator: ", "))"
             } else if status.storage?.isRecovering == true {
                 "recovering"

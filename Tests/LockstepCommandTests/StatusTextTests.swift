@@ -17,8 +17,9 @@ struct StatusTextTests {
 
     @Test("The status text shows a group as restoring on a member that waits for its state")
     func restoring() {
-        #expect(group.text(on: "a").contains("Journal, active"))
-        #expect(group.text(on: "b").contains("Journal, restoring"))
+        #expect(group.text(on: "a", hasMajority: true).contains("Journal, active"))
+        #expect(group.text(on: "b", hasMajority: true).contains("Journal, restoring"))
+        #expect(group.text(on: "a", hasMajority: false).contains("Journal, waits for a majority"))
     }
 
     @Test("The status says how many failures are tolerated, or which members are silent and what to do")
@@ -39,5 +40,5 @@ struct StatusTextTests {
     }
 
     @Test("The status text gives a member's lag in milliseconds")
-    func lag() { #expect(group.text(on: "a").contains("b has been behind the others for 36 ms")) }
+    func lag() { #expect(group.text(on: "a", hasMajority: true).contains("b has been behind the others for 36 ms")) }
 }

@@ -54,4 +54,14 @@ extension LockstepError {
     static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to continue.")
 
     static let isLeaving = LockstepError(.notMember, "This node is leaving its cluster. Call another member.")
+
+    /// Returns the error for a member whose history of a group has given way to the history of a majority.
+    static func outvoted(_ group: GroupID) -> LockstepError {
+        LockstepError(
+            .incompatible,
+            """
+            This node no longer hosts "\(group)": a majority of the voters holds another history of the group. Nothing was \
+            changed. Compare the directories with `lockstep log describe`, and restart this node with an empty data directory.
+            """)
+    }
 }

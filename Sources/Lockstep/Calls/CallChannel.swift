@@ -304,7 +304,7 @@ final class CallChannel: Sendable {
                 the others. Host it with the same `options.poller` on all members.
                 """
             )
-        case .logRefused(let reason):
+        case .logRefused(let reason), .contested(let reason):
             throw LockstepError(.incompatible, "This node cannot host \"\(group)\": \(reason).")
         case .stateLost:
             throw LockstepError.stateLost(group)

@@ -103,12 +103,16 @@ final class GroupRegistry: Sendable {
     }
 
     /// Registers a group of this node with all members. A registration with an unknown outcome is sent again: the members ignore
-    /// the second one.
+    /// the second one. A contested registration is repeated for a while, in which other members with the same history may come.
     func register(_ registration: Registration) async throws -> Registration.Outcome {
+        let contestEnd = min(callTimeout, .seconds(3)).deadline
         while true {
             do {
                 let update = try CatalogueUpdate.host(registration).encoded()
-                return try await catalogueQueue.call(update, deadline: callTimeout.deadline)
+                let outcome: Registration.Outcome = try await catalogueQueue.call(
+                    update, deadline: callTimeout.deadline)
+                guard case .contested = outcome, now() < contestEnd else { return outcome }
+                try await sleep(for: .milliseconds(50))
             } catch let error as LockstepError where [.outcomeUnknown, .notExecuted].contains(error.code) {
                 continue
             }

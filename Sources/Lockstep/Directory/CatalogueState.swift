@@ -38,8 +38,18 @@ struct CatalogueState: Codable, Sendable {
         guard entry.partition == registration.partition else { return .pollerDiffers(entry.partition) }
         guard registration.place.isValid(in: node.regionSize) else { return .misplaced }
         if let objection = entry.objection(to: registration.directory) {
-            groups[registration.group]?.durable?.excuse([node.incarnation])
-            return .logRefused(objection)
+            entry.durable?.excuse([node.incarnation])
+            guard entry.stage == .waiting, entry.durable?.stage == .recovering, let directory = registration.directory
+            else {
+                groups[registration.group] = entry
+                return .logRefused(objection)
+            }
+            guard let next = entry.durable?.noteRival(directory) else {
+                groups[registration.group] = entry
+                return .contested(objection)
+            }
+            entry = CatalogueEntry(shardID: entry.shardID, registration)
+            entry.durable = next
         }
         entry.durable?.excuse(complete)
         let place = entry.add(registration, of: node, in: view)

@@ -83,6 +83,8 @@ struct Registration: Codable, Sendable {
         case pollerDiffers(Int)
         /// The member's durability or log is incompatible with those of the others, for this reason.
         case logRefused(String)
+        /// The member's log has another history than the hosts so far, which may still be outvoted.
+        case contested(String)
         /// The memory that the registration names is not in the member's region.
         case misplaced
         /// Every member that had the group's state is gone.

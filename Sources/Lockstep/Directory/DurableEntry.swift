@@ -90,6 +90,10 @@ struct DurableEntry: Codable, Sendable {
     private var needsNewHistory = false
     /// The members that will not host the group, because their release lacks it or their directory was refused.
     private var excused: Set<UInt64> = []
+    /// The origins of the refused directories that have another history, by their identities; nil if there are none.
+    private var rivals: [UInt64: UInt64]?
+    /// The members whose history has given way to another; nil if there are none.
+    private var outvoted: Set<UInt64>?
     /// A member that has hosted the group with a history, even if it is gone.
     private var memberWithHistory: String?
     /// The number of members that may host the group, and the number of witnesses.
@@ -135,6 +139,7 @@ struct DurableEntry: Codable, Sendable {
         count(view.members)
         let members = Set(view.members.map(\.incarnation))
         excused.formIntersection(members)
+        outvoted?.formIntersection(members)
         offers = offers.filter { hosts[$0.key].map { members.contains($0.incarnation) } == true }
         hosts = hosts.filter { identity, host in
             members.contains(host.incarnation) || vote.sets.contains { $0.voters[identity] != nil }
@@ -153,6 +158,29 @@ struct DurableEntry: Codable, Sendable {
 
     /// Notes that an operator has drained or removed a node.
     mutating func retire(_ name: String) { retired.insert(name) }
+
+    /// Notes a directory that was refused during a recovery. The first member to host a group must not decide between two histories.
+    ///
+    /// - Returns: The entry that replaces this one, if the directories of that history are now a majority of its voters, and the
+    ///   hosts cannot recover their own history. No directory is changed by that.
+    mutating func noteRival(_ directory: DataDirectory) -> DurableEntry? {
+        var rivals = rivals ?? [:]
+        rivals[directory.identity] = directory.origin
+        self.rivals = rivals
+        let hasMajority = { (set: HolderSet?, identities: Set<UInt64>) in
+            set.map { $0.voters.count(among: identities) >= $0.majority } ?? false
+        }
+        guard hasMajority(directory.lastSet, Set(rivals.filter { $1 == directory.origin }.keys)),
+            !hosts.values.contains(where: { hasMajority($0.directory.lastSet, Set(hosts.keys)) })
+        else { return nil }
+        var next = DurableEntry()
+        let former = Set(hosts.values.map(\.incarnation))
+        (next.outvoted, next.excused) = (former, former.union(excused))
+        return next
+    }
+
+    /// Returns true if a member had hosted the group with a history that has given way to another.
+    func isOutvoted(_ node: UInt64) -> Bool { outvoted?.contains(node) == true && directory(of: node) == nil }
 
     /// Notes that some members will not host the group.
     mutating func excuse(_ nodes: Set<UInt64>) { excused.formUnion(nodes) }

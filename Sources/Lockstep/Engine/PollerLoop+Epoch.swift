@@ -71,6 +71,8 @@ extension PollerLoop {
             shards.value.noteChanged(shard)
         } else if catalogue.state.isLost(group) {
             engine.value.fail(LockstepError.stateLost(group))
+        } else if catalogue.state.durable(group)?.isOutvoted(view.me.incarnation) == true {
+            engine.value.fail(LockstepError.outvoted(group))
         } else if catalogue.state.durable(group)?.stage == .recovering {
             engine.value.becomeSpare(nil)
         } else if catalogue.state.isSpare(in: group, of: view) {

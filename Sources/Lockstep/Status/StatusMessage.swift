@@ -42,7 +42,7 @@ enum StatusMessage {
             .noAnswer,
             """
             The node "\(node.node)" of the cluster "\(node.cluster)" did not answer, or its answer cannot be read. \
-            Check whether its process is stopped or runs another release.
+            `lockstep status` shows whether it is still joining. If not, its process is stopped or runs another release.
             """,
             cause: cause)
     }

@@ -70,7 +70,15 @@ struct LogRecoverCommand: ParsableCommand {
                 "Nothing was changed. Stop the node \"\(address.node)\", run this command again, and then start the node."
             )
         }
-        let groups = try NodeStatus(at: address).groups.filter { names.contains($0.id.name) }.map { group -> Group in
+        let status = try NodeStatus(at: address)
+        guard status.hearsMajority else {
+            throw ProgramFailure(
+                """
+                Nothing was changed: "\(address.node)" hears no majority. Start the missing nodes. Only if they are lost for \
+                good, stop this node and run this command again.
+                """)
+        }
+        let groups = try status.groups.filter { names.contains($0.id.name) }.map { group -> Group in
             guard let storage = group.status?.storage else {
                 throw ProgramFailure(
                     "The group \"\(group.id)\" has not reported its log. Try again, or name another with --group.")

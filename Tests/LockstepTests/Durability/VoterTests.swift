@@ -153,6 +153,23 @@ struct VoterTests {
         }
     }
 
+    @Test("A directory of another history that hosts a group first does not lock the majority out")
+    func otherHistoryComesFirst() async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "abc")[0].add(0)
+            await cluster.crash()
+            try cluster.change(at: "c") { $0.stored.vote.origin = 7 }
+            let nodes = try await cluster.start("abc")
+            let stranger = try await hostDiary(on: [nodes[2]])[0]
+            let diaries = try await hostEverywhere("diary", on: Array(nodes[..<2]), options: DurableCluster.options) {
+                Diary(actorSystem: $0)
+            }
+            #expect(try await diaries[0].add(1) == 2)
+            #expect(await code { try await stranger.add(2) } == .incompatible)
+            #expect(try cluster.history(at: "c").stored.vote.origin == 7)
+        }
+    }
+
     @Test("After an old copy of one directory is put back, the intact member keeps its updates and says so")
     func oldCopy() async throws {
         try await DurableCluster.with { cluster in
