@@ -1,4 +1,4 @@
-// Locks of etcd, over its HTTP gateway: a baseline for `lockstep perf coordination`.
+// Locks of etcd, over its HTTP gateway: a baseline for `lockstep-lab perf coordination`.
 //
 //     lock SECONDS ADDRESS PORT PORT PORT
 //

@@ -1,4 +1,4 @@
-// Locks of ZooKeeper, as its recipes have them: a baseline for `lockstep perf coordination`.
+// Locks of ZooKeeper, as its recipes have them: a baseline for `lockstep-lab perf coordination`.
 //
 //     lock SECONDS ADDRESS PORT PORT PORT
 //

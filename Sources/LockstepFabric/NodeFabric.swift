@@ -6,7 +6,7 @@ import Synchronization
 /// **On one host** a mirror is the peer's own memory, so a push copies nothing. A parking thread publishes `parked`,
 /// checks for work once more, then sleeps on one word of each peer. A pushing thread raises its counters, then reads
 /// `parked`, and only if a peer sleeps raises the peer's word and wakes it. Each side has a full fence between its
-/// write and its read, so that at least one of them sees the other. `docs/models/park-wake` has a model of this that is
+/// write and its read, so that at least one of them sees the other. `docs/internals/models/park-wake` has a model of this that is
 /// checked exhaustively.
 ///
 /// **Between hosts** a ``RemoteLink`` copies pushed data into the peer's mirror, and wakes the thread there if it

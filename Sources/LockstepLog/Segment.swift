@@ -1,6 +1,6 @@
 /// One use of a log file. Files are filled with zeros once and used again, so that a commit costs a single flush.
 ///
-/// A segment holds batches, each of which begins at a block. `docs/log-format.md` has the bytes.
+/// A segment holds batches, each of which begins at a block. `docs/internals/log-format.md` has the bytes.
 package struct Segment: Sendable, Hashable, Codable {
     package let file: String
     /// Greater for each use of any file, so that the batches of an earlier use are not valid.

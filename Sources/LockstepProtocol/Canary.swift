@@ -2,7 +2,7 @@ import LockstepFabric
 
 /// The member of a shard that runs each message before the others, so that a message at which a process ends costs one process.
 ///
-/// `docs/membership.md` has the rules. The models `canary.pml` and `announcements.pml` check them.
+/// `docs/internals/membership.md` has the rules. The models `canary.pml` and `announcements.pml` check them.
 package struct Canary: Sendable {
     /// The member's place in the shard.
     package let place: Int

@@ -1,6 +1,6 @@
 import Lockstep
 
-/// The settings that an operator has given to a node. `docs/settings.md` lists them.
+/// The settings that an operator has given to a node. `docs/operating/settings.md` lists them.
 ///
 /// ```swift
 /// let node = try await Node.join(NodeSettings().configuration())

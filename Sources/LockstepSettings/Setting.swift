@@ -1,6 +1,6 @@
 import Lockstep
 
-/// A row of the table of settings. The readers, `docs/settings.md` and `lockstep doctor` all come from that table.
+/// A row of the table of settings. The readers, `docs/operating/settings.md` and `lockstep doctor` all come from that table.
 package struct Setting: Sendable {
     /// The key in swift-configuration, which is the name of the property of `NodeConfiguration` where there is one.
     package let key: String

@@ -8,7 +8,7 @@ struct CoordinationSimulationTests {
     func allPromisesKept(part: UInt64) {
         for seed in 1 + part * 10..<1 + (part + 1) * 10 {
             let violation = CoordinationSimulation(seed: seed).run().violation
-            #expect(violation == nil, "seed \(seed): lockstep sim --coordination --replay \(seed)")
+            #expect(violation == nil, "seed \(seed): lockstep-lab sim --coordination --replay \(seed)")
         }
     }
 

@@ -9,7 +9,7 @@ struct SimulationTests {
     func allPromisesKept(part: UInt64) {
         for seed in 1 + part * 500..<1 + (part + 1) * 500 {
             let violation = Simulation(seed: seed).run().violation
-            #expect(violation == nil, "seed \(seed): lockstep sim --replay \(seed)")
+            #expect(violation == nil, "seed \(seed): lockstep-lab sim --replay \(seed)")
         }
     }
 
@@ -21,7 +21,7 @@ struct SimulationTests {
     @Test("The multicast simulation finds a violation when any rule is disabled", arguments: Rules.multicast.names)
     func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
-        // Few scenarios leave an old header just behind the last record. `docs/proof.md` names this seed.
+        // Few scenarios leave an old header just behind the last record. `docs/internals/proof.md` names this seed.
         let seeds: ClosedRange<UInt64> = name == "end-marker" ? 61...61 : 1...50
         let seed = seeds.first { Simulation(seed: $0, rules: rules).run().violation != nil }
         #expect(seed != nil, "no checker notices that the rule '\(name)' is gone")

@@ -1,4 +1,4 @@
-/// The fields that the table needs from the output of `lockstep perf multicast --json`.
+/// The fields that the table needs from the output of `lockstep-lab perf multicast --json`.
 struct Measurement: Decodable {
     struct Latency: Decodable {
         let p50: Double

@@ -8,7 +8,7 @@
 /// other, which keeps them from waking each other for ever.
 ///
 /// A wake-up uses the promise up, so a woken end takes another odd number before it sleeps again.
-/// `docs/models/park-wake/echo.pml` is checked exhaustively.
+/// `docs/internals/models/park-wake/echo.pml` is checked exhaustively.
 struct ParkPromise: Equatable {
     private var number: UInt32 = 0
     private var seen: UInt32 = 0

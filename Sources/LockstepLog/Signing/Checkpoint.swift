@@ -1,6 +1,6 @@
 import CLockstep
 
-/// The contents of a signed note: the SHA-256 chain of a group's history at one position. `docs/log-format.md` has the text.
+/// The contents of a signed note: the SHA-256 chain of a group's history at one position. `docs/internals/log-format.md` has the text.
 package struct Checkpoint: Sendable {
     let group: String
     package private(set) var position: LogPosition

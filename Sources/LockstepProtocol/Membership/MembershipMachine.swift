@@ -4,7 +4,7 @@ import LockstepFabric
 ///
 /// Members that suspect a peer, or want a change, **wedge** the view: they freeze their received positions. Then they
 /// take one decision, on the next members and on the trims together, by ballots and a majority of the view: Paxos, once
-/// an epoch, over rows that one node writes and the others read. `docs/membership.md` has the rules.
+/// an epoch, over rows that one node writes and the others read. `docs/internals/membership.md` has the rules.
 ///
 /// The machine is a plain, noncopyable value: it does no I/O, owns no thread and reads no clock. The host calls
 /// ``step(now:)`` when a peer has pushed, when an event was noted, and at the ``deadline``, and performs the effects.

@@ -127,9 +127,9 @@ struct SettingsTests {
         }
     }
 
-    @Test("docs/settings.md ends with the present table of settings")
+    @Test("docs/operating/settings.md ends with the present table of settings")
     func pageIsCurrent() throws {
-        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../../docs/settings.md")
+        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../../docs/operating/settings.md")
         let recorded = try String(contentsOf: file, encoding: .utf8)
         let head = "| variable | meaning | value | default |\n| --- | --- | --- | --- |\n"
         let rows = Setting.all.map { setting in
@@ -140,6 +140,6 @@ struct SettingsTests {
         if ProcessInfo.processInfo.environment["LOCKSTEP_RECORD"] == "1" {
             return try page.write(to: file, atomically: true, encoding: .utf8)
         }
-        #expect(page == recorded, "docs/settings.md is out of date. Run this test with LOCKSTEP_RECORD=1.")
+        #expect(page == recorded, "docs/operating/settings.md is out of date. Run this test with LOCKSTEP_RECORD=1.")
     }
 }

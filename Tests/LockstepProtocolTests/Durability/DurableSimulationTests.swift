@@ -8,7 +8,7 @@ struct DurableSimulationTests {
     func allPromisesKept(part: UInt64) {
         for seed in 1 + part * 5..<1 + (part + 1) * 5 {
             let violation = DurableSimulation(seed: seed).run().violation
-            #expect(violation == nil, "seed \(seed): lockstep sim --durable --replay \(seed)")
+            #expect(violation == nil, "seed \(seed): lockstep-lab sim --durable --replay \(seed)")
         }
     }
 

@@ -8,7 +8,7 @@ struct RecoverySimulationTests {
     func anyMajorityComesBack(part: UInt64) {
         for seed in 1 + part * 5..<1 + (part + 1) * 5 {
             let violation = RecoverySimulation(seed: seed).run().violation
-            #expect(violation == nil, "seed \(seed): lockstep sim --recovery --replay \(seed)")
+            #expect(violation == nil, "seed \(seed): lockstep-lab sim --recovery --replay \(seed)")
         }
     }
 

@@ -10,7 +10,7 @@ struct ClusterSimulationTests {
     func allPromisesKept(part: UInt64) {
         for seed in 1 + part * 10..<1 + (part + 1) * 10 {
             let violation = ClusterSimulation(seed: seed).run().violation
-            #expect(violation == nil, "seed \(seed): lockstep sim --faults all --replay \(seed)")
+            #expect(violation == nil, "seed \(seed): lockstep-lab sim --faults all --replay \(seed)")
         }
     }
 
@@ -20,11 +20,11 @@ struct ClusterSimulationTests {
         let fault = try #require(ClusterFaults.named.first { $0.name == name }).fault
         for seed in 1...3 as ClosedRange<UInt64> {
             let violation = ClusterSimulation(seed: seed, faults: fault).run().violation
-            #expect(violation == nil, "seed \(seed): lockstep sim --faults \(name) --replay \(seed)")
+            #expect(violation == nil, "seed \(seed): lockstep-lab sim --faults \(name) --replay \(seed)")
         }
     }
 
-    /// The seeds that `docs/membership.md` names.
+    /// The seeds that `docs/internals/membership.md` names.
     static let brokenRules: [(name: String, seed: UInt64)] = [
         ("hearing", 1959), ("stop", 11), ("majority", 1), ("wedge", 1), ("promise", 1053), ("quorum", 19), ("trim", 1),
         ("same-ballot", 319), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 372), ("grant", 2129),
@@ -62,7 +62,7 @@ struct ClusterSimulationTests {
     func rawGroups(part: UInt64) {
         for seed in 1 + part * 20..<1 + (part + 1) * 20 {
             let violation = ClusterSimulation(rawSeed: seed).run().violation
-            #expect(violation == nil, "seed \(seed): lockstep sim --raw --replay \(seed)")
+            #expect(violation == nil, "seed \(seed): lockstep-lab sim --raw --replay \(seed)")
         }
     }
 

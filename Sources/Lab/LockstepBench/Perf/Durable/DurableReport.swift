@@ -1,0 +1,84 @@
+import LockstepFleet
+
+/// The figures of `lockstep-lab perf durable`. Rates are updates a second, and times are nanoseconds.
+struct DurableReport {
+    var rate: UInt64 = 0
+    var memoryRate: UInt64 = 0
+    var p50: UInt64 = 0
+    var p99: UInt64 = 0
+    /// The median synced write of 4 KB, while three processes write.
+    var write: UInt64 = 0
+    var missed: UInt64 = 0
+    /// The entries that the returning member was sent.
+    var transferred: UInt64 = 0
+    /// The time from the returning member's `Node.join` to its first answer.
+    var catchUp: UInt64 = 0
+    var replayRate: UInt64 = 0
+    /// The size of the largest property, and the time of Swift's copy of it.
+    var (megabytes, copy): (UInt64, UInt64) = (0, 0)
+    /// The longest update of the median round.
+    var (duringSnapshot, withoutSnapshot): (UInt64, UInt64) = (0, 0)
+    /// The longest update of all rounds.
+    var duringAnySnapshot: UInt64 = 0
+    var peers: [PeerCluster.Figures] = []
+    /// The reasons why peers are missing.
+    var notes: [String] = []
+
+    private var toMemory: Double { ratio(rate, memoryRate) }
+    private var toBestPeer: Double? { peers.map(\.rate).max().map { ratio(rate, $0) } }
+    private var toWrite: Double { ratio(p50, write) }
+    private var toCopy: Double { ratio(duringSnapshot, copy) }
+
+    private func ratio(_ one: UInt64, _ other: UInt64) -> Double { Double(one) / Double(max(1, other)) }
+
+    var text: String {
+        var lines = [
+            "Three members on one disk, updates of \(DurableStep.payload.count) bytes.", "", "Pipelined",
+            row("durable", "\(rate.grouped)/s"), row("in memory", "\(memoryRate.grouped)/s"),
+        ]
+        lines += peers.map { row($0.name, "\($0.rate.grouped)/s") }
+        lines.append(row("durable / in memory", toMemory.fixed(2), "goal: at least 0.33"))
+        if let toBestPeer { lines.append(row("durable / best peer", toBestPeer.fixed(1), "goal: at least 25")) }
+        lines += [
+            "", "One at a time, p50", row("durable", p50.asNanoseconds, "p99 \(p99.asNanoseconds)"),
+            row("synced write of 4 KB", write.asNanoseconds, "three processes at once"),
+        ]
+        lines += peers.map { row($0.name, $0.p50.asNanoseconds, "\(ratio($0.p50, write).fixed(1)) writes") }
+        lines += [
+            row("durable / write", toWrite.fixed(2), "goal: at most 2.5"),
+            "", "A member that missed \(missed.grouped) updates", row("entries sent to it", transferred.grouped),
+            row("join to first answer", catchUp.asNanoseconds, "goal: under 1 s for 100,000"),
+            row("replay", "\(replayRate.grouped)/s", "goal: at least 2,000,000/s"),
+            "", "The longest update, with a property of \(megabytes) MiB",
+            row("during a snapshot", duringSnapshot.asNanoseconds, "worst round \(duringAnySnapshot.asNanoseconds)"),
+            row("without one", withoutSnapshot.asNanoseconds), row("Swift's copy", copy.asNanoseconds),
+            row("snapshot / copy", toCopy.fixed(2), "goal: at most 1"),
+        ]
+        return (lines + notes.map { "\n" + $0 }).map { $0 + "\n" }.joined()
+    }
+
+    private func row(_ name: String, _ value: String, _ remark: String? = nil) -> String {
+        "  \(name.rightPadded(to: 22))\(value.leftPadded(to: 13))\(remark.map { "   \($0)" } ?? "")"
+    }
+
+    var json: JSONText {
+        let peers = peers.map { peer in
+            JSONText.object([
+                "name": .text(peer.name), "updatesPerSecond": .integer(peer.rate), "p50Nanoseconds": .integer(peer.p50),
+            ])
+        }
+        return .object([
+            "updatesPerSecond": .integer(rate), "inMemoryPerSecond": .integer(memoryRate),
+            "ratioToMemory": .number(toMemory, digits: 3),
+            "ratioToBestPeer": toBestPeer.map { .number($0, digits: 1) } ?? .null,
+            "p50Nanoseconds": .integer(p50), "p99Nanoseconds": .integer(p99), "writeNanoseconds": .integer(write),
+            "ratioToWrite": .number(toWrite, digits: 2), "missed": .integer(missed),
+            "transferred": .integer(transferred), "catchUpNanoseconds": .integer(catchUp),
+            "replayedPerSecond": .integer(replayRate), "propertyBytes": .integer(megabytes << 20),
+            "duringSnapshotNanoseconds": .integer(duringSnapshot),
+            "duringAnySnapshotNanoseconds": .integer(duringAnySnapshot),
+            "withoutSnapshotNanoseconds": .integer(withoutSnapshot), "copyNanoseconds": .integer(copy),
+            "ratioToCopy": .number(toCopy, digits: 2), "peers": .list(peers), "notes": .list(notes.map(JSONText.text)),
+        ])
+    }
+}

@@ -1,0 +1,35 @@
+import CLockstep
+import LockstepFleet
+
+/// A part of `lockstep-lab perf durable` that the parent asks of a member: it writes the name to a file, and sends SIGUSR1.
+enum DurableStep: String {
+    case pipelineInMemory, pipeline, writeToDisk, callOneByOne, takeSnapshot, makeMissed, hostLarge, callDuringSnapshot
+
+    /// The first word of the line with a step's figures.
+    static let mark = "#lockstep-durable"
+    /// The contents of each update.
+    static let payload = (0..<100).map { UInt8($0) }
+
+    static func file(in folder: String) -> String { "\(folder)/step" }
+}
+
+/// Measures the time since its creation.
+struct Stopwatch {
+    private let start = lockstep_monotonic_ns()
+
+    var nanoseconds: UInt64 { UInt64(lockstep_monotonic_ns() - start) }
+    var seconds: Double { Double(nanoseconds) / 1e9 }
+}
+
+extension LatencyHistogram {
+    /// Times a blocking operation again and again, and at least once.
+    init(seconds: Double, of operation: () throws -> Void) rethrows {
+        self.init()
+        let all = Stopwatch()
+        repeat {
+            let one = Stopwatch()
+            try operation()
+            record(one.nanoseconds)
+        } while all.seconds < seconds
+    }
+}

@@ -1,0 +1,55 @@
+import ArgumentParser
+import LockstepCoordination
+import LockstepFleet
+
+/// One client of the fleet of `lockstep-lab soak`.
+package struct FleetClientCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: FleetClientProcess.command,
+        abstract: "Be a client of a fleet. Started by other commands of 'lockstep'.",
+        shouldDisplay: false
+    )
+
+    @Argument(parsing: .captureForPassthrough) var words: [String]
+
+    package init() {}
+
+    package func run() async throws { try await FleetClientProcess(words).run() }
+}
+
+/// One member of the fleet of `lockstep-lab soak` or `lockstep-lab perf failover`.
+package struct FleetWorkerCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: FleetWorker.command,
+        abstract: "Be a member of a fleet. Started by other commands of 'lockstep'.",
+        shouldDisplay: false
+    )
+
+    @Argument(parsing: .captureForPassthrough) var words: [String]
+
+    package init() {}
+
+    package func run() async throws {
+        try await FleetWorker(words).run { node in
+            let coordination = try await node.coordination()
+            // These queries return once this member has the groups' state. From then on the others may be killed.
+            _ = try await (coordination.isIdle, coordination.counter("begun").value)
+            return FleetShares(coordination, of: node)
+        }
+    }
+}
+
+/// One member or client of `lockstep-lab soak --hosts`.
+package struct JournalProcessCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: JournalProcess.command,
+        abstract: "Be a member or a client on a host of a soak. Started by other commands of 'lockstep'.",
+        shouldDisplay: false
+    )
+
+    @Argument(parsing: .captureForPassthrough) var words: [String]
+
+    package init() {}
+
+    package func run() async throws { try await JournalProcess(words).run() }
+}

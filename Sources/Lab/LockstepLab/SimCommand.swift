@@ -1,0 +1,228 @@
+import ArgumentParser
+import LockstepFleet
+import LockstepProtocol
+import LockstepSimulation
+import LockstepTesting
+
+/// `lockstep-lab sim`: runs the protocol in the deterministic simulator.
+struct SimCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "sim",
+        abstract: "Check the protocol in a deterministic simulator.",
+        discussion: """
+            Every seed stands for one scenario: nodes, groups, messages, and what goes wrong. Checkers watch \
+            every delivery; in the end everything must be delivered everywhere, and all nodes must rest.
+
+            Without --faults the members stay the same, and links and processors are slow. With it, whole \
+            clusters change their views; when the faults have ended, the live nodes must come together.
+            With --raw their programs send bytes; with --coordination members and clients use locks, barriers,
+            elections and values, and what these are told must be what they promise.
+            With --durable disks fail too, and all nodes crash and restart; no result may be taken back.
+            With --recovery the nodes find each other through seeds, and any majority must come back by itself.
+
+            Exit status: 0 if all seeds pass, 1 if one fails. With --break it is the other way round: 0 if \
+            the checkers notice that the rule is gone, 1 if they do not.
+            """
+    )
+
+    @Option(help: "How many seeds to run.")
+    var seeds: UInt64 = 1_000
+
+    @Option(help: "The first seed.")
+    var first: UInt64 = 1
+
+    @Option(help: ArgumentHelp("Run this one seed and print what happens, step by step.", valueName: "seed"))
+    var replay: UInt64?
+
+    @Option(
+        name: .customLong("break"),
+        help: ArgumentHelp(
+            """
+            Take this rule out of the protocol: \(Rules.names.joined(separator: ", ")). With --coordination, make this \
+            wrong: \(CoordinationFlaw.names.joined(separator: ", ")).
+            """, valueName: "rule"
+        )
+    )
+    var brokenRule: String?
+
+    @Flag(help: "Simulate raw groups in such clusters, with all faults unless --faults says which.")
+    var raw = false
+
+    @Flag(help: "Simulate what is coordinated in such clusters, with all faults unless --faults says which.")
+    var coordination = false
+
+    @Flag(help: "Simulate a durable group in such clusters, with restarts of all nodes and faults of their disks.")
+    var durable = false
+
+    @Flag(help: "Simulate hosts with a durable group that found, leave and join clusters without an operator.")
+    var recovery = false
+
+    @Option(
+        help: ArgumentHelp(
+            """
+            Simulate changes of views, with these faults: all, none, or some of \
+            \(ClusterFaults.named.map(\.name).joined(separator: ",")). Rules of the membership imply all.
+            """, valueName: "list"
+        )
+    )
+    var faults: String?
+
+    @Flag(help: "Print the result as one line of JSON.")
+    var json = false
+
+    func validate() throws {
+        guard seeds > 0, first.addingReportingOverflow(seeds).overflow == false else {
+            throw ValidationError("--seeds must be at least 1, and the last seed below 2^64.")
+        }
+        guard json == false || replay == nil else {
+            throw ValidationError("--replay prints text. Leave out --json.")
+        }
+        guard [raw, coordination, durable, recovery].count(where: \.self) <= 1 else {
+            throw ValidationError("Choose one of --raw, --coordination, --durable and --recovery.")
+        }
+        _ = try subject()
+    }
+
+    func run() async throws {
+        let subject = try subject()
+        let isBroken = if let replay { replayOne(replay, subject) } else { await runAll(subject) }
+        guard isBroken == (brokenRule != nil) else { throw ProgramExit.failure }
+    }
+
+    /// The part of the system to simulate.
+    private enum Subject {
+        case multicast(Rules)
+        case cluster(Rules, ClusterFaults)
+        case raw(Rules, ClusterFaults)
+        case durable(Rules, ClusterFaults)
+        case recovery(Rules, ClusterFaults)
+        case coordination(CoordinationFlaw?, ClusterFaults)
+    }
+
+    private func subject() throws -> Subject {
+        guard !coordination else { return .coordination(try flaw(), try clusterFaults() ?? .all) }
+        let rules = try rules()
+        guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
+        if recovery || !Rules.founding.isSubset(of: rules) { return .recovery(rules, try clusterFaults() ?? .all) }
+        if durable || !Rules.durability.isSubset(of: rules) { return .durable(rules, try clusterFaults() ?? .all) }
+        let isOfCluster = !Rules.membership.isSubset(of: rules)
+        guard let faults = try clusterFaults() ?? (isOfCluster ? .all : nil) else { return .multicast(rules) }
+        return .cluster(rules, faults)
+    }
+
+    private func flaw() throws -> CoordinationFlaw? {
+        guard let brokenRule else { return nil }
+        guard let flaw = CoordinationFlaw(rawValue: brokenRule) else {
+            let names = CoordinationFlaw.names.joined(separator: ", ")
+            throw ValidationError("Nothing of coordination can be broken as '\(brokenRule)', only: \(names).")
+        }
+        return flaw
+    }
+
+    private func rules() throws -> Rules {
+        guard let brokenRule else { return .all }
+        guard let rules = Rules.without(brokenRule) else {
+            let names = Rules.names.joined(separator: ", ")
+            throw ValidationError("There is no rule '\(brokenRule)'. The rules are: \(names).")
+        }
+        return rules
+    }
+
+    /// Returns the faults named on the command line; nil if the option is absent.
+    private func clusterFaults() throws -> ClusterFaults? {
+        guard let faults else { return nil }
+        if faults == "all" { return .all }
+        if faults == "none" { return [] }
+        return try faults.split(separator: ",").reduce(into: ClusterFaults()) { set, name in
+            guard let named = ClusterFaults.named.first(where: { $0.name == name }) else {
+                let names = ClusterFaults.named.map(\.name).joined(separator: ", ")
+                throw ValidationError("There is no fault '\(name)'. The faults are: \(names).")
+            }
+            set.insert(named.fault)
+        }
+    }
+
+    // MARK: - Runs; true if a promise was broken
+
+    private func replayOne(_ seed: UInt64, _ subject: Subject) -> Bool {
+        let (trace, violation): ([String], Violation?)
+        switch subject {
+        case .multicast(let rules):
+            let result = Simulation(seed: seed, rules: rules, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
+        case .cluster(let rules, let faults):
+            let result = ClusterSimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
+        case .raw(let rules, let faults):
+            let result = ClusterSimulation(rawSeed: seed, faults: faults, rules: rules, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
+        case .durable(let rules, let faults):
+            let result = DurableSimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
+        case .recovery(let rules, let faults):
+            let result = RecoverySimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
+        case .coordination(let flaw, let faults):
+            let result = CoordinationSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
+        }
+        for line in trace { print(line) }
+        return violation != nil
+    }
+
+    private func runAll(_ subject: Subject) async -> Bool {
+        let progress = ProgressLine()
+        let range = first..<first + seeds
+        let campaign =
+            switch subject {
+            case .multicast(let rules): SimulationCampaign(seeds: range, rules: rules)
+            case .cluster(let rules, let faults): SimulationCampaign(seeds: range, faults: faults, rules: rules)
+            case .raw(let rules, let faults): SimulationCampaign(seeds: range, rawWith: faults, rules: rules)
+            case .durable(let rules, let faults): SimulationCampaign(seeds: range, durableWith: faults, rules: rules)
+            case .recovery(let rules, let faults): SimulationCampaign(seeds: range, recoveryWith: faults, rules: rules)
+            case .coordination(let flaw, let faults):
+                SimulationCampaign(seeds: range, coordinationWith: faults, flaw: flaw)
+            }
+        let summary = await campaign.run { progress.show("\($0) of \(seeds) seeds") }
+        progress.clear()
+        print(json ? jsonLine(summary) : text(summary))
+        return summary.failure != nil
+    }
+
+    // MARK: - Output
+
+    private func text(_ summary: SimulationCampaign.Summary) -> String {
+        guard let failure = summary.failure else {
+            let missed = brokenRule.map { ", and no checker noticed that the rule '\($0)' is gone" } ?? ""
+            return "\(summary.runCount) seeds pass, with \(summary.deliveryCount) deliveries\(missed)."
+        }
+        let noticed = brokenRule.map { " The checkers noticed that the rule '\($0)' is gone." } ?? ""
+        return """
+            Seed \(failure.seed) fails.\(noticed)
+            \(failure.violation)
+            To see it again: \(replayCommand(failure.seed))
+            """
+    }
+
+    private func jsonLine(_ summary: SimulationCampaign.Summary) -> String {
+        let failure = summary.failure.map { failure in
+            JSONText.object([
+                "seed": .integer(failure.seed), "property": .text(failure.violation.property.rawValue),
+                "sentence": .text(failure.violation.sentence), "replay": .text(replayCommand(failure.seed)),
+            ])
+        }
+        return JSONText.object([
+            "first": .integer(first), "seeds": .integer(seeds), "run": .integer(UInt64(summary.runCount)),
+            "broken": brokenRule.map { .text($0) } ?? .null, "deliveries": .integer(UInt64(summary.deliveryCount)),
+            "events": .integer(UInt64(summary.eventCount)), "failure": failure ?? .null,
+        ]).line
+    }
+
+    private func replayCommand(_ seed: UInt64) -> String {
+        let flag =
+            raw ? " --raw" : coordination ? " --coordination" : durable ? " --durable" : recovery ? " --recovery" : ""
+        return "lockstep-lab sim --replay \(seed)\(flag)"
+            + (faults.map { " --faults \($0)" } ?? "")
+            + (brokenRule.map { " --break \($0)" } ?? "")
+    }
+}

@@ -1,0 +1,100 @@
+/// One message between a client and a member of the cluster. `docs/internals/clients.md` has the bytes.
+@Wire
+enum ClientMessage: Hashable, Sendable, Codable {
+    /// The first message in both directions.
+    case handshake(HandshakeMessage)
+    /// The client identifies itself.
+    case hello(cluster: String, name: String)
+    /// The member does not serve the client, and ends the connection.
+    case reject(RejectCode, sentence: String)
+    /// The members of the cluster, and which of them sends this message; sent at the start, for each view, and when
+    /// the sender loses or regains its majority. A member without a majority also answers a ping with this message.
+    case members(view: UInt64, speaker: UInt64, hasMajority: Bool, [MeshNode])
+    /// A request that the member executes and answers.
+    case request(UInt64, ClientRequest)
+    /// The outcome of a request.
+    case answer(UInt64, ClientAnswer)
+    /// The member has not run the request, or cannot tell whether it has.
+    case refusal(UInt64, code: String, sentence: String)
+    /// One replica's answer to a call to all members. An empty answer follows the last one.
+    case said(UInt64, rank: Int, MeshNode, ClientOutcome)
+    /// A change that an update has published, for the session that watches its group; nil if changes of this or earlier
+    /// versions are missing.
+    case change(SessionKey, version: UInt64, [UInt8]?)
+    /// Ends the watch of a session that has ended.
+    case unwatch(SessionKey)
+    /// Asks whether the other side is there.
+    case ping
+    case pong
+}
+
+extension ClientMessage: ControlMessage {
+    static let bytesMax = ClientLimit.messageBytesMax
+    static let waitingBytesMax = ClientLimit.waitingBytesMax
+
+    var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
+    var isRejection: Bool { if case .reject = self { true } else { false } }
+
+    var isValid: Bool {
+        switch self {
+        case .handshake(let step): step.isValid
+        case .hello(let cluster, let name): cluster.fitsName && name.fitsName
+        case .reject(_, let sentence): sentence.fitsSentence
+        case .members(_, let speaker, _, let members): members.isValid && members.contains { $0.id == speaker }
+        case .request(_, let request): request.group.name.fitsName && request.isValid
+        case .answer(_, let answer): answer.outcome.isValid
+        case .refusal(_, let code, let sentence): code.fitsName && sentence.fitsSentence
+        case .said(_, let rank, let node, let outcome):
+            (0..<ControlLimit.membersMax).contains(rank) && node.isValid && outcome.isValid
+        case .change, .unwatch, .ping, .pong: true
+        }
+    }
+}
+
+/// A client's request to a member.
+@Wire
+enum ClientRequest: Hashable, Sendable, Codable {
+    /// Opens a session with a group, if the client's actor is compatible with the group's. `schema` is the client's,
+    /// encoded.
+    case open(GroupID, nonce: UInt64, timeout: Int64, schema: [UInt8])
+    /// Runs an update, once. It is given up after `patience` nanoseconds; the arguments are encoded, and so is the
+    /// tracing context (``CallBaggage``), if any.
+    case update(GroupID, ClientCallID, patience: Int64, method: UInt32, baggage: [UInt8], arguments: [UInt8])
+    /// Runs a query, as one member asks another (``MemberCallBytes``).
+    case query(MemberCallBytes)
+    /// Runs a method that is not an update on every replica.
+    case all(MemberCallBytes)
+    /// Subscribes to the changes after a version that concern the client, for the life of this connection, if the
+    /// session still exists. The client has `seen` changes of the next version already.
+    case watch(GroupID, SessionKey, after: UInt64, seen: Int)
+    /// The client is still there.
+    case keep(GroupID, SessionKey)
+    /// Ends the session.
+    case close(GroupID, SessionKey)
+    /// Asks for the outcome of an update.
+    case outcome(GroupID, of: CallID)
+
+    fileprivate var isValid: Bool {
+        switch self {
+        case .update(_, let id, let patience, _, let baggage, _):
+            id.isPossible && patience >= 0 && baggage.count <= ClientLimit.baggageBytesMax
+        case .query(let call), .all(let call): call.isValid
+        case .outcome(_, let call):
+            if case .member(let message) = call.origin { UInt16(exactly: message.rank) != nil } else { true }
+        case .open, .watch, .keep, .close: true
+        }
+    }
+
+    /// True if a member answers the request from its own replica, whatever the other members do.
+    var isLocal: Bool { if case .query(let call) = self { call.way == .local } else { false } }
+
+    var group: GroupID {
+        switch self {
+        case .open(let group, _, _, _), .update(let group, _, _, _, _, _), .watch(let group, _, _, _),
+            .keep(let group, _),
+            .close(let group, _), .outcome(let group, _):
+            group
+        case .query(let call), .all(let call): call.group
+        }
+    }
+}

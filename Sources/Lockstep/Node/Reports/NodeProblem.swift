@@ -1,0 +1,195 @@
+/// A fault that a running node has found, with the next step. The page and `lockstep doctor --cluster` show it.
+package struct NodeProblem: Sendable, Hashable, Codable {
+    package enum Severity: String, Sendable, Codable { case warning, failure }
+
+    package enum Topic: String, Sendable, Codable, CaseIterable {
+        case node, member, group, poller, disk, quota, clock, resource
+    }
+
+    package let severity: Severity
+    package let topic: Topic
+    package let text: String
+    package let advice: String
+
+    /// Asks a node of this host and user; it blocks until there is an answer.
+    package static func all(at address: StatusAddress) throws(LockstepError) -> [NodeProblem] {
+        do {
+            return try WireReader.value(in: StatusMessage.ask(at: address.problems))
+        } catch {
+            throw StatusMessage.noAnswer(of: address, error)
+        }
+    }
+}
+
+/// Derives the problems of a node from a report, and from the growth of its counters since an earlier one.
+struct Diagnosis {
+    private(set) var problems: [NodeProblem] = []
+
+    init(_ report: NodeReport, since earlier: NodeReport?) {
+        checkSilence(report)
+        checkNode(report)
+        for group in report.groups { check(group, on: report.pollers[group.poller]) }
+        checkMembers(report)
+        for use in report.resources where use.fraction >= 0.9 { check(use) }
+        if let earlier { checkGrowth(from: earlier, to: report) }
+    }
+
+    private mutating func add(
+        _ severity: NodeProblem.Severity, _ topic: NodeProblem.Topic, _ text: String, _ advice: String
+    ) {
+        // One cause often affects all groups.
+        guard problems.count(where: { $0.topic == topic && $0.severity == severity }) < 10 else { return }
+        problems.append(NodeProblem(severity: severity, topic: topic, text: text, advice: advice))
+    }
+
+    private func text(_ seconds: Double) -> String {
+        abs(seconds) < 10 ? "\(Int(seconds * 1000)) ms" : "\(Int(seconds)) s"
+    }
+
+    /// Names the members that are not heard. They come first, since they cause most other problems of an outage.
+    private mutating func checkSilence(_ report: NodeReport) {
+        let names = report.members.map(\.member).filter { report.silent.contains($0.incarnation) }.map {
+            "\"\($0.name)\""
+        }
+        guard !names.isEmpty else { return }
+        let silence = "This node does not hear \(names.joined(separator: ", "))"
+        if report.hearsMajority {
+            add(
+                .warning, .member, "\(silence), and the view has not changed yet.",
+                "If this lasts, start the missing nodes or repair the network; the cluster then recovers by itself.")
+        } else {
+            add(.failure, .member, "\(silence), so it has no majority and delivers nothing new.", OutageAdvice.text)
+        }
+    }
+
+    private mutating func checkNode(_ report: NodeReport) {
+        if let obstacle = report.obstacle {
+            add(
+                .failure, .node, obstacle,
+                "If this lasts, read the node's log, and check that it reaches the other members.")
+        }
+        for (index, poller) in report.pollers.enumerated() where poller.isStuck {
+            add(
+                .failure, .poller,
+                "Poller \(index) has been busy for \(text(poller.busySeconds)), and its groups wait.",
+                "The log names the method when it ends. Split its work, or host its group on a dedicated thread.")
+        }
+        if let expiry = report.certificateExpiry, case let left = expiry - Int(report.time / 1_000_000_000),
+            left < 14 * 86_400
+        {
+            add(
+                left > 0 ? .warning : .failure, .node,
+                "The node's certificate or its authority is valid until \(utcText(expiry)). After that no new connection opens.",
+                "Renew the files with `lockstep certificate node --renew`. The node uses them without a restart.")
+        }
+        if report.clockStepSeconds != 0 {
+            add(
+                .warning, .clock, "The wall clock has stepped by \(text(report.clockStepSeconds)).",
+                "Let the time service slew the clock, and do not suspend the host.")
+        }
+        for clock in report.wrongClocks { add(.warning, .clock, clock.text, WrongClock.advice) }
+    }
+
+    private mutating func check(_ group: GroupReport, on poller: NodeReport.PollerReport) {
+        if let divergence = group.replica.divergence {
+            add(
+                .failure, .group, "In the group \"\(group.name)\", \(divergence).",
+                "Restart the member whose replica is wrong, and look for an update that is not deterministic.")
+        }
+        if let obstacle = group.obstacle {
+            let passes = [.restoring, .recovering, .busy].contains(group.state) || group.waitsForRollout
+            add(
+                passes ? .warning : .failure, .group, obstacle,
+                "`lockstep status` shows its replicas and their progress.")
+        }
+        if group.busySeconds >= 0.5, poller.busySeconds == 0 {
+            add(
+                .warning, .group, "The thread of the group \"\(group.name)\" is \(text(group.busySeconds)) behind.",
+                "Send fewer updates, or give this host more processor time.")
+        }
+    }
+
+    private mutating func checkMembers(_ report: NodeReport) {
+        if report.state == .member, report.members.count < report.expected {
+            add(
+                .warning, .member, "The view has \(report.members.count) of \(report.expected) expected members.",
+                "Start the missing nodes: `lockstep status` shows why they are gone.")
+        }
+        // A node with a data directory has durable groups, whose voters are the voting members.
+        for (member, _) in report.members where report.disk != nil && !report.seeds.isEmpty && member.role == .member {
+            guard let address = member.address, !report.seeds.contains(address) else { continue }
+            add(
+                .warning, .member, "The member \"\(member.name)\" votes, and its address \(address) is no seed.",
+                "A restart needs a majority of the seeds, so not every majority of the members can restart. Add the address to `seeds` on all nodes."
+            )
+        }
+        let advice =
+            """
+            Open its status page, or run `lockstep doctor --cluster \(report.cluster)` on its host. If that shows no \
+            problem, check the network, and whether its process pauses.
+            """
+        var named: Set<String> = []
+        for group in report.groups {
+            for slow in group.delayedBy where slow.duration >= .milliseconds(100) && named.insert(slow.name).inserted {
+                add(
+                    .warning, .member,
+                    "The member \"\(slow.name)\" has delayed the group \"\(group.name)\" for \(text(slow.duration / .seconds(1))).",
+                    advice)
+            }
+        }
+        let shortDelay = text(GroupReport.shortDelay / .seconds(1))
+        for name in report.oftenLate where !named.contains(name) {
+            add(.warning, .member, "The member \"\(name)\" keeps delaying updates by \(shortDelay) or more.", advice)
+        }
+    }
+
+    private mutating func check(_ use: ResourceUse) {
+        let advice: String
+        switch use.kind {
+        // A fast sender fills its ring, and members release its space in batches.
+        case .ring, .transferChunks: return
+        // A history is full in a healthy group.
+        case .keptChanges, .keptChangeBytes, .keptOutcomes, .keptReplicas: return
+        case .disk: advice = "Free some space, or keep fewer snapshots: a node whose disk is full leaves."
+        case .region: advice = "Raise `regionBytes`, or lower `ringBytes`."
+        case .memory: advice = "Give the process more memory, or keep less state."
+        case .descriptors: advice = "Raise the limit of open files (`ulimit -n`, `LimitNOFILE`)."
+        case .backlog, .unapplied, .transferBacklog:
+            advice = "This replica or a disk does not keep up. Send fewer updates."
+        default: advice = "Lower the load: docs/operating/limits.md says what happens at this limit."
+        }
+        let owner = use.group.map { " of the group \"\($0)\"" } ?? ""
+        add(
+            use.kind == .disk && use.fraction >= 0.99 ? .failure : .warning, .resource,
+            "`\(use.kind.rawValue)`\(owner) is at \(use.used) of \(use.limit).", advice)
+    }
+
+    private mutating func checkGrowth(from earlier: NodeReport, to report: NodeReport) {
+        let seconds = Double(report.takenAt - earlier.takenAt) / 1e9
+        if let disk = report.disk, let before = earlier.disk?.writes, disk.writes.count > before.count,
+            case let mean = (disk.writes.seconds - before.seconds) / Double(disk.writes.count - before.count),
+            mean >= 0.02
+        {
+            add(
+                .warning, .disk, "A write to \"\(disk.path)\" takes \(text(mean)) on average.",
+                "Durable updates wait for the slowest disk. Stop other writers, or move the directory to a faster disk."
+            )
+        }
+        // The kernel adds up the times of all processors.
+        if case let throttled = min(report.throttledSeconds - earlier.throttledSeconds, seconds),
+            throttled > seconds / 100
+        {
+            add(
+                .warning, .quota, "A processor quota has stopped this node for \(text(throttled)) in \(text(seconds)).",
+                "All members wait meanwhile. Raise or remove the quota (`limits.cpu`, `CPUQuota`).")
+        }
+        for (group, before) in zip(report.groups, earlier.groups) where group.name == before.name {
+            let count = group.replica.slowUpdates - before.replica.slowUpdates
+            guard Double(count) >= max(2, seconds) else { continue }
+            add(
+                .warning, .group,
+                "\(count) calls of the group \"\(group.name)\" in \(text(seconds)) ran for over 5 ms each.",
+                "The log names the methods. If other members do not report this, give this host more processor time.")
+        }
+    }
+}

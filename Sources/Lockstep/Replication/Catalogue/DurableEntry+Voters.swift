@@ -1,0 +1,64 @@
+// The choice of a durable group's voters. Any choice is safe; this one lets any majority recover. `docs/internals/recovery.md` has the rules.
+extension DurableEntry {
+    /// Returns true if the last holder set has a voter of this name.
+    func hasVoter(_ name: String) -> Bool { vote.sets.last?.voters.values.contains(name) == true }
+
+    /// Returns the holder set that some members would form in a view; nil if they would be no majority of its voters.
+    ///
+    /// - Parameters:
+    ///   - replicas: The members that have the state or may get it.
+    ///   - passedOver: The incarnations that a custom placement has not chosen.
+    func holderSet(
+        of members: [View.Member], among replicas: [View.Member], without passedOver: [UInt64], for plan: PlacementPlan,
+        in view: View
+    ) -> HolderSet? {
+        let holders = names(of: members)
+        let dropped = Set(passedOver.compactMap(directory))
+        // A new directory takes the place of the former directory of the same node.
+        let former = (vote.sets.last?.voters ?? [:]).filter { identity, name in
+            holders[identity] != nil || !dropped.contains(identity) && !retired.contains(name)
+        }
+        let others = former.filter { holders[$0.key] == nil && !holders.values.contains($0.value) }
+        // A failure leaves the number of voters as it is. If there is no room for both, a new holder replaces an absent voter.
+        let room =
+            switch plan {
+            case .everyone: max(former.count, expected)
+            case .spread(_, let count, _): count
+            case .custom: former.count
+            }
+        let kept = sortedByPresence(others, among: replicas).prefix(max(0, room - holders.count))
+        let shrinks = mayShrink(from: holders.count + kept.count, in: view)
+        let set = HolderSet(
+            id: .init(term: vote.term, view: view.number), holders: holders,
+            voters: shrinks ? holders : holders.merging(kept) { first, _ in first }, leases: leaseTimes(of: replicas))
+        return holders.count >= set.majority ? set : nil
+    }
+
+    /// Returns true if the holders alone are the voters: the program or an operator has asked for that, or the cluster relies on
+    /// a witness. It does if some majority of the voters and the witnesses is no majority of the voters.
+    private func mayShrink(from voters: Int, in view: View) -> Bool {
+        let witnesses = view.members.count { $0.role == .witness }
+        let present = view.members.compactMap { directory(of: $0.incarnation).flatMap { hosts[$0] } }
+        return acceptsLoss || present.allSatisfy(\.directory.shrinks)
+            || (voters + witnesses) / 2 - witnesses < voters / 2
+    }
+
+    /// Sorts voters by their claim to stay: first the replicas, then the last holders, and then by name.
+    private func sortedByPresence(_ voters: [UInt64: String], among replicas: [View.Member]) -> [(UInt64, String)] {
+        let (present, last) = (names(of: replicas), vote.sets.last?.holders ?? [:])
+        func rank(_ voter: (key: UInt64, value: String)) -> (Int, String, UInt64) {
+            (present[voter.key] != nil ? 0 : last[voter.key] != nil ? 1 : 2, voter.value, voter.key)
+        }
+        return voters.sorted { rank($0) < rank($1) }.map { ($0.key, $0.value) }
+    }
+
+    private func names(of members: [View.Member]) -> [UInt64: String] {
+        members.reduce(into: [:]) { names, member in
+            if let directory = directory(of: member.incarnation) { names[directory] = member.name }
+        }
+    }
+
+    private func leaseTimes(of replicas: [View.Member]) -> [String: Int64] {
+        names(of: replicas).reduce(into: [:]) { $0[$1.value] = hosts[$1.key]?.directory.leaseTime }
+    }
+}

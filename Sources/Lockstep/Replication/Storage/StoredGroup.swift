@@ -1,0 +1,146 @@
+import LockstepLog
+
+/// The replicas whose disks an entry must reach before it runs, from one view on, and the directories that decide on a recovery.
+package struct HolderSet: Sendable, Hashable, Codable {
+    package struct ID: Sendable, Hashable, Codable, Comparable {
+        package let term: UInt64
+        package let view: UInt64
+
+        package static func < (one: ID, other: ID) -> Bool { (one.term, one.view) < (other.term, other.view) }
+    }
+
+    package let id: ID
+    /// The names of the holders, by the identities of their data directories.
+    package let holders: [UInt64: String]
+    /// The names of the voters, by the identities of their data directories. The holders are a majority of the voters.
+    package let voters: [UInt64: String]
+    /// The `failureTimeout` of each replica in nanoseconds, by name. A replica that is no holder has a lease too.
+    let leases: [String: Int64]
+
+    /// The least number of voters that is a majority.
+    package var majority: Int { voters.count / 2 + 1 }
+
+    /// True if some majority of the voters contains just one holder, as with two holders of three voters.
+    package var isThin: Bool { holders.count + majority <= voters.count + 1 }
+
+    /// Returns true if another set differs from this set by its ID at most.
+    func isLike(_ other: HolderSet) -> Bool { (holders, voters, leases) == (other.holders, other.voters, other.leases) }
+}
+
+extension HolderSet {
+    package init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        id = try fields.decode(ID.self, forKey: .id)
+        holders = try fields.decode([UInt64: String].self, forKey: .holders)
+        // A set of format 1 names only its holders, which were also its voters.
+        voters = try fields.decodeIfPresent([UInt64: String].self, forKey: .voters) ?? holders
+        leases =
+            try fields.decodeIfPresent([String: Int64].self, forKey: .leases)
+            ?? Dictionary(holders.values.map { ($0, 0) }, uniquingKeysWith: max)
+    }
+}
+
+extension [UInt64: String] {
+    /// Returns the number of these holders or voters that are among some directories.
+    package func count(among directories: Set<UInt64>) -> Int { keys.count(where: directories.contains) }
+}
+
+/// The promises that a data directory has given for a group. `docs/internals/recovery.md` has the rules.
+package struct Vote: Sendable, Hashable, Codable {
+    /// The term in which the group was created, or the identity of a restored backup; 0 before that. Logs of different
+    /// origins have nothing in common.
+    package var origin: UInt64 = 0
+    /// The directory takes part in no earlier term.
+    package var term: UInt64 = 0
+    /// The last holder set that is known to be established, and those proposed since.
+    package var sets: [HolderSet] = []
+    /// The group's level, which never falls.
+    package var level = 1
+
+    /// Takes over the newer parts of another vote.
+    mutating func merge(_ other: Vote) {
+        (origin, term, level) = (origin == 0 ? other.origin : origin, max(term, other.term), max(level, other.level))
+        guard let theirs = other.sets.last?.id else { return }
+        if sets.last.map({ $0.id < theirs || $0.id == theirs && sets.count > other.sets.count }) ?? true {
+            sets = other.sets
+        }
+    }
+}
+
+/// The metadata that a data directory keeps with a group's history.
+package struct StoredGroup: Sendable, Hashable, Codable {
+    package var vote = Vote()
+    /// The actor that hosted the group last.
+    package var schema: ActorSchema?
+    /// The build ID of the program that hosted the group last.
+    var build: UInt64 = 0
+    /// True if an operator lets the next recovery go on without the missing holders.
+    package var acceptsLoss = false
+    /// The entries that the replica passes over, and that all its snapshots have passed over.
+    package private(set) var skipped: Set<LogEntryID> = []
+    /// The promised term at the last change of ``skipped``.
+    private(set) var skipTerm: UInt64 = 0
+
+    mutating func skip(only entries: Set<LogEntryID>) { (skipped, skipTerm) = (entries, vote.term) }
+}
+
+extension GroupHistory {
+    package var stored: StoredGroup {
+        get { (try? WireReader.value(in: metadata)) ?? StoredGroup() }
+        set { metadata = WireWriter.bytes(ofPlain: newValue) }
+    }
+
+    /// Makes the copy of a history the beginning of a new one, which has no holders yet.
+    package mutating func restore(as origin: UInt64) {
+        var stored = stored
+        (stored.vote.origin, stored.vote.sets, stored.acceptsLoss) = (end.index > 0 ? origin : 0, [], false)
+        self.stored = stored
+    }
+
+    var skips: LogSkips {
+        let stored = stored
+        return LogSkips(stored.skipped, term: stored.skipTerm, snapshot: snapshots.last?.position.index ?? 0)
+    }
+}
+
+extension ManifestCoding {
+    package static let wire = Self(encode: { WireWriter.bytes(ofPlain: $0) }, decode: { try? WireReader.value(in: $0) })
+}
+
+extension LogStore {
+    package static let usualSegmentBytes = 8 << 20
+
+    /// Opens a data directory, and changes nothing in it.
+    package static func open(_ disk: any Disk, _ access: Access, segmentBytes: Int = usualSegmentBytes) throws(LogError)
+        -> LogStore
+    {
+        try LogStore(disk, access, coding: .wire, segmentBytes: segmentBytes)
+    }
+}
+
+extension WireWriter {
+    /// Encodes a value of Lockstep's own that consists of numbers and strings.
+    static func bytes(ofPlain value: some Encodable) -> [UInt8] {
+        guard let bytes = try? bytes(of: value) else { preconditionFailure("a plain value must have an encoding") }
+        return bytes
+    }
+}
+
+extension LockstepError {
+    package init(_ error: LogError) {
+        let code: Code =
+            switch error {
+            case .failed, .damaged, .replaced: .storageFailed
+            case .locked, .otherOwner, .empty, .notEmpty, .unfinished, .backup: .invalidConfiguration
+            case .newerFormat: .incompatible
+            }
+        self.init(code, error.description, cause: error)
+    }
+
+    /// Wraps any error from work on a data directory.
+    package init(storage error: any Error) {
+        self =
+            error as? LockstepError ?? (error as? LogError).map(Self.init)
+            ?? Self(.storageFailed, "\(error)", cause: error)
+    }
+}
