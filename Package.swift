@@ -12,11 +12,14 @@ let isStrict = Context.environment["LOCKSTEP_STRICT"] == "1"
 let wantsDocumentation = Context.environment["LOCKSTEP_DOCS"] == "1"
 
 /// `LOCKSTEP_QUICK_DEMO=1` builds the demonstration without SwiftNIO, which only its `--monitoring` needs.
-let demoNetwork: [Target.Dependency] = Context.environment["LOCKSTEP_QUICK_DEMO"] == "1" ? [] : ["LockstepNetwork"]
+let demoMonitoring: [Target.Dependency] =
+    Context.environment["LOCKSTEP_QUICK_DEMO"] == "1" ? [] : ["LockstepMonitoring"]
 
 /// Compiles a module in one piece, and once: its importers wait for all of it anyway.
 /// A clean build is faster that way.
 let wholeModule = ["-wmo", "-no-emit-module-separately-wmo", "-num-threads", "2", "-disable-batch-mode"]
+
+let cSettings: [CSetting] = [.define("_GNU_SOURCE")] + (isStrict ? [.treatAllWarnings(as: .error)] : [])
 
 let swiftSettings: [SwiftSetting] =
     [
@@ -87,16 +90,20 @@ let macroLinkerSettings: [LinkerSetting] =
 let swiftConfiguration = Target.Dependency.product(
     name: "Configuration", package: "swift-configuration", condition: .when(traits: ["SwiftConfiguration"]))
 
+let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
+
 let package = Package(
     name: "lockstep",
     products: [
         // The second connects hosts. Nothing imports it, so both are compiled at the same time.
         .library(name: "Lockstep", targets: ["Lockstep", "LockstepNetwork"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
+        .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
         .library(name: "LockstepSettings", targets: ["LockstepSettings"]),
         .library(name: "LockstepTesting", targets: ["LockstepTesting"]),
         .executable(name: "lockstep", targets: ["LockstepCommand"]),
+        .executable(name: "lockstep-lab", targets: ["LockstepLab"]),
         .executable(name: "lockstep-demo", targets: ["LockstepDemo"]),
     ],
     traits: [
@@ -122,10 +129,7 @@ let package = Package(
         + (wantsDocumentation
             ? [.package(url: "https://github.com/swiftlang/swift-docc-plugin.git", from: "1.4.0")] : []),
     targets: [
-        .target(
-            name: "CLockstep",
-            cSettings: [.define("_GNU_SOURCE")] + (isStrict ? [.treatAllWarnings(as: .error)] : [])
-        ),
+        .target(name: "CLockstep", cSettings: cSettings),
         .target(name: "LockstepFabric", dependencies: ["CLockstep"], swiftSettings: simulatedSwiftSettings),
         .target(
             name: "LockstepProtocol",
@@ -185,56 +189,89 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .target(
+            name: "LockstepMonitoring",
+            dependencies: [
+                "Lockstep", "LockstepNetwork",
+                .product(name: "CoreMetrics", package: "swift-metrics"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            // In the code, so that a program stays one file.
+            resources: ["index.html", "page.css", "page.js"].map { .embedInCode("Page/\($0)") },
+            swiftSettings: swiftSettings
+        ),
+        .target(name: "LockstepProcesses", dependencies: ["CLockstep", "LockstepLog"], swiftSettings: swiftSettings),
+        .target(name: "CLockstepTesting", cSettings: cSettings),
+        .target(
             name: "LockstepTesting",
-            dependencies: ["CLockstep", "Lockstep", .product(name: "Logging", package: "swift-log")],
+            dependencies: [
+                "CLockstepTesting", "Lockstep", "LockstepProcesses", .product(name: "Logging", package: "swift-log"),
+            ],
             swiftSettings: simulatedSwiftSettings
         ),
+        .target(name: "LockstepConsole", dependencies: ["Lockstep", argumentParser], swiftSettings: swiftSettings),
+        .executableTarget(
+            name: "LockstepCommand",
+            dependencies: [
+                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepConsole", "LockstepFabric", "LockstepLog",
+                "LockstepNetwork", "LockstepProcesses", "LockstepSettings", argumentParser,
+            ],
+            swiftSettings: swiftSettings
+        ),
+
+        // The lab, which only the developers of Lockstep need.
         .target(
             name: "LockstepSimulation",
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepLog", "LockstepProtocol",
                 "LockstepTesting",
                 .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "Logging", package: "swift-log"),
             ],
+            path: "Sources/Lab/LockstepSimulation",
             swiftSettings: simulatedSwiftSettings
         ),
         .target(
             name: "LockstepFleet",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepLog", "LockstepTesting",
+                "CLockstep", "Lockstep", "LockstepConsole", "LockstepLog", "LockstepTesting",
                 .product(name: "Logging", package: "swift-log"),
             ],
+            path: "Sources/Lab/LockstepFleet",
             swiftSettings: swiftSettings
         ),
         .executableTarget(
             name: "LockstepDemo",
-            dependencies: demoNetwork + [
-                "CLockstep", "Lockstep", "LockstepFleet", "LockstepTesting",
+            dependencies: demoMonitoring + [
+                "CLockstep", "Lockstep", "LockstepConsole", "LockstepFleet", "LockstepTesting",
                 .product(name: "Logging", package: "swift-log"),
             ],
+            path: "Sources/Lab/LockstepDemo",
             swiftSettings: swiftSettings
         ),
         .target(
             name: "LockstepBench",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCoordination", "LockstepFabric",
-                "LockstepFleet", "LockstepLog", "LockstepNetwork", "LockstepProtocol", "LockstepTesting",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepConsole", "LockstepCoordination",
+                "LockstepFabric", "LockstepFleet", "LockstepLog", "LockstepMonitoring", "LockstepNetwork",
+                "LockstepProtocol", "LockstepTesting", argumentParser,
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
             ],
+            path: "Sources/Lab/LockstepBench",
             swiftSettings: swiftSettings
         ),
         .executableTarget(
-            name: "LockstepCommand",
+            name: "LockstepLab",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepBench", "LockstepCertificates", "LockstepFabric", "LockstepFleet",
-                "LockstepLog", "LockstepNetwork", "LockstepProtocol", "LockstepSettings", "LockstepSimulation",
-                "LockstepTesting",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+                "LockstepBench", "LockstepConsole", "LockstepFleet", "LockstepProtocol", "LockstepSimulation",
+                argumentParser,
             ],
+            path: "Sources/Lab/LockstepLab",
             swiftSettings: swiftSettings
         ),
+
         .testTarget(
             name: "LockstepFabricTests",
             dependencies: [
@@ -258,9 +295,9 @@ let package = Package(
         .testTarget(
             name: "LockstepTests",
             dependencies: [
-                "Lockstep", "LockstepCertificates", "LockstepFabric", "LockstepLog", "LockstepNetwork",
-                "LockstepProtocol",
-                "LockstepServiceLifecycle", "LockstepTesting",
+                "Lockstep", "LockstepCertificates", "LockstepFabric", "LockstepLog", "LockstepMonitoring",
+                "LockstepNetwork", "LockstepProtocol", "LockstepServiceLifecycle", "LockstepSimulation",
+                "LockstepTesting",
                 .product(name: "Instrumentation", package: "swift-distributed-tracing"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
@@ -277,6 +314,14 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .testTarget(
+            name: "LockstepMonitoringTests",
+            dependencies: ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"],
+            swiftSettings: swiftSettings
+        ),
+        .testTarget(
+            name: "LockstepTestingTests", dependencies: ["Lockstep", "LockstepNetwork", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepMacrosTests",
             dependencies: ["Lockstep", "LockstepCoordination", "LockstepTesting"],
             exclude: ["Fixtures"],
@@ -285,8 +330,9 @@ let package = Package(
         .testTarget(
             name: "LockstepCommandTests",
             dependencies: [
-                "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepDemo",
-                "LockstepFleet", "LockstepLog", "LockstepNetwork", "LockstepSettings", "LockstepTesting",
+                "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepConsole",
+                "LockstepDemo", "LockstepFleet", "LockstepLab", "LockstepLog", "LockstepNetwork", "LockstepSettings",
+                "LockstepTesting",
                 swiftConfiguration,
             ],
             swiftSettings: swiftSettings

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #if defined(__x86_64__)
-#include <cpuid.h>
 #include <emmintrin.h>
 #endif
 
@@ -98,16 +97,6 @@ void lockstep_store_words(void *to, const void *from, size_t words) {
     }
 #endif
     for (; words > 0; words--, next += 8) *word++ = load_word(next);
-}
-
-bool lockstep_is_intel(void) {
-#if defined(__x86_64__)
-    unsigned vendor = 0;
-    __get_cpuid_max(0, &vendor);
-    return vendor == signature_INTEL_ebx;
-#else
-    return false;
-#endif
 }
 
 void lockstep_unmap(const void *base, size_t size) { munmap((void *)base, size); }

@@ -1,15 +1,19 @@
 import ArgumentParser
 import Glibc
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 
 /// `lockstep drain`: lets a node of this host leave in order.
 struct DrainCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "drain", abstract: "Let a node of this host hand over its state and leave.",
+        commandName: "drain", abstract: "Make a node on this host hand over its state and leave the cluster.",
         discussion: """
-            The node stays as long as a transfer of its state makes progress, answers its calls in flight, and leaves. Then \
-            its 'Node.run()' returns. Unlike a node that is merely stopped, it is no voter of durable groups any more.
+            Run this command on the host of the node. The node hands over its state, for as long as the transfer \
+            makes progress. It then finishes its calls in flight and leaves, and 'Node.run()' returns in its \
+            program.
+
+            A drained node is no longer a voter of durable groups. A node that is only stopped remains a voter, and \
+            counts as a failure.
             """)
 
     @OptionGroup var departure: Departure
@@ -27,12 +31,14 @@ struct DrainCommand: ParsableCommand {
 /// `lockstep remove`: takes any member out of the cluster.
 struct RemoveCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "remove", abstract: "Take a member out, also one that hangs or is on another host.",
+        commandName: "remove", abstract: "Remove a member from the cluster, even if it hangs or is on another host.",
         discussion: """
-            Run this on the host of another member. The member has 2 seconds to leave in order. Then it stops, and a majority \
-            goes on without it. Without a majority, see 'lockstep members forget'.
+            Run this command on the host of another member. The removed member has 2 seconds to leave cleanly. After \
+            that it stops, and the majority continues without it. If the remaining members are not a majority, see \
+            'lockstep members forget'.
 
-            The member is no voter of durable groups any more. For a voter that has ended for good, that is the only effect.
+            A removed member is no longer a voter of durable groups. You can also remove a voter whose node has \
+            already stopped permanently; the command then only takes it out of the voters.
             """)
 
     @OptionGroup var departure: Departure
@@ -55,10 +61,10 @@ struct Departure: ParsableArguments {
     @Argument(help: "The member's name, as 'lockstep members' prints it.")
     var name: String
 
-    @Option(help: "The cluster; needed if nodes of several clusters run on this host.")
+    @Option(help: "The name of the cluster. Required if nodes of several clusters run on this host.")
     var cluster: String?
 
-    @Flag(help: "Go on even if a group loses its only replica or is suspended.")
+    @Flag(help: "Proceed even if a group would lose its only replica or be suspended.")
     var force = false
 
     @Option(help: "How long to wait until the member has left, in seconds.")

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 
 /// The commands for the groups of a running cluster.
 struct GroupCommand: ParsableCommand {
@@ -13,14 +13,17 @@ struct GroupDeleteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete a group with its state and its log, on all members.",
         discussion: """
-            Run this on the host of any member. Only a backup brings the state back. A node that is away erases its log when \
-            it joins. A program that hosts the name again begins a new, empty group.
+            Run this command on the host of any member. Every member frees its replica and erases its log, and only \
+            a backup can bring the state back. A node that is down erases its log when it joins again.
+
+            A program that hosts the same name again creates a new, empty group. So first roll out a release that \
+            does not host the group.
             """)
 
     @Argument(help: "The group's name, as 'lockstep status' or 'lockstep log describe' prints it.")
     var name: String
 
-    @Option(help: "The cluster; needed if nodes of several clusters run on this host.")
+    @Option(help: "The name of the cluster. Required if nodes of several clusters run on this host.")
     var cluster: String?
 
     func run() throws {

@@ -1,45 +1,27 @@
 import ArgumentParser
-import Glibc
-import LockstepBench
-import LockstepFleet
+import LockstepConsole
 
 @main
 enum Program {
-    static func main() async {
-        do {
-            var command = try LockstepCommand.parseAsRoot()
-            if var command = command as? any AsyncParsableCommand {
-                try await command.run()
-            } else {
-                try command.run()
-            }
-        } catch let exit as ProgramExit {
-            Glibc.exit(exit.code)
-        } catch {
-            LockstepCommand.exit(withError: error)
-        }
-    }
+    static func main() async { await LockstepCommand.runAndExit() }
 }
 
-/// The command line of Lockstep.
+/// The command for users and operators.
 struct LockstepCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lockstep",
-        abstract: "Replicated distributed actors: try them, test them, check this host.",
+        abstract: "Inspect and operate the Lockstep nodes of this host.",
         discussion: """
             Lockstep keeps a copy of a distributed actor on every member of a group, and runs every update \
             on all copies in one order.
 
-            Begin with 'scripts/demo': it starts three processes that share one actor, and shows them work.
+            Run this command on a node's host, as the user that runs the node. 'lockstep status' shows the cluster, and \
+            'lockstep doctor' checks the host. Benchmarks and fault tests are in the command 'lockstep-lab'.
             """,
         version: "0.1.0",
-        subcommands: commands
+        subcommands: [
+            StatusCommand.self, MembersCommand.self, DrainCommand.self, RemoveCommand.self, GroupCommand.self,
+            LogCommand.self, DoctorCommand.self, CertificateCommand.self,
+        ]
     )
-
-    private static let commands: [any ParsableCommand.Type] = [
-        PerfCommand.self, SimCommand.self, SoakCommand.self, StatusCommand.self, MembersCommand.self,
-        DrainCommand.self, RemoveCommand.self, GroupCommand.self,
-        LogCommand.self, DoctorCommand.self, CertificateCommand.self, FleetWorkerCommand.self, FleetClientCommand.self,
-        JournalProcessCommand.self,
-    ]
 }

@@ -1,19 +1,19 @@
 import ArgumentParser
 import Glibc
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 
 /// `lockstep members`: the list of members, and decisions that only an operator can make.
 struct MembersCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "members", abstract: "List the members, or forget those that no other member can reach.",
+        commandName: "members", abstract: "List the members of a cluster, or forget members that are lost for good.",
         subcommands: [List.self, Forget.self], defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List the members, as a node of this host knows them.")
+            abstract: "List the members of the latest view that a node on this host knows.")
 
-        @Option(help: "The cluster; needed if nodes of several clusters run on this host.")
+        @Option(help: "The name of the cluster. Required if nodes of several clusters run on this host.")
         var cluster: String?
 
         func run() throws {
@@ -31,23 +31,27 @@ struct MembersCommand: ParsableCommand {
 
     struct Forget: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Let a cluster go on without members that have ended for good.",
+            abstract: "Let a cluster that has lost its quorum continue without the lost members.",
             discussion: """
-                Members on other hosts that are silent may have ended, or may only be cut off. Where the rest are no majority, \
-                they wait. This tells the nodes of this host that the silent ones have ended.
+                A silent member on another host may be dead, or may only be cut off by the network. The remaining \
+                members cannot tell which, so they wait if they are not a majority. This command tells the nodes on \
+                this host that the named members are dead.
 
-                Make sure of that first: end their processes, or the hosts. If they still run and are a majority together, \
-                they may have gone on by themselves. Then there are two clusters until they hear from each other, and what one \
-                of them has answered since is lost. A forgotten member that comes back is refused, and joins anew.
+                First make sure that they are: stop their processes or turn off their hosts. If they still run and \
+                are a majority together, they may have continued by themselves. There are then two clusters (a split \
+                brain) until the two hear from each other, and the updates that one of the clusters has answered in \
+                the meantime are lost.
+
+                A forgotten member that comes back is refused, and then joins as a new member.
                 """)
 
         @Argument(help: "The names of the members, as 'lockstep status' prints them.")
         var names: [String]
 
-        @Option(help: "The cluster; needed if nodes of several clusters run on this host.")
+        @Option(help: "The name of the cluster. Required if nodes of several clusters run on this host.")
         var cluster: String?
 
-        @Flag(help: "Do not ask whether the members have ended.")
+        @Flag(help: "Do not ask for confirmation that the members are dead.")
         var yes = false
 
         func run() throws {

@@ -1,213 +1,214 @@
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 
 extension NodeStatus {
     /// The status as JSON.
-    var json: JSONText {
-        .object([
-            "cluster": .text(cluster),
-            "beganNanoseconds": began.map { .integer(UInt64(max(0, $0.nanoseconds))) } ?? .null,
-            "node": .text(members[rank].name),
-            "view": .integer(view),
-            "rank": .integer(UInt64(rank)),
-            "pollers": .list(pollers.map(\.json)),
-            "members": .list(members.map(\.json)),
-            "hearsMajority": .flag(hearsMajority),
-            "tolerance": tolerance?.json ?? .null,
-            "changes": .list(changes.map(\.json)),
-            "rdma": rdma?.json ?? .null,
-            "groups": .list(groups.map(\.json)),
-        ])
+    var json: JSONObject {
+        [
+            "cluster": cluster,
+            "beganNanoseconds": began.map { max(0, $0.nanoseconds) },
+            "node": members[rank].name,
+            "view": view,
+            "rank": rank,
+            "pollers": pollers.map(\.json),
+            "members": members.map(\.json),
+            "hearsMajority": hearsMajority,
+            "tolerance": tolerance?.json,
+            "changes": changes.map(\.json),
+            "rdma": rdma?.json,
+            "groups": groups.map(\.json),
+        ]
     }
 }
 
 extension FailureTolerance {
-    fileprivate var json: JSONText {
-        .object([
-            "failures": .integer(UInt64(failures)), "limitingGroup": limitingGroup.map { .text($0.name) } ?? .null,
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "failures": failures, "limitingGroup": limitingGroup.map { $0.name },
+        ]
     }
 }
 
 extension NodeStatus.Poller {
-    fileprivate var json: JSONText {
-        .object([
-            "mode": .text(mode.rawValue),
-            "numaNode": numaNode.map { .integer(UInt64($0)) } ?? .null,
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "mode": mode.rawValue,
+            "numaNode": numaNode,
+        ]
     }
 }
 
 extension NodeStatus.RDMA {
-    fileprivate var json: JSONText {
-        .object([
-            "device": .text(device),
-            "port": .integer(UInt64(port)),
-            "requests": .integer(UInt64(requests)),
-            "doorbells": .integer(UInt64(doorbells)),
-            "completions": .integer(UInt64(completions)),
-            "wakes": .integer(UInt64(wakes)),
-            "staged": .integer(UInt64(staged)),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "device": device,
+            "port": port,
+            "requests": requests,
+            "doorbells": doorbells,
+            "completions": completions,
+            "wakes": wakes,
+            "staged": staged,
+        ]
     }
 }
 
 extension NodeStatus.Member {
-    fileprivate var json: JSONText {
-        .object([
-            "name": .text(name),
+    fileprivate var json: JSONObject {
+        [
+            "name": name,
             // A string, because the value is too large for the numbers of many JSON readers.
-            "incarnation": .text("\(incarnation)"),
-            "process": .integer(UInt64(processID)),
-            "role": .text(role.rawValue),
-            "labels": .text("\(labels)"),
-            "link": link.map { .text($0.rawValue) } ?? .null,
-            "linkReason": linkReason.map(JSONText.text) ?? .null,
-            "isHeard": .flag(isHeard),
-        ])
+            "incarnation": "\(incarnation)",
+            "process": processID,
+            "role": role.rawValue,
+            "labels": "\(labels)",
+            "link": link.map { $0.rawValue },
+            "linkReason": linkReason,
+            "isHeard": isHeard,
+        ]
     }
 }
 
 extension ViewChangeReport {
-    fileprivate var json: JSONText {
-        .object([
-            "view": .integer(view),
-            "beganNanoseconds": .integer(UInt64(max(0, began.nanoseconds))),
-            "accusations": .list(accusations.map(\.json)),
-            "joined": .list(joined.map(JSONText.text)),
-            "left": .list(left.map(JSONText.text)),
-            "failed": .list(failed.map(JSONText.text)),
-            "silent": .list(silent.map(JSONText.text)),
-            "leader": leader.map(JSONText.text) ?? .null,
-            "ballot": .integer(ballot),
-            "steps": .list(steps.map(\.json)),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "view": view,
+            "beganNanoseconds": max(0, began.nanoseconds),
+            "accusations": accusations.map(\.json),
+            "joined": joined,
+            "left": left,
+            "failed": failed,
+            "silent": silent,
+            "leader": leader,
+            "ballot": ballot,
+            "steps": steps.map(\.json),
+        ]
     }
 }
 
 extension ViewChangeReport.Accusation {
-    fileprivate var json: JSONText {
-        .object(["accuser": .text(accuser), "accused": .text(accused), "reason": .text(reason.rawValue)])
+    fileprivate var json: JSONObject {
+        ["accuser": accuser, "accused": accused, "reason": reason.rawValue]
     }
 }
 
 extension ViewChangeReport.Step {
-    fileprivate var json: JSONText {
-        .object(["phase": .text(phase.rawValue), "milliseconds": .number(after / .milliseconds(1), digits: 3)])
+    fileprivate var json: JSONObject {
+        ["phase": phase.rawValue, "milliseconds": after / .milliseconds(1)]
     }
 }
 
 extension NodeStatus.Group {
-    fileprivate var json: JSONText {
-        .object([
-            "group": .text(id.name),
-            "type": .text(schema.type),
-            "methods": .list(schema.methods.map(\.json)),
-            "status": status?.json ?? .null,
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "group": id.name,
+            "type": schema.type,
+            "methods": schema.methods.map(\.json),
+            "status": status?.json,
+        ]
     }
 }
 
 extension ActorSchema.Method {
-    fileprivate var json: JSONText {
-        .object([
-            "name": .text(name),
-            "isQuery": .flag(isQuery),
-            "kind": .text(kind.rawValue),
-            "parameters": .list(signature.dropLast().map(JSONText.text)),
-            "result": .text(signature.last ?? "Void"),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "name": name,
+            "isQuery": isQuery,
+            "kind": kind.rawValue,
+            "parameters": signature.dropLast(),
+            "result": signature.last ?? "Void",
+        ]
     }
 }
 
 extension GroupStatus {
-    fileprivate var json: JSONText {
-        .object([
-            "isActive": .flag(isActive),
-            "poller": .integer(UInt64(poller)),
-            "missing": .list(missing.map(JSONText.text)),
+    fileprivate var json: JSONObject {
+        [
+            "isActive": isActive,
+            "poller": poller,
+            "missing": missing,
             "placement": placement.json,
-            "transfer": transfer?.json ?? .null,
-            "level": level.map { .integer(UInt64($0)) } ?? .null,
-            "updates": .integer(updates),
-            "stateHash": .text(stateHash.hexadecimal),
-            "slow": .list(slow.map(\.json)),
-            "divergence": divergence?.json ?? .null,
-            "storage": storage?.json ?? .null,
-        ])
+            "transfer": transfer?.json,
+            "level": level,
+            "updates": updates,
+            "stateHash": stateHash.hexadecimal,
+            "slow": slow.map(\.json),
+            "divergence": divergence?.json,
+            "storage": storage?.json,
+        ]
     }
 }
 
 extension GroupStatus.Storage {
-    fileprivate var json: JSONText {
-        .object([
-            "holders": .list(holders.map(JSONText.text)),
-            "voters": .list(voters.map(JSONText.text)),
-            "awaited": .list(awaited.map(JSONText.text)),
-            "isRecovering": .flag(isRecovering),
-            "version": .integer(version),
-            "timeNanoseconds": time.map { .integer(UInt64(clamping: $0.nanoseconds)) } ?? .null,
-            "snapshotVersion": snapshotVersion.map(JSONText.integer) ?? .null,
-            "bytes": .integer(UInt64(bytes)),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "holders": holders,
+            "voters": voters,
+            "awaited": awaited,
+            "isRecovering": isRecovering,
+            "version": version,
+            "timeNanoseconds": time.map { $0.nanoseconds },
+            "snapshotVersion": snapshotVersion,
+            "bytes": bytes,
+        ]
     }
 }
 
 extension JoinProgress {
     /// Returns the status of a joining node as JSON.
-    func json(of address: StatusAddress) -> JSONText {
-        let joining = JSONText.object([
-            "present": .list(present.map(JSONText.text)),
-            "expected": .integer(UInt64(expected)),
-            "missing": .list(missing.map(JSONText.text)),
-            "missingSeeds": .list(missingSeeds.map(JSONText.text)),
-            "withoutMajority": .list(withoutMajority.map(JSONText.text)),
-        ])
-        return .object(["cluster": .text(address.cluster), "node": .text(address.node), "joining": joining])
+    func json(of address: StatusAddress) -> JSONObject {
+        let joining =
+            [
+                "present": present,
+                "expected": expected,
+                "missing": missing,
+                "missingSeeds": missingSeeds,
+                "withoutMajority": withoutMajority,
+            ] as JSONObject
+        return ["cluster": address.cluster, "node": address.node, "joining": joining]
     }
 }
 
 extension GroupStatus.Placement {
-    fileprivate var json: JSONText {
-        .object([
-            "name": .text(name),
-            "replicas": .list(replicas.map(JSONText.text)),
-            "restoring": .list(restoring.map(JSONText.text)),
-            "spares": .list(spares.map(JSONText.text)),
-            "suspension": suspension.map(JSONText.text) ?? .null,
-            "warnings": .list(warnings.map(JSONText.text)),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "name": name,
+            "replicas": replicas,
+            "restoring": restoring,
+            "spares": spares,
+            "suspension": suspension,
+            "warnings": warnings,
+        ]
     }
 }
 
 extension GroupStatus.Transfer {
-    fileprivate var json: JSONText {
-        .object([
-            "source": .text(source),
-            "bytes": .integer(UInt64(bytes)),
-            "fraction": .number(fraction, digits: 3),
-            "seconds": .number(duration / .seconds(1), digits: 3),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "source": source,
+            "bytes": bytes,
+            "fraction": fraction,
+            "seconds": duration / .seconds(1),
+        ]
     }
 }
 
 extension GroupStatus.SlowMember {
-    fileprivate var json: JSONText {
-        .object([
-            "name": .text(name),
-            "positions": .integer(positions),
-            "seconds": .number(duration / .seconds(1), digits: 3),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "name": name,
+            "positions": positions,
+            "seconds": duration / .seconds(1),
+        ]
     }
 }
 
 extension Divergence {
-    fileprivate var json: JSONText {
-        .object([
-            "member": .text(member),
-            "firstUpdate": .integer(versions.lowerBound),
-            "lastUpdate": .integer(versions.upperBound),
-            "properties": .list(properties.map(JSONText.text)),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "member": member,
+            "firstUpdate": versions.lowerBound,
+            "lastUpdate": versions.upperBound,
+            "properties": properties,
+        ]
     }
 }

@@ -1,6 +1,6 @@
 import CLockstep
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 
 extension NodeStatus {
     /// The status as readable text.

@@ -1,22 +1,24 @@
 import ArgumentParser
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 
 /// Prints the status of the nodes of this host.
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Print how the nodes of this host and user stand.",
+        abstract: "Print the status of the nodes that run on this host as this user.",
         discussion: """
-            Each node says what it knows of its view and its groups. A node with a data directory that is still joining \
-            says which nodes it waits for. The exit code is 1 if there is no node, or if one is joining or does not answer.
+            Each node reports the members of its view and the state of its groups. A node that has a data directory \
+            and is still joining reports which nodes it waits for.
+
+            The exit code is 1 if no node runs, or if a node is still joining or does not answer.
             """
     )
 
-    @Option(help: "The cluster to ask; without it, all of them.")
+    @Option(help: "The name of the cluster. By default, the nodes of all clusters are shown.")
     var cluster: String?
 
-    @Flag(help: "Print one JSON object for each node, on a line.")
+    @Flag(help: "Print one line of JSON for each node.")
     var json = false
 
     func run() throws {
@@ -25,15 +27,15 @@ struct StatusCommand: ParsableCommand {
         for address in addresses {
             if let progress = JoinProgress(at: address) {
                 isComplete = false
-                Terminal.writeLine(json ? progress.json(of: address).line : progress.text(of: address))
+                Terminal.writeLine(try json ? progress.json(of: address).line() : progress.text(of: address))
                 continue
             }
             do {
                 let status = try NodeStatus(at: address)
-                Terminal.writeLine(json ? status.json.line : status.text)
-            } catch {
+                Terminal.writeLine(try json ? status.json.line() : status.text)
+            } catch let error as LockstepError {
                 isComplete = false
-                Terminal.writeLine(json ? error.json(of: address).line : "\(error.message)\n")
+                Terminal.writeLine(try json ? error.json(of: address).line() : "\(error.message)\n")
             }
         }
         if !isComplete { throw ProgramExit.failure }
@@ -60,7 +62,7 @@ struct NoNodes: Error, CustomStringConvertible {
 }
 
 extension LockstepError {
-    fileprivate func json(of address: StatusAddress) -> JSONText {
-        .object(["cluster": .text(address.cluster), "node": .text(address.node), "error": .text(message)])
+    fileprivate func json(of address: StatusAddress) -> JSONObject {
+        ["cluster": address.cluster, "node": address.node, "error": message]
     }
 }

@@ -33,12 +33,6 @@ package final class TCPNetwork: StreamNetwork {
         try await TCPPort(at: address, security, logger: logger, take: take)
     }
 
-    package func serveHTTP(
-        at address: NodeAddress, _ respond: @escaping HTTPResponder
-    ) async throws -> any MonitoringPort {
-        try await HTTPPort(at: address, respond)
-    }
-
     package func memory(
         size: Int, isCalled: Bool, pollers: (peer: Int, own: Int)
     ) throws(FabricError) -> any StreamMemory {
@@ -46,7 +40,8 @@ package final class TCPNetwork: StreamNetwork {
     }
 
     package func connect(
-        to address: NodeAddress, for purpose: StreamPurpose, node: String?, _ security: StreamSecurity
+        to address: NodeAddress, for purpose: StreamPurpose, node: String?, _ security: StreamSecurity,
+        filter: ConnectionFilter?
     ) throws(RendezvousError) -> any StreamSocket {
         let socket = try TCPSocket()
         _ = socket.send([purpose.rawValue], numbers: [])
@@ -57,6 +52,7 @@ package final class TCPNetwork: StreamNetwork {
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    guard filter?(address, { channel.close(promise: nil) }) ?? true else { throw ChannelError.eof }
                     socket.noteAttempt(on: channel)
                     try channel.closeOnExec()
                     try Self.prepare(channel, to: address, node, security, socket)

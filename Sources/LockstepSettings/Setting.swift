@@ -31,58 +31,77 @@ package struct Setting: Sendable {
 
     /// All settings, in the order in which they are applied: some refine the one before, as `security` does `fabric`.
     package static let all: [Setting] = [
-        Setting("cluster", \.cluster, Formats.name, "The cluster's name."),
-        Setting("name", \.name, Formats.name, "The node's name, unique in its cluster."),
-        Setting("expecting", \.expecting, Formats.count, "The number of nodes in the first view."),
+        Setting("cluster", \.cluster, Formats.name, "The name of the cluster, the same on all nodes."),
+        Setting("name", \.name, Formats.name, "The name of this node, unique in its cluster."),
+        Setting("expecting", \.expecting, Formats.count, "The number of nodes that found the cluster together."),
         Setting("listen", \.listen, Formats.address.optional, "The address at which other hosts reach this node."),
-        Setting("seeds", \.seeds, Formats.seeds, "The nodes to ask for the cluster, the same on all nodes."),
+        Setting(
+            "seeds", \.seeds, Formats.seeds,
+            "The addresses at which a node looks for its cluster, the same list on all nodes."),
         Setting("fabric", \.fabric, Formats.fabric, default: "auto", "The transport between nodes."),
         Setting(
             "security", \.security, Formats.security, default: "tls",
-            "The protection between hosts. The certificates are in FOLDER, or else in `/etc/lockstep/CLUSTER/NAME`."),
+            "The encryption between hosts. FOLDER has the certificates; the default is `/etc/lockstep/CLUSTER/NAME`."),
         Setting(
             "keyFile", \.key, Formats.path.map(ClusterKey.file),
-            "The file with the cluster's key, of mode 600 or 400. Without a key, a node uses that of its user."),
-        Setting("key", \.key, Formats.key, "The cluster's key itself, instead of a file. It is never shown."),
-        Setting("dataDirectory", \.dataDirectory, Formats.path.optional, "The directory of the durable groups."),
+            "The file with the cluster key, with mode 600 or 400. If no key is set, the node uses its user's key."),
+        Setting("key", \.key, Formats.key, "The cluster key as text, instead of a key file. It is never printed."),
+        Setting(
+            "dataDirectory", \.dataDirectory, Formats.path.optional,
+            "The directory for the write-ahead log and the snapshots of durable groups."),
         Setting(
             "monitoring", \.monitoring, Formats.address.map { .init(listen: $0) },
-            "The HTTP address of health, metrics and the live page."),
+            "The address of the HTTP port for health checks, metrics and the live page."),
         Setting(
-            "monitoringAllowsStrangers", \.allowsStrangers, .choice(["true": true, "false": false]), default: "false",
-            "Whether other hosts may read more than the health checks."),
+            "monitoringAllowsRemoteAccess", \.allowsRemoteAccess, .choice(["true": true, "false": false]),
+            default: "false",
+            "Whether other hosts may read the metrics and the live page. They can always read the health checks."),
         Setting(
             "role", \.role, .choice(["member": .member, "witness": .witness, "reader": .reader]), default: "member",
-            "A witness only votes, and a reader only holds replicas."),
-        Setting("labels", \.labels, Formats.labels, "The node's `zone`, `rack`, `host` and others, for placement."),
+            "A member votes and holds replicas, a witness only votes, and a reader only holds replicas."),
+        Setting(
+            "labels", \.labels, Formats.labels,
+            "The labels by which replicas are placed, such as `zone`, `rack` and `host`."),
         Setting(
             "rejoin", \.rejoin, .choice(["never": .never, "automatically": .automatically]), default: "automatically",
-            "Whether an excluded node comes back without a restart."),
-        Setting("joinTimeout", \.joinTimeout, Formats.duration, default: "30s", "The longest wait for the cluster."),
-        Setting("leaveTimeout", \.leaveTimeout, Formats.duration, default: "25s", "The longest time to hand over."),
-        Setting("callTimeout", \.callTimeout, Formats.duration, default: "30s", "The longest wait of a call."),
+            "Whether a node that the other members have excluded joins again without a restart."),
+        Setting(
+            "joinTimeout", \.joinTimeout, Formats.duration, default: "30s",
+            "How long a starting node waits for the other nodes before it gives up."),
+        Setting(
+            "leaveTimeout", \.leaveTimeout, Formats.duration, default: "25s",
+            "How long a node may take to hand over its state and leave after `SIGTERM`."),
+        Setting(
+            "callTimeout", \.callTimeout, Formats.duration, default: "30s",
+            "How long a call waits for its result before it throws."),
         Setting(
             "failureTimeout", \.failureTimeout, Formats.duration, default: "100ms",
-            "The silence after which a member is excluded."),
+            "How long a member may be silent before the other members exclude it."),
         Setting(
             "stallTimeout", \.stallTimeout, Formats.duration, default: "10s",
-            "The time in one update after which the node leaves."),
+            "How long one update may block a poller before the node leaves the cluster."),
         Setting(
             "diskTimeout", \.diskTimeout, Formats.duration, default: "5s",
-            "The time in one write after which the node leaves."),
+            "How long one write to the disk may take before the node leaves the cluster."),
         Setting(
             "memoryLimitBytes", \.memoryLimitBytes, Formats.size.optional,
-            "The memory at which the node refuses new updates. Without it, 80 % of its control group's limit."),
-        Setting("ringBytes", \.ringBytes, Formats.size, default: "1MiB", "The size of a group's ring."),
-        Setting("regionBytes", \.regionBytes, Formats.size, default: "1GiB", "The room for the rings of all groups."),
-        Setting("pollers", \.pollers, Formats.pollers, default: "automatic", "The threads that run the groups."),
+            "The resident memory at which the node refuses new updates. If not set, 80 % of the cgroup's limit."),
+        Setting(
+            "ringBytes", \.ringBytes, Formats.size, default: "1MiB",
+            "The size of each group's send buffer (ring), a power of two. A call may fill a quarter of it."),
+        Setting(
+            "regionBytes", \.regionBytes, Formats.size, default: "1GiB",
+            "The most shared memory that the node may use for the rings of all its groups."),
+        Setting(
+            "pollers", \.pollers, Formats.pollers, default: "automatic",
+            "The number or the NUMA nodes of the threads that move messages and run replicas."),
     ]
 }
 
 extension NodeConfiguration {
-    fileprivate var allowsStrangers: Bool {
-        get { monitoring?.allowsStrangers ?? false }
-        set { monitoring?.allowsStrangers = newValue }
+    fileprivate var allowsRemoteAccess: Bool {
+        get { monitoring?.allowsRemoteAccess ?? false }
+        set { monitoring?.allowsRemoteAccess = newValue }
     }
 
     fileprivate var security: FabricChoice.Security {

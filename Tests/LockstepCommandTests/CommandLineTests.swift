@@ -3,14 +3,18 @@ import Testing
 
 @Suite("The command line")
 struct CommandLineTests {
-    @Test("The help lists the public commands and hides the internal one")
+    @Test("The help of each command lists its own subcommands, and hides the internal ones")
     func helpListsTheCommands() async throws {
-        let run = try await CommandRun("--help")
-        #expect(run.status == .code(0))
-        for command in ["perf", "soak", "sim", "status", "doctor"] {
-            #expect(run.lines.contains { $0.hasPrefix("  \(command) ") }, "\(run.text)")
+        for (program, own, other) in [
+            ("lockstep", ["status", "doctor"], "perf"), ("lockstep-lab", ["perf", "soak", "sim"], "status"),
+        ] {
+            let run = try await ChildProcess(ExecutableFolder.path(of: program), ["--help"]).finish(within: patience)
+            #expect(run.status == .code(0))
+            let listed = run.lines.filter { $0.hasPrefix("  ") }.compactMap { $0.split(separator: " ").first }.map(
+                String.init)
+            #expect(own.allSatisfy(listed.contains), "\(run.lines)")
+            #expect(!listed.contains(other) && !listed.contains("fleet-member"))
         }
-        #expect(!run.text.contains("fleet-member"))
         #expect(try await CommandRun("demo", "--help").text.contains("--kill"))
     }
 

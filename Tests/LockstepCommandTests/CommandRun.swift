@@ -1,7 +1,7 @@
 import LockstepTesting
 import Testing
 
-/// The result of a built program: of `lockstep`, or of `lockstep-demo` where the first argument is "demo".
+/// The result of a built program: of `lockstep`, `lockstep-lab` or `lockstep-demo`, as the first argument requires.
 struct CommandRun {
     let status: ProcessStatus
     let lines: [String]
@@ -17,9 +17,11 @@ struct CommandRun {
 
     /// Starts it.
     static func start(_ arguments: [String]) throws -> ChildProcess {
-        arguments.first == "demo"
-            ? try ChildProcess(ExecutableFolder.path(of: "lockstep-demo"), Array(arguments.dropFirst()))
-            : try ChildProcess(ExecutableFolder.path(of: "lockstep"), arguments)
+        switch arguments.first {
+        case "demo": try ChildProcess(ExecutableFolder.path(of: "lockstep-demo"), Array(arguments.dropFirst()))
+        case "perf", "sim", "soak": try ChildProcess(ExecutableFolder.path(of: "lockstep-lab"), arguments)
+        default: try ChildProcess(ExecutableFolder.path(of: "lockstep"), arguments)
+        }
     }
 
     /// The rows of the table at the end of a demonstration, as words.

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 import Testing
@@ -22,12 +23,11 @@ struct DurableProcessTests {
     func soakLosesNothing() async throws {
         let run = try await CommandRun("soak", "--durable", "--restarts", "3", "--seed", "1", "--json")
         #expect(run.status == .code(0), "\(run.text)")
-        for part in [#""restarts":3,"#, #""recoveryKills":1,"#, #""lost":0,"duplicated":0,"wrong":0,"violation":null"#]
-        {
-            #expect(run.text.contains(part), "\(run.text)")
+        for part in [#""restarts":3"#, #""recoveryKills":1"#, #""lost":0,"duplicated":0,"wrong":0,"violation":null"#] {
+            #expect(run.lines[0].hasMembers(part), "\(run.text)")
         }
-        for part in [#""acknowledged":0,"#, #""fullDisks":0,"mountFailure":null"#] {
-            #expect(!run.text.contains(part), "\(run.text)")
+        for part in [#""acknowledged":0"#, #""fullDisks":0,"mountFailure":null"#] {
+            #expect(!run.lines[0].hasMembers(part), "\(run.text)")
         }
     }
 
@@ -41,11 +41,11 @@ struct DurableProcessTests {
     }
 
     @Test("The durable report compares with the faster peer")
-    func reportTakesTheFasterPeer() {
+    func reportTakesTheFasterPeer() throws {
         var report = DurableReport()
         (report.rate, report.memoryRate) = (600, 1200)
         report.peers = [.init(name: "slow", rate: 10, p50: 1), .init(name: "fast", rate: 20, p50: 1)]
-        #expect(report.json.line.contains(#""ratioToMemory":0.500,"ratioToBestPeer":30.0,"#))
+        #expect(try report.json.line().hasMembers(#""ratioToMemory":0.500,"ratioToBestPeer":30.0"#))
     }
 
     @Test("An update that a peer refuses is not counted")

@@ -1,5 +1,6 @@
 import Foundation
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 import Testing

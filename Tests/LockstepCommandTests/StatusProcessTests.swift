@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import LockstepConsole
 import LockstepTesting
 import Testing
 

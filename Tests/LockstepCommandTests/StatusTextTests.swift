@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 import Testing
 
@@ -23,7 +24,7 @@ struct StatusTextTests {
     }
 
     @Test("The status says how many failures are tolerated, or which members are silent and what to do")
-    func outage() {
+    func outage() throws {
         let members = ["a", "b"].map {
             NodeStatus.Member(
                 name: $0, incarnation: 1, processID: 7, role: .member, labels: NodeLabels(), link: nil, linkReason: nil,
@@ -33,7 +34,7 @@ struct StatusTextTests {
             cluster: "shop", began: nil, view: 1, rank: 0, members: members, changes: [], pollers: [], rdma: nil,
             groups: [], tolerance: FailureTolerance(failures: 1, limitingGroup: nil))
         #expect(status.text.contains("the cluster tolerates 1 more failure\n"))
-        #expect(status.json.line.contains(#""tolerance":{"failures":1,"limitingGroup":null}"#))
+        #expect(try status.json.line().hasMembers(#""tolerance":{"failures":1,"limitingGroup":null}"#))
         status.hearsMajority = false
         #expect(status.text.contains("a (process 7), b (NOT HEARD, process 7)"))
         #expect(status.text.contains("no majority is heard. Start the missing nodes or repair the network"))

@@ -7,11 +7,11 @@ struct Example: Sendable, CustomTestStringConvertible {
 
     var testDescription: String { "\(block.article), line \(block.line)" }
 
-    /// The articles whose examples are compiled. `scripts/check-documents` follows the others.
+    /// The articles whose examples are compiled. `scripts/checks/documents` follows the others.
     static let articles = Result {
         try [
             "WritingReplicatedActors.md", "Determinism.md", "EffectsAndTimers.md", "Evolution.md", "MembersAndViews.md",
-            "WaitingForChanges.md", "Clients.md", "Failures.md",
+            "WaitingForChanges.md", "Clients.md", "Failures.md", "DurableGroups.md", "ModelingData.md",
         ].map { try Article($0, of: "Lockstep") }
             + [
                 "LockstepCoordination.md", "LocksAndSemaphores.md", "BarriersAndLatches.md", "Elections.md",

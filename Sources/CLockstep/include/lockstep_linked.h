@@ -7,6 +7,9 @@
 // The connections between hosts, of `LockstepNetwork`.
 const void *lockstep_linked_network(void);
 
+// The server of monitoring ports, of `LockstepMonitoring`.
+const void *lockstep_linked_monitoring(void);
+
 // The listener for the shutdown of a service group, of `LockstepServiceLifecycle`.
 const void *lockstep_linked_shutdown(void);
 

@@ -32,14 +32,6 @@ static inline void lockstep_fetch_to_write(void *address) {
 #endif
 }
 
-// Prefetches the cache lines of some bytes for reading.
-static inline void lockstep_fetch_to_read(const void *start, size_t size) {
-    for (size_t offset = 0; offset < size; offset += 64) __builtin_prefetch((const char *)start + offset);
-}
-
-// Returns true on an Intel processor. The call takes microseconds in a virtual machine.
-bool lockstep_is_intel(void);
-
 void lockstep_unmap(const void *base, size_t size);
 
 // For simulations: a thread is interrupted before one of its accesses to the memory of peers.

@@ -1,5 +1,6 @@
 import CLockstep
 import Glibc
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 

@@ -1,5 +1,6 @@
 import CLockstep
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 

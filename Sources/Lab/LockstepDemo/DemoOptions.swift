@@ -1,4 +1,5 @@
 import Glibc
+import LockstepConsole
 import LockstepFleet
 
 /// The options of the demonstration. They are read here, because swift-argument-parser takes longer to build than the

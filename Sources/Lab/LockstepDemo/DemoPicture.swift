@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// One picture of a live display, as lines for a terminal of some size.

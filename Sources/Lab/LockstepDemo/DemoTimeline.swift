@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// Prints the events of a demonstration, each with the time since its start.

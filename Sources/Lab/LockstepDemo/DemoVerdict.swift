@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 

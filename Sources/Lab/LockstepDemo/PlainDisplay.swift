@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// Shows a demonstration as plain lines, about one a second.

@@ -1,5 +1,6 @@
 import CLockstep
 import Glibc
+import LockstepConsole
 import LockstepTesting
 
 /// Processes of one cluster that come and go while all of them make updates, and their parent's account of it.

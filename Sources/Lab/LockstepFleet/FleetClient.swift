@@ -1,5 +1,6 @@
 import CLockstep
 import Glibc
+import LockstepConsole
 import Synchronization
 
 /// A client that makes one call at a time and reports each beforehand, so that the history includes a call made just

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepTesting
 
 /// A client that calls the members of a fleet, in a process that ``Fleet`` has started. SIGUSR1 asks it to end after

@@ -1,5 +1,6 @@
 import CLockstep
 import Glibc
+import LockstepConsole
 import LockstepFabric
 
 /// Shared memory in which a member records its progress. The parent can read it even after the member is killed.

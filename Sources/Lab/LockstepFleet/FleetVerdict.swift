@@ -1,3 +1,5 @@
+import LockstepConsole
+
 /// The verdict on whether every update whose result a caller has is on every replica exactly once, with that result,
 /// and all replicas are equal.
 package struct FleetVerdict {

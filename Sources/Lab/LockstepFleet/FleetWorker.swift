@@ -1,6 +1,7 @@
 import CLockstep
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepTesting
 import Logging
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 import LockstepProtocol
 import LockstepSimulation
@@ -85,7 +86,7 @@ struct SimCommand: AsyncParsableCommand {
 
     func run() async throws {
         let subject = try subject()
-        let isBroken = if let replay { replayOne(replay, subject) } else { await runAll(subject) }
+        let isBroken = if let replay { replayOne(replay, subject) } else { try await runAll(subject) }
         guard isBroken == (brokenRule != nil) else { throw ProgramExit.failure }
     }
 
@@ -170,7 +171,7 @@ struct SimCommand: AsyncParsableCommand {
         return violation != nil
     }
 
-    private func runAll(_ subject: Subject) async -> Bool {
+    private func runAll(_ subject: Subject) async throws -> Bool {
         let progress = ProgressLine()
         let range = first..<first + seeds
         let campaign =
@@ -185,7 +186,7 @@ struct SimCommand: AsyncParsableCommand {
             }
         let summary = await campaign.run { progress.show("\($0) of \(seeds) seeds") }
         progress.clear()
-        print(json ? jsonLine(summary) : text(summary))
+        print(json ? try json(summary).line() : text(summary))
         return summary.failure != nil
     }
 
@@ -204,18 +205,18 @@ struct SimCommand: AsyncParsableCommand {
             """
     }
 
-    private func jsonLine(_ summary: SimulationCampaign.Summary) -> String {
+    private func json(_ summary: SimulationCampaign.Summary) -> JSONObject {
         let failure = summary.failure.map { failure in
-            JSONText.object([
-                "seed": .integer(failure.seed), "property": .text(failure.violation.property.rawValue),
-                "sentence": .text(failure.violation.sentence), "replay": .text(replayCommand(failure.seed)),
-            ])
+            [
+                "seed": failure.seed, "property": failure.violation.property.rawValue,
+                "sentence": failure.violation.sentence, "replay": replayCommand(failure.seed),
+            ] as JSONObject
         }
-        return JSONText.object([
-            "first": .integer(first), "seeds": .integer(seeds), "run": .integer(UInt64(summary.runCount)),
-            "broken": brokenRule.map { .text($0) } ?? .null, "deliveries": .integer(UInt64(summary.deliveryCount)),
-            "events": .integer(UInt64(summary.eventCount)), "failure": failure ?? .null,
-        ]).line
+        return [
+            "first": first, "seeds": seeds, "run": summary.runCount,
+            "broken": brokenRule, "deliveries": summary.deliveryCount,
+            "events": summary.eventCount, "failure": failure,
+        ]
     }
 
     private func replayCommand(_ seed: UInt64) -> String {

@@ -1,24 +1,26 @@
 import ArgumentParser
 import Lockstep
-import LockstepBench
 import LockstepCertificates
-import LockstepFleet
+import LockstepConsole
 
 /// Makes the authority of a cluster.
 struct AuthorityCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "authority",
-        abstract: "Make the authority that signs the certificates of a cluster's nodes.",
-        discussion: "Its key is enough to make nodes of the cluster: keep it away from the nodes' hosts."
+        abstract: "Create the certificate authority of a cluster.",
+        discussion: """
+            The authority signs the TLS certificate of each node. Its key, authority.key, can sign a certificate for \
+            any node name, so keep that file secret and do not copy it to the hosts of the nodes.
+            """
     )
 
     @Option(help: "The name of the cluster.")
     var cluster: String
 
-    @Option(help: "The folder to write authority.pem and authority.key to.")
+    @Option(help: "The folder for authority.pem and authority.key. It is created if it is missing.")
     var out: String
 
-    @Option(help: "For how many days it is valid.")
+    @Option(help: "The number of days for which the authority is valid.")
     var days = 3650
 
     func validate() throws {
@@ -33,10 +35,10 @@ struct AuthorityCommand: ParsableCommand {
             """
             The authority of cluster "\(cluster)" is valid until \(utcText(authority.validUntil)).
 
-              \(CertificateAuthority.certificateFile(in: out).path)  its certificate, which every node gets
-              \(CertificateAuthority.keyFile(in: out).path)  its key: keep it secret, and away from the nodes' hosts
+              \(CertificateAuthority.certificateFile(in: out).path)  the certificate, which every node needs
+              \(CertificateAuthority.keyFile(in: out).path)  the key: keep it secret and off the nodes' hosts
 
-            Now make the nodes theirs:
+            Next, create a certificate for each node:
 
               lockstep certificate node --cluster \(cluster) --name NAME --authority \(out) --out FOLDER
             """)

@@ -4,14 +4,15 @@ import ArgumentParser
 struct CertificateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certificate",
-        abstract: "Make certificates for the nodes of a cluster, and look at them.",
+        abstract: "Create, renew and inspect the TLS certificates of a cluster.",
         discussion: """
-            A cluster has one authority, which signs a certificate for each node:
+            A cluster has one certificate authority, which signs a certificate for each node:
 
               lockstep certificate authority --cluster shop --out authority
               lockstep certificate node --cluster shop --name a --name b --name c --authority authority --out nodes
 
-            Then nodes/a is what the host of node a needs, as /etc/lockstep/shop/a. The authority stays where it is.
+            Copy the folder nodes/a to the host of node a as /etc/lockstep/shop/a, and do the same for the other \
+            nodes. Do not copy the folder of the authority to these hosts.
             """,
         subcommands: [AuthorityCommand.self, NodeCertificateCommand.self, ShowCertificateCommand.self]
     )

@@ -1,35 +1,37 @@
 import ArgumentParser
 import Lockstep
-import LockstepBench
 import LockstepCertificates
-import LockstepFleet
+import LockstepConsole
 
 /// Makes certificates for nodes.
 struct NodeCertificateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "node",
-        abstract: "Make the certificates of nodes, each with its key, in a folder of its own.",
+        abstract: "Create or renew the certificates of nodes.",
         discussion: """
-            A key that is there is never overwritten. With --renew it stays, and gets another certificate.
+            Each node gets a folder with its certificate (node.pem), its private key (node.key) and the certificate \
+            of the authority (authority.pem).
+
+            The command never overwrites a key. With --renew it keeps the existing key and replaces the certificate.
             """
     )
 
     @Option(help: "The name of the cluster.")
     var cluster: String
 
-    @Option(name: .customLong("name"), help: "The name of a node. Repeat it for more.")
+    @Option(name: .customLong("name"), help: "The name of a node. Repeat the option for several nodes.")
     var names: [String]
 
     @Option(help: "The folder with authority.pem and authority.key.")
     var authority: String
 
-    @Option(help: "The folder in which each node gets a folder of its name.")
+    @Option(help: "The output folder. The files of a node go into a subfolder with the node's name.")
     var out: String
 
-    @Option(help: "For how many days they are valid, at most as long as the authority.")
+    @Option(help: "The number of days for which the certificates are valid. They cannot outlast the authority.")
     var days = 365
 
-    @Flag(help: "Give the keys that are there new certificates.")
+    @Flag(help: "Issue new certificates for the existing keys.")
     var renew = false
 
     func validate() throws {
@@ -69,11 +71,12 @@ struct NodeCertificateCommand: ParsableCommand {
         let copy = "/etc/lockstep/\(cluster)/\(names[0])"
         return """
 
-            Copy each folder to the host of its node, as the user that runs it, with nothing but that node's:
+            Copy each folder to the host of its node only, and make the user that runs the node its owner:
 
               \(out)/\(names[0])  to  \(copy)
 
-            There the fabric .tcp() finds it. Elsewhere, name it: .tcp(.tls(.folder("FOLDER"))).
+            A node looks there by default. For another folder, set LOCKSTEP_SECURITY=tls:FOLDER or, in the program,
+            .tcp(.tls(.folder("FOLDER"))).
             \(renew ? "A running node uses its new files within seconds." : "Run this command again with --renew before the certificates expire.")
             """
     }

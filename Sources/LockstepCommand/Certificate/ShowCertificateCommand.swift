@@ -2,20 +2,20 @@ import ArgumentParser
 import Glibc
 import Lockstep
 import LockstepCertificates
-import LockstepFleet
+import LockstepConsole
 
 /// Prints the subjects and expiry dates of certificates.
 struct ShowCertificateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "Print for whom certificates are, and until when.",
+        abstract: "Print the owner and the expiry date of certificates.",
         discussion: """
-            Every line is good (ok), ends within 30 days (note) or cannot be used (bad). The exit code is 1 if \
-            anything is bad.
+            A line begins with "ok" if the certificate is valid, with "note" if it expires within 30 days, and with \
+            "bad" if it cannot be used. The exit code is 1 if any certificate is bad.
             """
     )
 
-    @Argument(help: "Certificates in PEM, or folders with node.pem or authority.pem.")
+    @Argument(help: "Certificate files in PEM format, or folders that contain node.pem or authority.pem.")
     var paths: [String]
 
     func run() throws {
@@ -38,7 +38,7 @@ extension Finding {
         do {
             return certificate(try CertificateReport(at: path), at: path, now: now)
         } catch {
-            return .bad("\(error)", mend: "Name a certificate, or a folder that lockstep certificate has made.")
+            return .bad("\(error)", fix: "Name a certificate, or a folder that lockstep certificate has made.")
         }
     }
 
@@ -48,23 +48,23 @@ extension Finding {
             ? "authority\(report.cluster.map { " of cluster \"\($0)\"" } ?? "")"
             : report.nodes.map { "node \"\($0.name)\" of cluster \"\($0.cluster)\"" }.joined(separator: ", ")
         let days = (report.validUntil - now) / CertificateTerm.secondsADay
-        let mend =
+        let fix =
             report.isAuthority
-            ? "Make another authority, and let nodes trust both (authority.pem may have several) while they change over."
-            : "Make it anew with lockstep certificate node --renew."
+            ? "Create a new authority. Keep both in each node's authority.pem until all nodes have new certificates."
+            : "Renew the certificate with `lockstep certificate node --renew`."
         let fact = "\(path): \(owner), "
         if owner.isEmpty {
             return .bad(
-                "\(path): for no node of Lockstep.", mend: "Name a certificate that lockstep certificate has made.")
+                "\(path): for no node of Lockstep.", fix: "Name a certificate that lockstep certificate has made.")
         }
         if report.validUntil < now {
-            return .bad("\(fact)was valid until \(utcText(report.validUntil)).", mend: mend)
+            return .bad("\(fact)was valid until \(utcText(report.validUntil)).", fix: fix)
         }
         if report.validFrom > now {
             return .bad(
-                "\(fact)is valid from \(utcText(report.validFrom)) on.", mend: "Set this host's clock right.")
+                "\(fact)is valid from \(utcText(report.validFrom)) on.", fix: "Check the clock of this host.")
         }
         let sentence = "\(fact)valid until \(utcText(report.validUntil)), \(days) days."
-        return days < noticeDays ? .warning(sentence, mend: mend) : .good(sentence)
+        return days < noticeDays ? .warning(sentence, fix: fix) : .good(sentence)
     }
 }

@@ -1,45 +1,46 @@
 import ArgumentParser
-import LockstepFleet
+import LockstepConsole
 
 /// Says whether this host can run Lockstep well.
-struct DoctorCommand: ParsableCommand {
+struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Check that this host can run Lockstep well.",
+        abstract: "Check this host, or the running nodes of a cluster, for problems.",
         discussion: """
-            Every line is good (ok), could be better (note) or stops Lockstep from working (bad), and then \
-            says how to mend it. The exit code is 1 if anything is bad.
+            Each finding begins with "ok", with "note" if something could be better, or with "bad" if something stops \
+            Lockstep from working. The line below a note or a bad finding says how to fix it. The exit code is 1 if \
+            any finding is bad.
 
-            If the environment has a node's settings (LOCKSTEP_CLUSTER and the like), they are listed and checked.
+            If the environment contains a node's settings, such as LOCKSTEP_CLUSTER, the command lists and checks them.
 
-            At the end two processes exchange messages over each fabric that this host has: shared memory, TCP through the \
-            loopback network, and RDMA where there is a device.
+            The last check sends messages between two nodes over each transport that this host has: shared memory, \
+            TCP on the loopback interface, and RDMA if there is a device.
 
-            With --cluster the running nodes of that cluster on this host are examined instead, for a second. The exit code \
-            is then 0 if all is well, 1 if anything is bad, and 2 if there are only notes.
+            With --cluster, the command does not check the host. It watches that cluster's nodes on this host for a \
+            second, and must run as the same user as the nodes. The exit code is then 0 if all findings are ok, 1 if \
+            any finding is bad, and 2 if there are notes but no bad findings.
             """
     )
 
-    @Option(help: "A running cluster, whose nodes are examined instead of the host.")
+    @Option(help: "The name of a running cluster. Its nodes on this host are checked instead of the host.")
     var cluster: String?
 
-    @Flag(help: "Print one JSON object.")
+    @Flag(help: "Print the findings as one JSON object.")
     var json = false
 
-    @Option(help: "A node's data directory, whose file system is checked too. It need not exist yet.")
+    @Option(help: "Also check the file system of this data directory. The directory need not exist yet.")
     var dataDirectory: String?
 
-    func run() throws {
+    func run() async throws {
         if let cluster {
             let findings = Finding.ofCluster(cluster)
             try conclude(findings)
             if findings.contains(where: { $0.grade == .warning }) { throw ProgramExit(code: 2) }
             return
         }
-        Interruption.watch()
         let storage = dataDirectory.map { [Finding.ofDataDirectory($0)] } ?? []
         let findings =
-            try Finding.ofSettings() + Finding.ofHost() + storage + Finding.ofRDMA() + Finding.ofTLS()
+            await Finding.ofSettings() + Finding.ofHost() + storage + Finding.ofRDMA() + Finding.ofTLS()
             + Finding.ofFabrics()
         try conclude(findings)
     }
@@ -48,8 +49,8 @@ struct DoctorCommand: ParsableCommand {
     private func conclude(_ findings: [Finding]) throws {
         let isWell = !findings.contains { $0.grade == .bad }
         if json {
-            let list = JSONText.list(findings.map(\.json))
-            Terminal.writeLine(JSONText.object(["well": .flag(isWell), "findings": list]).line)
+            let report: JSONObject = ["well": isWell, "findings": findings.map(\.json)]
+            Terminal.writeLine(try report.line())
         } else {
             for finding in findings { Terminal.write(finding.text) }
         }

@@ -9,7 +9,7 @@ extension Finding {
             return [
                 .bad(
                     "No node of the cluster \"\(cluster)\" runs on this host as this user.",
-                    mend: "Start one, or ask as the user that runs it.")
+                    fix: "Start a node, or run this command as the user that runs the node.")
             ]
         }
         // These readings and that of `ofNode` fill a node's history of delays.
@@ -22,19 +22,19 @@ extension Finding {
 
     private static func ofNode(at address: StatusAddress) -> [Finding] {
         if let progress = JoinProgress(at: address) {
-            return [.bad("\(address.node): The node is joining: \(progress)", mend: "Start the missing nodes.")]
+            return [.bad("\(address.node): The node is joining: \(progress)", fix: "Start the missing nodes.")]
         }
         guard let problems = try? NodeProblem.all(at: address) else {
             return [
                 .bad(
                     "\(address.node): The node does not answer.",
-                    mend: "Check whether its process is stopped or runs another release.")
+                    fix: "Check whether its process is paused, or uses another release of Lockstep than this command.")
             ]
         }
         guard !problems.isEmpty else { return [.good("\(address.node): The node is ready, and reports no problem.")] }
         return problems.map {
             Finding(
-                grade: $0.severity == .failure ? .bad : .warning, fact: "\(address.node): \($0.text)", mend: $0.advice)
+                grade: $0.severity == .failure ? .bad : .warning, fact: "\(address.node): \($0.text)", fix: $0.advice)
         }
     }
 }

@@ -1,22 +1,17 @@
-import LockstepBench
-import LockstepFabric
-import LockstepFleet
+import LockstepConsole
 
-/// Checks that two processes of this host can communicate over each fabric that it has.
+// Checks that two nodes of this host can communicate over each fabric that it has.
 extension Finding {
-    /// Checks each fabric, in about a second each.
-    ///
-    /// - Throws: `ProgramExit` if the check is interrupted.
-    static func ofFabrics() throws -> [Finding] {
-        try PerfFabric.allCases.filter(\.isHere).map { fabric in
+    static func ofFabrics() async -> [Finding] {
+        var findings: [Finding] = []
+        for trial in FabricTrial.allCases where trial.isAvailable {
             do {
-                return Finding.fabric(fabric, medianNanoseconds: try fabric.converse())
-            } catch let exit as ProgramExit {
-                throw exit
+                findings.append(fabric(trial, medianNanoseconds: try await trial.run()))
             } catch {
-                return Finding.fabric(fabric, failure: "\(error)")
+                findings.append(fabric(trial, failure: "\(error)"))
             }
         }
+        return findings
     }
 
     /// Checks whether connections between hosts can be protected.
@@ -27,7 +22,7 @@ extension Finding {
             [
                 .warning(
                     "This build has no TLS: nodes of several hosts have to ask for `.plaintext` by name.",
-                    mend: "Build it with the trait: swift build --traits TLS"
+                    fix: "Build it with the trait: swift build --traits TLS"
                 )
             ]
         #endif
@@ -36,40 +31,16 @@ extension Finding {
     /// The latency that an awaited message exceeds only if processes wait for a core.
     private static let slowNanoseconds: UInt64 = 5_000_000
 
-    static func fabric(_ fabric: PerfFabric, medianNanoseconds latency: UInt64) -> Finding {
+    static func fabric(_ fabric: FabricTrial, medianNanoseconds latency: UInt64) -> Finding {
         let fact =
-            "Two processes have exchanged messages over \(fabric.name), each within \(latency.asNanoseconds)."
+            "Two nodes have exchanged messages over \(fabric.rawValue), each within \(latency.asNanoseconds)."
         return latency < slowNanoseconds
             ? .good(fact)
-            : .warning(fact, mend: "That is long: end what else keeps this host busy, or give it more cores.")
+            : .warning(
+                fact, fix: "That is slow. Stop the other programs that keep this host busy, or give it more cores.")
     }
 
-    static func fabric(_ fabric: PerfFabric, failure: String) -> Finding {
-        .bad("Two processes cannot speak with each other over \(fabric.name).", mend: failure)
-    }
-}
-
-extension PerfFabric {
-    /// True if this build and this host support the fabric.
-    fileprivate var isHere: Bool {
-        switch self {
-        case .sharedMemory, .tcp: return true
-        case .tls:
-            #if TLS
-                return true
-            #else
-                return false
-            #endif
-        case .verbs: return RDMAPort.all().contains { (try? RDMAChoice($0)) != nil }
-        }
-    }
-
-    fileprivate var name: String {
-        switch self {
-        case .sharedMemory: "shared memory"
-        case .tcp: "TCP, through the loopback network"
-        case .tls: "TCP with TLS"
-        case .verbs: "RDMA"
-        }
+    static func fabric(_ fabric: FabricTrial, failure: String) -> Finding {
+        .bad("Two nodes cannot reach each other over \(fabric.rawValue).", fix: failure)
     }
 }

@@ -19,7 +19,7 @@ extension Finding {
             ? .good("The kernel can wait for several peers at once.")
             : .bad(
                 "The kernel cannot wait for several peers at once (futex_waitv).",
-                mend: "Use Linux 5.16 or newer, and a container profile that allows the call."
+                fix: "Use Linux 5.16 or newer. In a container, use a seccomp profile that allows futex_waitv."
             )
     }
 
@@ -27,10 +27,10 @@ extension Finding {
     static func cores(_ count: Int) -> Finding {
         count > 1
             ? .good(
-                "This process may use \(count) cores: a poller spins only on a core of its own.")
+                "This process may use \(count) cores. A poller busy-polls only if it has a core to itself.")
             : .warning(
                 "This process may use one core, which the members on this host have to share.",
-                mend: "Give the host or the container a core for each member."
+                fix: "Give the host or the container a core for each member."
             )
     }
 
@@ -40,26 +40,26 @@ extension Finding {
     static func numa(library: Int32, nodes: Int32) -> Finding {
         guard library == 0 else {
             return .warning(
-                "This program knows nothing of NUMA\(library == -ENOTSUP ? ", since a header was missing when it was built" : "").",
-                mend: library == -ENOTSUP
-                    ? "For a host with several sockets: apt-get install libnuma-dev, and build from nothing (swift package clean)."
-                    : "For a host with several sockets: apt-get install libnuma1"
+                "This program has no NUMA support\(library == -ENOTSUP ? ": it was built without libnuma-dev" : "").",
+                fix: library == -ENOTSUP
+                    ? "If the host has several sockets, install libnuma-dev, run `swift package clean` and rebuild."
+                    : "If the host has several sockets, run: apt-get install libnuma1"
             )
         }
         return nodes == 1
             ? .good("There is one NUMA node.")
-            : .good("There are \(nodes) NUMA nodes: a member has a poller on each that its process may use.")
+            : .good("There are \(nodes) NUMA nodes: by default, a member spreads its pollers over them.")
     }
 
     /// - Parameter source: The kernel's clock source; nil if the kernel does not report it.
     static func clock(_ source: String?) -> Finding {
         let slow = ["hpet", "acpi_pm", "jiffies", "refined-jiffies"]
-        guard let source else { return .good("The kernel does not say what it reads the time from.") }
+        guard let source else { return .good("The kernel does not report its clock source.") }
         return slow.contains(source)
             ? .warning(
-                "The kernel reads the time from \(source), which takes a microsecond.",
-                mend: "Boot with clocksource=tsc, if the processor's counter is stable."
+                "The clock source is \(source), which takes about a microsecond to read.",
+                fix: "If the processor's time stamp counter is stable, boot the kernel with clocksource=tsc."
             )
-            : .good("The kernel reads the time from \(source), which is quick.")
+            : .good("The clock source is \(source), which is fast to read.")
     }
 }

@@ -11,7 +11,7 @@ extension Finding {
             return [
                 .warning(
                     "There is no RDMA device.",
-                    mend: "Members on this host need none. For RDMA between hosts, load the driver of its adapter."
+                    fix: "Shared memory and TCP work without one. To use RDMA, load the driver of the adapter."
                 )
             ]
         }
@@ -20,21 +20,22 @@ extension Finding {
     }
 
     private static var library: Finding {
-        VerbsLibrary.flaw.map { .bad("There are RDMA devices, and they cannot be used.", mend: $0.description) }
+        VerbsLibrary.flaw.map { .bad("There are RDMA devices, and they cannot be used.", fix: $0.description) }
             ?? .good("The RDMA library is installed.")
     }
 
     private static var routes: Finding {
         switch lockstep_rdmacm_load() {
-        case 0: .good("librdmacm finds the way between hosts.")
+        case 0: .good("librdmacm, which resolves the routes between hosts, is installed.")
         case -ENOTSUP:
             .warning(
-                "This program cannot ask librdmacm for the way between hosts, since a header was missing when it was built.",
-                mend: "apt-get install librdmacm-dev, and build from nothing (swift package clean)."
+                "This program cannot resolve the routes between hosts: it was built without librdmacm-dev.",
+                fix: "Install librdmacm-dev, run `swift package clean` and rebuild."
             )
         default:
             .warning(
-                "librdmacm, which finds the way between hosts, is not installed.", mend: "apt-get install librdmacm1"
+                "librdmacm, which resolves the routes between hosts, is not installed.",
+                fix: "Run: apt-get install librdmacm1"
             )
         }
     }
@@ -47,7 +48,7 @@ extension Finding {
         do {
             choice = try RDMAChoice(port)
         } catch {
-            return [.warning("\(what), and cannot be used.", mend: error.description)]
+            return [.warning("\(what), and cannot be used.", fix: error.description)]
         }
         var findings: [Finding] = [.good("\(what), and up.")]
         for address in port.addresses {
@@ -72,10 +73,10 @@ extension Finding {
             let mtu = KernelFile.line("\(root)sys/class/net/\(interface)/mtu").flatMap({ Int($0) })
         else { return nil }
         return mtu >= 4200
-            ? .good("\(interface) carries packets of \(mtu) bytes, enough for the largest of RoCE.")
+            ? .good("The MTU of \(interface) is \(mtu) bytes, which is enough for the largest RoCE packets.")
             : .warning(
-                "\(interface) carries packets of \(mtu) bytes, so that RoCE sends less than its 4096 bytes in each.",
-                mend: "If all switches can carry more: ip link set \(interface) mtu 4200"
+                "The MTU of \(interface) is \(mtu) bytes, which is too small for RoCE packets of 4096 bytes.",
+                fix: "If all switches support a larger MTU, run: ip link set \(interface) mtu 4200"
             )
     }
 
@@ -87,7 +88,7 @@ extension Finding {
                 ? .good("This process may use \(path).")
                 : .bad(
                     "This process may not use \(path): \(String(cString: strerror(errno))).",
-                    mend: "Let its user read and write it, such as with a udev rule: KERNEL==\"uverbs*\", MODE=\"0666\""
+                    fix: "Allow access to the device, for example by a udev rule: KERNEL==\"uverbs*\", MODE=\"0666\""
                 )
         }
     }
@@ -99,13 +100,13 @@ extension Finding {
 
     /// Registered memory is locked: a node's own region, and one of each peer.
     static func lockedMemory(limit: UInt64, isRoot: Bool) -> Finding {
-        if isRoot || limit > 1 << 40 { return .good("This process may lock as much memory as it likes.") }
+        if isRoot || limit > 1 << 40 { return .good("This process may lock any amount of memory.") }
         let text = "This process may lock \(limit >> 20) MiB of memory."
         return limit >= 1 << 33
             ? .good("\(text) A node needs `regionBytes` for itself and for each peer.")
             : .bad(
                 "\(text) A node needs `regionBytes` for itself and for each peer.",
-                mend: "Raise the limit: ulimit -l unlimited, or LimitMEMLOCK=infinity in its systemd unit."
+                fix: "Raise the limit with `ulimit -l unlimited`, or with LimitMEMLOCK=infinity in the systemd unit."
             )
     }
 
@@ -115,8 +116,8 @@ extension Finding {
         return setting.contains("[always]") || setting.contains("[within_size]")
             ? .good("Shared memory is backed with huge pages.")
             : .warning(
-                "Shared memory is not backed with huge pages, of which an RDMA device has less to look up.",
-                mend: "echo within_size > /sys/kernel/mm/transparent_hugepage/shmem_enabled"
+                "Shared memory is not backed with huge pages, so an RDMA device has more pages to look up.",
+                fix: "Run as root: echo within_size > /sys/kernel/mm/transparent_hugepage/shmem_enabled"
             )
     }
 }

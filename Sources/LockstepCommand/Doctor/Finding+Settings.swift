@@ -9,7 +9,7 @@ extension Finding {
             let storage = try settings.configuration().dataDirectory.map { [ofDataDirectory($0)] } ?? []
             return settings.description.split(separator: "\n").map { .good("\($0).") } + storage
         } catch {
-            return error.message.split(separator: "\n").map { .bad("A setting is wrong.", mend: String($0)) }
+            return error.message.split(separator: "\n").map { .bad("A setting is wrong.", fix: String($0)) }
         }
     }
 }

@@ -14,29 +14,29 @@ extension Finding {
             let reason = String(cString: strerror(errno))
             return .bad(
                 "The data directory \"\(path)\" cannot be written: \(reason).",
-                mend: "Name a directory that this user may read and write.")
+                fix: "Give this user read and write access to the directory, or choose another directory.")
         }
         return fileSystem(lockstep_file_system(existing), of: path)
     }
 
     /// - Parameter type: The number of the file system in `linux/magic.h`.
     static func fileSystem(_ type: Int64, of path: String) -> Finding {
-        let (subject, mend) = ("The data directory \"\(path)\"", "Put it on a local disk with ext4 or XFS.")
+        let (subject, fix) = ("The data directory \"\(path)\"", "Move it to a local disk with ext4 or XFS.")
         return switch type {
-        case 0xEF53: .good("\(subject) is on ext4, or an earlier ext.")
+        case 0xEF53: .good("\(subject) is on ext4, ext3 or ext2.")
         case 0x5846_5342: .good("\(subject) is on XFS.")
         case 0x0102_1994, 0x8584_58F6:
-            .bad("\(subject) is in memory (tmpfs or ramfs), and is lost when the host restarts.", mend: mend)
+            .bad("\(subject) is in memory (tmpfs or ramfs), and is lost when the host restarts.", fix: fix)
         case 0x9123_683E:
             .warning(
                 "\(subject) is on btrfs, which copies on write: each commit is slower, and needs free space.",
-                mend: mend)
+                fix: fix)
         case 0x794C_7630:
-            .warning("\(subject) is on overlayfs, and is lost with its container.", mend: "Put it on a volume.")
+            .warning("\(subject) is on overlayfs, and is lost with its container.", fix: "Move it to a volume.")
         default:
             .warning(
                 "\(subject) is on a file system that this check does not know (0x\(String(type, radix: 16))).",
-                mend: mend)
+                fix: fix)
         }
     }
 }

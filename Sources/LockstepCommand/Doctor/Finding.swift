@@ -1,4 +1,4 @@
-import LockstepFleet
+import LockstepConsole
 
 /// One thing that the doctor has looked at.
 struct Finding: Equatable {
@@ -27,20 +27,20 @@ struct Finding: Equatable {
     let grade: Grade
     let fact: String
     /// The suggested remedy.
-    let mend: String?
+    let fix: String?
 
-    static func good(_ fact: String) -> Finding { Finding(grade: .good, fact: fact, mend: nil) }
-    static func warning(_ fact: String, mend: String) -> Finding { Finding(grade: .warning, fact: fact, mend: mend) }
-    static func bad(_ fact: String, mend: String) -> Finding { Finding(grade: .bad, fact: fact, mend: mend) }
+    static func good(_ fact: String) -> Finding { Finding(grade: .good, fact: fact, fix: nil) }
+    static func warning(_ fact: String, fix: String) -> Finding { Finding(grade: .warning, fact: fact, fix: fix) }
+    static func bad(_ fact: String, fix: String) -> Finding { Finding(grade: .bad, fact: fact, fix: fix) }
 
     /// The finding and, below it, the remedy.
     var text: String {
         let word = grade.word.rightPadded(to: 4)
         let line = "\(Terminal.hasColor ? grade.style(word) : word)  \(fact)\n"
-        return line + (mend.map { "      \($0)\n" } ?? "")
+        return line + (fix.map { "      \($0)\n" } ?? "")
     }
 
-    var json: JSONText {
-        .object(["grade": .text(grade.rawValue), "fact": .text(fact), "mend": mend.map(JSONText.text) ?? .null])
+    var json: JSONObject {
+        ["grade": grade.rawValue, "fact": fact, "fix": fix]
     }
 }

@@ -1,27 +1,28 @@
 import ArgumentParser
 import CLockstep
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 import LockstepLog
 
 /// Copies the history in a data directory.
 struct LogBackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Copy a data directory as of one moment, while its node runs.",
+        abstract: "Make a consistent backup of a data directory. Its node may be running.",
         discussion: """
-            The backup has every answered update of the groups of which the node is a voting replica. It contains a file named \
-            'unfinished' until all of it is verified and on disk.
+            The backup contains every answered update of each group of which the node is a holder, that is, a voting \
+            replica with the state. Until the whole backup is verified and on disk, it contains a file named \
+            'unfinished'.
 
-            The exit code is 2 if the directory has a group of which the node is no voting replica. The backup is then valid \
-            for the other groups only.
+            If the node is not a holder of some group in its directory, the command names that group and exits with \
+            2. The backup is then valid for the other groups only, so back up a holder of that group as well.
             """
     )
 
-    @Argument(help: "The data directory.")
+    @Argument(help: "The data directory to back up.")
     var directory: String
 
-    @Option(help: "The directory of the backup: a new or an empty one.")
+    @Option(help: "The directory to write the backup to. It must be new or empty.")
     var to: String
 
     func run() throws {

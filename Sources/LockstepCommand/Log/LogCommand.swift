@@ -1,7 +1,7 @@
 import ArgumentParser
 import Glibc
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 import LockstepLog
 
 /// The commands for data directories.

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 import LockstepLog
 
 /// Prints the table of contents of a data directory.
@@ -8,7 +8,7 @@ struct LogDescribeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "describe", abstract: "Show the groups, snapshots and holders in a data directory or a backup.")
 
-    @Argument(help: "The directory. Its node may be running.")
+    @Argument(help: "A data directory or a backup. The node may be running.")
     var directory: String
 
     func run() throws {

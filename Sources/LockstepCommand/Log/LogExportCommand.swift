@@ -1,30 +1,32 @@
 import ArgumentParser
 import Glibc
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 import LockstepLog
 
 /// Prints the updates of a group.
 struct LogExportCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
-        abstract: "Print the updates of a group as JSON, one a line.",
+        abstract: "Print the updates of a group as JSON, one update per line.",
         discussion: """
-            A line has the version, time, kind, sender, method and arguments. Bytes are hexadecimal text, and a dictionary \
-            whose keys are not strings is a list of pairs. The last updates of a log may not have run yet.
+            Each line has the version, time, kind, sender, method and arguments of one update. Bytes are printed as \
+            hexadecimal text. A dictionary whose keys are not strings is printed as a list of pairs.
+
+            An update is written to the log before it runs, so the last updates of a log may not have run yet.
             """
     )
 
-    @Argument(help: "A data directory, whose node may be running, or a backup.")
+    @Argument(help: "A data directory or a backup. The node may be running.")
     var directory: String
 
-    @Option(help: "The group; needed if the directory has several.")
+    @Option(help: "The name of the group. Required if the directory has several groups.")
     var group: String?
 
-    @Option(help: "The first version. (default: the oldest that is kept)")
+    @Option(help: "The first version to print. (default: the oldest version in the log)")
     var from: UInt64?
 
-    @Option(help: "The last version. (default: the newest)")
+    @Option(help: "The last version to print. (default: the newest version in the log)")
     var until: UInt64?
 
     func validate() throws {
@@ -44,11 +46,11 @@ struct LogExportCommand: ParsableCommand {
             throw ProgramFailure(
                 "Version \(asked) of \"\(name)\" is no longer kept. Name \(cut + 1) or later, or an older backup.")
         }
-        try reader.export((from ?? 0)...(until ?? .max)) { try checkOutput(puts($0.json)) }
+        try reader.export((from ?? 0)...(until ?? .max)) { try checkOutput(puts($0.json.line())) }
         try checkOutput(fflush(nil))
         guard !reader.history.isDamaged else {
             throw ProgramFailure(
-                "Updates of \"\(name)\" may be missing behind version \(reader.history.end.version). Run `lockstep log verify`."
+                "Updates of \"\(name)\" may be missing after version \(reader.history.end.version). Run `lockstep log verify`."
             )
         }
     }
@@ -59,13 +61,11 @@ struct LogExportCommand: ParsableCommand {
 }
 
 extension ExportedUpdate {
-    fileprivate var json: String {
-        let fields: KeyValuePairs<String, Value?> = [
-            "version": .literal("\(position.version)"), "time": .text(time), "kind": .text(kind),
-            "sender": sender.map(Value.text),
-            "method": method.map(Value.text), "arguments": arguments.map(Value.list),
+    fileprivate var json: JSONObject {
+        [
+            "version": position.version, "time": time, "kind": kind, "sender": sender, "method": method,
+            "arguments": arguments,
         ]
-        return Value.map(fields.map { (.text($0), $1 ?? .null) }).json
     }
 
     /// The time in the format of RFC 3339, with nanoseconds.
@@ -76,18 +76,20 @@ extension ExportedUpdate {
     }
 }
 
-extension ExportedUpdate.Value {
-    fileprivate var json: String {
+extension ExportedUpdate.Value: Encodable {
+    package func encode(to encoder: any Encoder) throws {
+        var container = encoder.singleValueContainer()
         switch self {
-        case .null: "null"
-        case .literal(let text): text
-        case .text(let text): JSONText.quoted(text)
-        case .list(let values): "[\(values.map(\.json).joined(separator: ","))]"
-        case .map(let pairs) where pairs.allSatisfy(\.key.isText):
-            "{\(pairs.map { "\($0.json):\($1.json)" }.joined(separator: ","))}"
-        case .map(let pairs): Self.list(pairs.map { .list([$0, $1]) }).json
+        case .null: try container.encodeNil()
+        case .scalar(let value): try container.encode(value)
+        case .text(let text): try container.encode(text)
+        case .list(let values): try container.encode(values)
+        case .map(let pairs):
+            let members: [(String, any Encodable)] = pairs.compactMap { key, value in
+                if case .text(let name) = key { (name, value) } else { nil }
+            }
+            guard members.count == pairs.count else { return try container.encode(pairs.map { [$0, $1] }) }
+            try container.encode(JSONObject(members: members))
         }
     }
-
-    private var isText: Bool { if case .text = self { true } else { false } }
 }

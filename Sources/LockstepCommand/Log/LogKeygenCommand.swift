@@ -1,14 +1,14 @@
 import ArgumentParser
 import LockstepCertificates
-import LockstepFleet
+import LockstepConsole
 import LockstepLog
 
 /// Makes the keys for a signed history.
 struct LogKeygenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "keygen", abstract: "Make the Ed25519 key with which a node signs its history.")
+        commandName: "keygen", abstract: "Create the Ed25519 key pair with which a node signs its history.")
 
-    @Option(help: "The name of the key, such as that of its node.")
+    @Option(help: "The name of the key, for example the name of its node.")
     var name: String
 
     @Option(help: "The folder to write NAME.key and NAME.pub to.")

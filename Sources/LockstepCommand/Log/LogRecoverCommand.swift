@@ -1,25 +1,30 @@
 import ArgumentParser
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 import LockstepLog
 
 /// `lockstep log recover`: lets durable groups go on without holders that are lost for good.
 struct LogRecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Let durable groups go on without data directories that are lost for good.",
+        abstract: "Resume durable groups whose quorum is permanently lost. This can lose updates.",
         discussion: """
-            Without --accept-loss this only says what may be lost. If the directory's node is a member of a running cluster, \
-            the groups that wait go on at once. If the node is stopped, they do at its next start.
+            Use this command only if the missing data directories cannot be brought back. First make sure that their \
+            nodes have stopped and cannot start again.
+
+            Without --accept-loss, the command reports what may be lost and changes nothing. With --accept-loss, \
+            each waiting group continues from the most recent log among the running nodes. If the directory's node \
+            is a member of a running cluster, the groups continue at once. If the node is stopped, they continue at \
+            its next start.
             """)
 
     @Argument(help: "The data directory of a node that has survived.")
     var directory: String
 
-    @Option(help: "The group; without it, all groups of the directory.")
+    @Option(help: "The name of the group to recover. (default: all groups in the directory)")
     var group: String?
 
-    @Flag(help: "Go on, though updates that were answered may be lost.")
+    @Flag(help: "Resume the groups, even though updates that were answered may be lost.")
     var acceptLoss = false
 
     private typealias Group = (name: String, storage: GroupStatus.Storage)

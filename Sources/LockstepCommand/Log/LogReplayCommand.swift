@@ -1,7 +1,7 @@
 import ArgumentParser
 import Lockstep
-import LockstepFleet
-import LockstepTesting
+import LockstepConsole
+import LockstepProcesses
 
 /// `lockstep log replay`: runs a log with the actor of the user's program.
 struct LogReplayCommand: AsyncParsableCommand {
@@ -9,35 +9,38 @@ struct LogReplayCommand: AsyncParsableCommand {
         commandName: "replay",
         abstract: "Run a group's log with the code of your program, and find where replicas differ.",
         discussion: """
-            The program needs no change. Its node forms a cluster of its own, without a data directory or a network. When it \
-            hosts the group, it replays the log and ends. All that it does before that happens as usual.
+            The command starts your program, which needs no change. The program's node forms a cluster of its own, \
+            without a data directory or a network. When the program hosts the group, it replays the log and exits. \
+            Everything that the program does before that point happens as usual.
 
-            Each directory gets one replica, and is only read. The replicas are compared with each other, and with the snapshots \
-            that they pass. Name one directory twice to find an update that is not deterministic.
+            Each directory is replayed in a replica of its own, and is never written to. The replicas are compared \
+            with each other, and with the snapshots in the directories. To find an update that is not deterministic, \
+            name the same directory twice.
 
-            The exit code is 0 if no difference was found, 1 if one was, and greater if the replay has failed.
+            The exit code is 0 if no difference was found, 1 if a difference was found, and greater than 1 if the \
+            replay failed.
             """)
 
-    @Argument(help: "The data directories.")
+    @Argument(help: "The data directories to replay.")
     var directories: [String]
 
     @Option(help: "The name of the group.")
     var group: String
 
-    @Option(help: "Begin at the last snapshot up to this version, or else at the oldest.")
+    @Option(help: "Start at the last snapshot at or before this version, or else at the oldest snapshot.")
     var from: UInt64 = 0
 
-    @Option(help: "The last version to run. By default the last that all directories have.")
+    @Option(help: "The last version to run. (default: the last version that all directories have)")
     var until: UInt64?
 
     @Option(
         help: "The number of updates between two comparisons. Raise it for a large state, and then narrow with --from.")
     var every: UInt64 = 1
 
-    @Option(help: "The seconds that the program may take until it hosts the group.")
+    @Option(help: "How long to wait for the program to host the group, in seconds.")
     var startTimeout: UInt32 = 60
 
-    @Option(parsing: .remaining, help: "The program that hosts the group, and its arguments. It comes last.")
+    @Option(parsing: .remaining, help: "The program that hosts the group, and its arguments. Put this option last.")
     var program: [String] = []
 
     /// `EX_SOFTWARE`

@@ -1,34 +1,36 @@
 import ArgumentParser
 import Lockstep
-import LockstepFleet
+import LockstepConsole
 import LockstepLog
 
 /// Makes a data directory from a backup.
 struct LogRestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Make a node's data directory from a backup, to begin a cluster anew.",
+        abstract: "Create a data directory from a backup, to return the whole cluster to that backup.",
         discussion: """
-            End all nodes first. Give each other node an empty directory, or one restored from the same backup with the same --id, and start them \
-            together. Directories of the former history are refused.
+            Stop all nodes first, and restore the backup for one node. Give every other node either an empty data \
+            directory, or a directory restored from the same backup with the same --id. Then start all nodes \
+            together. The restored cluster refuses data directories from before the restore.
 
-            A single node that has lost its disk needs no backup: start it with an empty directory.
+            You do not need a backup to replace the disk of a single node. Start that node with an empty data \
+            directory, and the other members send it the state.
             """
     )
 
     @Argument(help: "The directory of the backup.")
     var backup: String
 
-    @Option(help: "The data directory: a new or an empty one.")
+    @Option(help: "The data directory to create. It must be new or empty.")
     var to: String
 
     @Option(help: "The name of the cluster.")
     var cluster: String
 
-    @Option(help: "The name of the node.")
+    @Option(help: "The name of the node that will use the data directory.")
     var name: String
 
-    @Option(help: "The number that the first restore has printed, for each further node.")
+    @Option(help: "The number that the first restore printed. Pass it when you restore each further node.")
     var id: UInt64?
 
     func validate() throws {

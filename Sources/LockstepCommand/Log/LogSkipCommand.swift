@@ -4,11 +4,16 @@ import LockstepLog
 
 struct LogSkipCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "skip", abstract: "Lets all members skip an update that has ended them.",
+        commandName: "skip", abstract: "Make all members skip an update that has crashed them.",
         discussion: """
-            Run it on the directory of one member while all are down, and then start all. The update keeps its version and its \
-            time, and its method runs on no replica. The skip is dropped, with a warning in the node's log, if the group runs or \
-            recovers without this directory, or if the snapshot of another member has the update.
+            While all members are down, run this command on the data directory of one member. Then start all \
+            members. The update keeps its version and its time, but no replica runs its method.
+
+            Skip only an update that has crashed all members. If a member has run the update and answered its \
+            caller, the skip may undo it.
+
+            The node drops the skip, and logs a warning, if the group runs or recovers without this directory, or if \
+            the snapshot of another member already includes the update.
             """)
 
     @Argument(help: "The data directory of a member that has crashed.")
@@ -17,10 +22,10 @@ struct LogSkipCommand: ParsableCommand {
     @Option(help: "The name of the group.")
     var group: String
 
-    @Option(help: "The version that the error of `host` names.")
+    @Option(help: "The version of the update, as the 'poisoned' error names it.")
     var version: UInt64
 
-    @Flag(help: "Skip an update that has not crashed this member, such as one that never ends.")
+    @Flag(help: "Skip an update that has not crashed this member, such as an update that hangs.")
     var force = false
 
     func run() throws {

@@ -1,18 +1,18 @@
 import ArgumentParser
 import Lockstep
 import LockstepCertificates
-import LockstepFleet
+import LockstepConsole
 import LockstepLog
 
 /// Checks data directories, and changes nothing.
 struct LogVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Check all that data directories or backups keep, and compare their histories.",
+        abstract: "Check data directories or backups for damage, and compare their histories.",
         discussion: """
-            Nothing is written, and the nodes may be running. The exit code is the highest that applies:
+            The command only reads, so the nodes may be running. It exits with the highest code that applies:
 
-              0   all is intact
+              0   everything is intact
               1   a directory or a key cannot be read, or a backup is unfinished
               2   a file is damaged
               3   two directories have different histories of a group
@@ -20,13 +20,13 @@ struct LogVerifyCommand: ParsableCommand {
             """
     )
 
-    @Argument(help: "The directories.")
+    @Argument(help: "The data directories or backups to check.")
     var directories: [String]
 
-    @Option(parsing: .upToNextOption, help: "Files of public keys, one a line, that must have signed each history.")
+    @Option(parsing: .upToNextOption, help: "Files of public keys, one per line, to check the signatures with.")
     var keys: [String] = []
 
-    @Option(help: "Check only this group, which each directory must have.")
+    @Option(help: "Check only this group. Every directory must contain it.")
     var group: String?
 
     private enum Grade: Int32 { case intact, unreadable, damaged, different, untrusted }

@@ -32,7 +32,7 @@ final class TCPPort: StreamPort {
                 }
             }
         do {
-            port = try await Self.bind(bootstrap, to: address)
+            port = try await bootstrap.bindPatiently(to: address)
             self.address = NodeAddress(address.host, port: port.localAddress?.port ?? address.port)
         } catch let error where !(error is CancellationError) {
             let isName = (try? SocketAddress(ipAddress: address.host, port: 0)) == nil
@@ -47,18 +47,6 @@ final class TCPPort: StreamPort {
             throw RendezvousError.rejected(
                 "This node cannot listen at \(address): \(error). Choose another address or port for `listen`.")
         }
-    }
-
-    /// Binds, with retries: this node's previous incarnation may be about to free the port.
-    static func bind(_ bootstrap: ServerBootstrap, to address: NodeAddress) async throws -> any Channel {
-        for _ in 0..<20 {
-            do {
-                return try await bootstrap.bind(host: address.host, port: address.port).get()
-            } catch let error as IOError where error.errnoCode == EADDRINUSE {
-                try await Task.sleep(for: .milliseconds(50))
-            }
-        }
-        return try await bootstrap.bind(host: address.host, port: address.port).get()
     }
 
     func close() { port.close(promise: nil) }
@@ -98,6 +86,20 @@ final class TCPPort: StreamPort {
         channel.eventLoop.scheduleTask(in: .nanoseconds(ControlLimit.silenceNanoseconds)) {
             if !isKnown.value.isSet { channel.close(promise: nil) }
         }
+    }
+}
+
+extension ServerBootstrap {
+    /// Binds, with retries: this node's previous incarnation may be about to free the port.
+    package func bindPatiently(to address: NodeAddress) async throws -> any Channel {
+        for _ in 0..<20 {
+            do {
+                return try await bind(host: address.host, port: address.port).get()
+            } catch let error as IOError where error.errnoCode == EADDRINUSE {
+                try await Task.sleep(for: .milliseconds(50))
+            }
+        }
+        return try await bind(host: address.host, port: address.port).get()
     }
 }
 

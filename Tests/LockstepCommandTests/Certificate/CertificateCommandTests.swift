@@ -1,3 +1,5 @@
+import LockstepProcesses
+
 #if TLS
     import Foundation
     import Glibc

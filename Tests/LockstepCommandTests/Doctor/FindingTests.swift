@@ -1,4 +1,5 @@
 import Foundation
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench
@@ -19,11 +20,11 @@ struct FindingTests {
     }
 
     @Test("A finding is printed with its remedy, as text and as JSON")
-    func output() {
-        let finding = Finding.warning("There is \"one\" core.", mend: "Give it two.")
+    func output() throws {
+        let finding = Finding.warning("There is \"one\" core.", fix: "Give it two.")
         #expect(finding.text.hasSuffix("There is \"one\" core.\n      Give it two.\n"))
-        #expect(finding.json.line == #"{"grade":"warning","fact":"There is \"one\" core.","mend":"Give it two."}"#)
-        #expect(Finding.good("Well.").json.line == #"{"grade":"good","fact":"Well.","mend":null}"#)
+        #expect(try finding.json.line() == #"{"fact":"There is \"one\" core.","fix":"Give it two.","grade":"warning"}"#)
+        #expect(try Finding.good("Well.").json.line() == #"{"fact":"Well.","fix":null,"grade":"good"}"#)
     }
 
     @Test("The doctor checks the kernel, the cores, NUMA and the clock")
@@ -32,7 +33,7 @@ struct FindingTests {
         #expect(Finding.kernel(canWait: false).grade == .bad)
         #expect(Finding.cores(1).grade == .warning)
         #expect(Finding.cores(2).grade == .good)
-        #expect(Finding.numa(library: -ENOTSUP, nodes: 1).mend?.contains("libnuma-dev") == true)
+        #expect(Finding.numa(library: -ENOTSUP, nodes: 1).fix?.contains("libnuma-dev") == true)
         #expect(Finding.numa(library: 0, nodes: 2).fact.hasPrefix("There are 2 NUMA nodes"))
         #expect(Finding.clock("hpet").grade == .warning)
         #expect(Finding.clock("tsc").grade == .good)
@@ -57,7 +58,7 @@ struct FindingTests {
         #expect(facts.contains("mlx5_0:1 address 0: RoCE v2 fe80::1 on eth0."))
         #expect(facts.contains("mlx5_0:1 address 1: RoCE v2 10.77.0.1 on eth0, which is advised."))
         #expect(facts.contains("mlx5_0:1 is at NUMA node 1, whose distances to all nodes are 21 10."))
-        #expect(findings.contains { $0.grade == .warning && $0.mend?.hasSuffix("ip link set eth0 mtu 4200") == true })
+        #expect(findings.contains { $0.grade == .warning && $0.fix?.hasSuffix("ip link set eth0 mtu 4200") == true })
         #expect(findings.contains { $0.grade == .bad && $0.fact.contains("uverbs0: No such file") })
         #expect(findings.contains { $0.grade == .warning && $0.fact.contains("huge pages") })
     }
@@ -67,7 +68,7 @@ struct FindingTests {
         let files = KernelFiles()
         try files.addDevice("mlx5_0", interface: "eth0", mtu: 9000, state: "1: DOWN")
         let finding = try #require(Finding.ofRDMA(root: files.root).first { $0.fact.hasPrefix("mlx5_0:1") })
-        #expect(finding.grade == .warning && finding.mend?.contains("is down") == true)
+        #expect(finding.grade == .warning && finding.fix?.contains("is down") == true)
     }
 
     @Test("A slow fabric is a warning, and a failed fabric is a bad finding")
@@ -75,7 +76,7 @@ struct FindingTests {
         #expect(Finding.fabric(.tcp, medianNanoseconds: 20_000).grade == .good)
         #expect(Finding.fabric(.tcp, medianNanoseconds: 20_000_000).grade == .warning)
         let failure = Finding.fabric(.verbs, failure: "Install it.")
-        #expect(failure.grade == .bad && failure.mend == "Install it.")
+        #expect(failure.grade == .bad && failure.fix == "Install it.")
     }
 
     @Test("A host without an RDMA device gets only a warning")

@@ -1,3 +1,4 @@
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench

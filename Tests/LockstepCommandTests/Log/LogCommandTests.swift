@@ -18,10 +18,12 @@ struct LogCommandTests {
         try await logs.expect("describe @a", says: "snapshot  version 1,")
         try await logs.expect("verify @a", says: "versions 0 to 2 are intact")
         let first = try await logs.expect(
-            "export @a --until 1", says: #""method":"add(_:)","arguments":["one\u0009\"two\""]}"#)
+            "export @a --until 1", says: #"{"arguments":["one\t\"two\""],"kind":"call","method":"add(_:)","#)
         let second = try await logs.expect(
             "export @a --from 2",
-            says: #""sender":"a","method":"mix(_:_:_:_:)","arguments":[{"x":1.5},[[-3,true]],"01ff",null]}"#)
+            says:
+                #"{"arguments":[{"x":1.5},[[-3,true]],"01ff",null],"kind":"call","method":"mix(_:_:_:_:)","sender":"a","#
+        )
         #expect(try await logs.expect("export @a") == first + second)
         for line in first + second { _ = try JSONSerialization.jsonObject(with: Data(line.utf8)) }
         try await logs.expect("export @a --group other", code: 1, says: "notes")

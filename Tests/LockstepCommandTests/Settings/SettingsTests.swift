@@ -1,6 +1,7 @@
 import Foundation
 import Lockstep
 import LockstepFleet
+import LockstepProcesses
 import LockstepSettings
 import Testing
 
@@ -32,7 +33,7 @@ struct SettingsTests {
         (expected.listen, expected.seeds) = ("a.shop:1", ["a.shop:1", "[fd00::7]:2"])
         expected.fabric = .verbs(device: "mlx5_0", port: 2, .tls(.folder("/tls")))
         (expected.key, expected.dataDirectory) = (.file("/key"), "/data")
-        expected.monitoring = .init(listen: "0.0.0.0:3", allowsStrangers: true)
+        expected.monitoring = .init(listen: "0.0.0.0:3", allowsRemoteAccess: true)
         (expected.role, expected.labels, expected.rejoin) = (.reader, ["zone": "z", "rack": "r"], .automatically)
         (expected.joinTimeout, expected.leaveTimeout) = (.seconds(3600), .seconds(120))
         (expected.callTimeout, expected.failureTimeout) = (.seconds(3), .milliseconds(40))
@@ -45,7 +46,7 @@ struct SettingsTests {
             "LABELS": "zone=z,rack=r", "REJOIN": "automatically", "JOIN_TIMEOUT": "1h", "LEAVE_TIMEOUT": "2m",
             "CALL_TIMEOUT": "3s", "FAILURE_TIMEOUT": "40ms", "STALL_TIMEOUT": "5s", "DISK_TIMEOUT": "6 s",
             "MEMORY_LIMIT_BYTES": "2GiB", "REGION_BYTES": "64MiB", "RING_BYTES": "8192", "POLLERS": "numa:0,1",
-            "MONITORING_ALLOWS_STRANGERS": "true",
+            "MONITORING_ALLOWS_REMOTE_ACCESS": "true",
         ])
         #expect(try given.configuration() == expected)
     }
@@ -106,7 +107,7 @@ struct SettingsTests {
             let file = InMemoryProvider(values: [
                 "lockstep.cluster": "shop", "lockstep.name": "a", "lockstep.expecting": 3, "lockstep.callTimeout": "1s",
                 "lockstep.labels": ConfigValue(.stringArray(["zone=z", "rack=r"]), isSecret: false),
-                "lockstep.monitoringAllowsStrangers": false,
+                "lockstep.monitoringAllowsRemoteAccess": false,
             ])
             var expected = plain
             expected.labels = ["zone": "z", "rack": "r"]
@@ -119,7 +120,7 @@ struct SettingsTests {
     @Test("The table of settings has every property of a node's configuration, with its true default")
     func tableIsComplete() throws {
         let properties = Set(Mirror(reflecting: plain).children.compactMap(\.label))
-        #expect(properties.subtracting(Setting.all.map(\.key)) == [])
+        #expect(properties.subtracting(Setting.all.map(\.key)) == ["testHooks"])
         for setting in Setting.all {
             guard let text = setting.fallback else { continue }
             let name = setting.variable.replacing("LOCKSTEP_", with: "")
@@ -129,7 +130,8 @@ struct SettingsTests {
 
     @Test("docs/operating/settings.md ends with the present table of settings")
     func pageIsCurrent() throws {
-        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../../docs/operating/settings.md")
+        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(
+            path: "../../../docs/operating/settings.md")
         let recorded = try String(contentsOf: file, encoding: .utf8)
         let head = "| variable | meaning | value | default |\n| --- | --- | --- | --- |\n"
         let rows = Setting.all.map { setting in

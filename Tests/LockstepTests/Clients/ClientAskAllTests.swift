@@ -59,7 +59,7 @@ distributed actor Panel {
 
 @Suite("Client calls to all members", .timeLimit(.minutes(2)))
 struct ClientAskAllTests {
-    private let cluster = TestCluster(size: 3)
+    private let cluster = ClusterFixture(size: 3)
 
     /// The replica of the last node is late.
     private func withPanels(

@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Lockstep
+@testable import LockstepSimulation
 
 /// Clients whose members are scripted by the test.
 @Suite("The order of a client's updates")

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The outcome of a client's update", .timeLimit(.minutes(2)))
 struct ClientOutcomeTests {
-    private let cluster = TestCluster(size: 3)
+    private let cluster = ClusterFixture(size: 3)
 
     @Test("Clients and members can look up the outcome of an update that timed out")
     func afterADeadline() async throws {

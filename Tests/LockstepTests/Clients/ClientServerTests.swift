@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Misbehaving clients", .timeLimit(.minutes(2)))
 struct ClientServerTests {
-    private let cluster = TestCluster(size: 1)
+    private let cluster = ClusterFixture(size: 1)
 
     private func withNode(_ body: (Ledger.Handle, ClientAddress) async throws -> Void) async throws {
         let node = try await cluster.join("a")
@@ -76,7 +76,7 @@ struct ClientServerTests {
 
     @Test("Requests beyond a client's limit are refused")
     func moreRequestsThanTheyMayHaveAreRefused() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let address = ClientAddress(cluster: cluster.name, node: "a")
         _ = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
@@ -109,7 +109,7 @@ struct ClientServerTests {
 
 @Suite("Clients over TCP", .timeLimit(.minutes(2)))
 struct ClientStreamTests {
-    private let cluster = TestCluster(size: 3, seeds: NodeAddress.free(2))
+    private let cluster = ClusterFixture(size: 3, seeds: NodeAddress.free(2))
 
     @Test("A TCP client continues with another member when its member dies")
     func goOnWithAnotherMember() async throws {
@@ -147,7 +147,7 @@ struct ClientStreamTests {
     @Test("The `nearest` policy prefers a member of this host to one of a lower rank")
     func nearestIsTheMemberOfThisHost() async throws {
         // A node that shares no memory has no local address, like a node of another host.
-        var cluster = TestCluster(size: 1, seeds: NodeAddress.free(1))
+        var cluster = ClusterFixture(size: 1, seeds: NodeAddress.free(1))
         var nodes = try await cluster.found()
         cluster.sharesMemory = true
         cluster.failureTimeout = nodes[0].configuration.failureTimeout
@@ -167,7 +167,7 @@ struct ClientStreamTests {
     #if TLS
         @Test("A client connects and calls over TLS")
         func showCertificates() async throws {
-            var cluster = TestCluster(size: 2, seeds: NodeAddress.free(1))
+            var cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(1))
             let certificates = try TestCertificates(of: cluster.name)
             cluster.security = certificates.security
             let nodes = try await cluster.found()

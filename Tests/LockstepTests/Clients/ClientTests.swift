@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Clients", .timeLimit(.minutes(2)))
 struct ClientTests {
-    private let cluster = TestCluster(size: 3)
+    private let cluster = ClusterFixture(size: 3)
 
     @Test("A client calls updates and queries through a member")
     func callThroughAMember() async throws {
@@ -100,7 +100,7 @@ struct ClientTests {
     /// It listens for clients a moment after it is in the view.
     @Test("A client reaches a member that joins later")
     func reachAMemberThatComesLater() async throws {
-        let cluster = TestCluster(size: 1)
+        let cluster = ClusterFixture(size: 1)
         var nodes = try await cluster.found()
         let first = try await nodes[0].host("ledger") { Ledger(actorSystem: $0) }
         let client = try await cluster.connect()
@@ -380,7 +380,7 @@ struct ClientTests {
 
     @Test("A client with another key is rejected")
     func withAnotherKeyAreTurnedAway() async throws {
-        let alone = TestCluster(size: 1)
+        let alone = ClusterFixture(size: 1)
         let node = try await alone.join("a")
         var configuration = alone.clientConfiguration
         configuration.key = .secret(Array(repeating: 1, count: 32))
@@ -391,7 +391,7 @@ struct ClientTests {
 
     @Test("A client with another actor type gets `schemaMismatch`")
     func ofAnotherActorAreTold() async throws {
-        let alone = TestCluster(size: 1)
+        let alone = ClusterFixture(size: 1)
         let node = try await alone.join("a")
         _ = try await node.host("ledger") { Ledger(actorSystem: $0) }
         let client = try await alone.connect()
@@ -402,7 +402,7 @@ struct ClientTests {
 
     @Test("A client waits until its group is hosted or its call times out")
     func waitForTheGroup() async throws {
-        let alone = TestCluster(size: 1)
+        let alone = ClusterFixture(size: 1)
         let node = try await alone.join("a")
         var configuration = alone.clientConfiguration
         configuration.callTimeout = .milliseconds(200)
@@ -464,7 +464,7 @@ distributed actor Seats: ClientAware {
     }
 }
 
-extension TestCluster {
+extension ClusterFixture {
     var clientConfiguration: ClientConfiguration {
         var configuration = ClientConfiguration(cluster: name)
         configuration.seeds = seeds

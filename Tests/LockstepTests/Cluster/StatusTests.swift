@@ -149,7 +149,7 @@ struct StatusTests {
 
     @Test("A new cluster logs that it begins without state", .timeLimit(.minutes(1)))
     func aNewClusterLogsThatItIsEmpty() async throws {
-        let cluster = TestCluster(size: 1)
+        let cluster = ClusterFixture(size: 1)
         let nodes = try await cluster.found()
         try await cluster.log.wait(for: "the cluster begins, and no group in memory has any state")
         await leave(nodes)

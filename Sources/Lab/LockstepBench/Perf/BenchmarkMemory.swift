@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepConsole
 import LockstepFabric
 import LockstepFleet
 

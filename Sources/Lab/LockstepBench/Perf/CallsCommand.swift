@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 
 /// Measures how many calls all members execute, and how soon a caller has the result.
@@ -60,7 +61,7 @@ struct CallsCommand: AsyncParsableCommand {
         let setup = setup
         guard let found = try await measure(setup) else { return }
         let report = try CallsReport(setup, found.messages, names: found.names)
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
     }
 
     private var setup: CallsSetup {

@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The results of measuring calls: a multicast report with calls in place of messages, and raw messages in place of the
@@ -51,33 +52,33 @@ struct CallsReport {
 
 extension CallsReport {
     /// All measurements as one JSON object.
-    var json: JSONText {
-        .object([
-            "members": .integer(UInt64(setup.members)),
-            "callers": .integer(UInt64(setup.callers)),
-            "mode": .text(setup.mode.rawValue),
-            "caller": .text(setup.caller.rawValue),
-            "pollers": .integer(UInt64(setup.pollers)),
-            "fabric": .text(setup.fabric.rawValue),
-            "seconds": .number(setup.seconds, digits: 3),
-            "messages": .integer(calls),
-            "messagesPerSecond": .number(callsPerSecond, digits: 1),
-            "cpuNanosecondsPerMessage": .number(cpuNanosecondsPerCall, digits: 2),
+    var json: JSONObject {
+        [
+            "members": setup.members,
+            "callers": setup.callers,
+            "mode": setup.mode.rawValue,
+            "caller": setup.caller.rawValue,
+            "pollers": setup.pollers,
+            "fabric": setup.fabric.rawValue,
+            "seconds": setup.seconds,
+            "messages": calls,
+            "messagesPerSecond": callsPerSecond,
+            "cpuNanosecondsPerMessage": cpuNanosecondsPerCall,
             "latencyNanoseconds": MulticastReport.json(latency),
-            "latencyMessages": .integer(latency.count),
-            "rawSize": .integer(UInt64(setup.raw.size)),
-            "rawMessagesPerSecond": .number(rawMessagesPerSecond, digits: 1),
-            "rawRatio": .number(rawRatio, digits: 4),
-            "rawAwaitedNanoseconds": .integer(rawAwaited.p50),
-            "rawAwaitedRatio": .number(rawAwaitedRatio, digits: 4),
-            "roundTripNanoseconds": roundTrip.map { .integer($0.nanoseconds) } ?? .null,
-            "roundTripRatio": roundTrip.map { .number($0.ratio, digits: 4) } ?? .null,
-            "roundMessagesPerSecond": .list(figures.roundRates.map { .number($0, digits: 1) }),
-            "roundRawMessagesPerSecond": .list(figures.roundRingRates.map { .number($0, digits: 1) }),
-            "viewChanges": .integer(viewChanges),
+            "latencyMessages": latency.count,
+            "rawSize": setup.raw.size,
+            "rawMessagesPerSecond": rawMessagesPerSecond,
+            "rawRatio": rawRatio,
+            "rawAwaitedNanoseconds": rawAwaited.p50,
+            "rawAwaitedRatio": rawAwaitedRatio,
+            "roundTripNanoseconds": roundTrip.map { $0.nanoseconds },
+            "roundTripRatio": roundTrip.map { $0.ratio },
+            "roundMessagesPerSecond": figures.roundRates,
+            "roundRawMessagesPerSecond": figures.roundRingRates,
+            "viewChanges": viewChanges,
             "rdma": figures.writeJSON,
-            "debugBuild": .flag(MulticastReport.isDebugBuild),
-        ])
+            "debugBuild": MulticastReport.isDebugBuild,
+        ]
     }
 
     /// The report as a readable table.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 
 /// Measures how long updates pause when a member fails, leaves or joins.
@@ -46,7 +47,7 @@ struct FailoverCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let report = try measure()
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
         if !report.verdict.isGood { throw ProgramExit.failure }
     }
 

@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The results of measuring failovers.
@@ -12,22 +13,22 @@ struct FailoverReport {
     let verdict: FleetVerdict
 
     /// All measurements as one JSON object.
-    var json: JSONText {
-        .object([
-            "kind": .text(kind.rawValue),
-            "members": .integer(UInt64(members)),
-            "stateBytes": .integer(UInt64(stateBytes)),
-            "trials": .integer(UInt64(pauses.count)),
+    var json: JSONObject {
+        [
+            "kind": kind.rawValue,
+            "members": members,
+            "stateBytes": stateBytes,
+            "trials": pauses.count,
             "pauseMilliseconds": Self.milliseconds(pauses),
             "quietMilliseconds": Self.milliseconds(quiet),
-            "acknowledged": .integer(verdict.acknowledged),
-            "lost": .integer(verdict.lost),
-            "duplicated": .integer(verdict.duplicated),
-            "equal": .flag(verdict.isEqual),
+            "acknowledged": verdict.acknowledged,
+            "lost": verdict.lost,
+            "duplicated": verdict.duplicated,
+            "equal": verdict.isEqual,
             "trialMilliseconds": Self.list(pauses),
             "quietTrialMilliseconds": Self.list(quiet),
-            "debugBuild": .flag(MulticastReport.isDebugBuild),
-        ])
+            "debugBuild": MulticastReport.isDebugBuild,
+        ]
     }
 
     /// The report as a readable table.
@@ -48,14 +49,14 @@ struct FailoverReport {
         return "\(members.spelled.capitalizedFirst) members\(state): \(kind.sentence) \(times)."
     }
 
-    private static func milliseconds(_ pauses: [UInt64]) -> JSONText {
-        func number(_ part: Int) -> JSONText { milliseconds(percentile(part, of: pauses)) }
-        return .object(["p50": number(50), "p99": number(99), "max": number(100)])
+    private static func milliseconds(_ pauses: [UInt64]) -> JSONObject {
+        func number(_ part: Int) -> Double { milliseconds(percentile(part, of: pauses)) }
+        return ["p50": number(50), "p99": number(99), "max": number(100)]
     }
 
-    private static func list(_ pauses: [UInt64]) -> JSONText { .list(pauses.map { milliseconds($0) }) }
+    private static func list(_ pauses: [UInt64]) -> [Double] { pauses.map { milliseconds($0) } }
 
-    private static func milliseconds(_ pause: UInt64) -> JSONText { .number(Double(pause) / 1e6, digits: 3) }
+    private static func milliseconds(_ pause: UInt64) -> Double { Double(pause) / 1e6 }
 
     private static func times(_ pauses: [UInt64]) -> String {
         func time(_ part: Int) -> String { percentile(part, of: pauses).asNanoseconds }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 
 /// Measures the cost of idle nodes.
@@ -33,7 +34,7 @@ struct IdleCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let report = IdleReport(groups: groups, seconds: seconds, try measure())
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
     }
 
     private func measure() throws -> [IdleFigures] {

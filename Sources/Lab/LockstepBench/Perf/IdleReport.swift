@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The resource usage of idle nodes.
@@ -13,15 +14,15 @@ struct IdleReport {
     /// The highest processor usage of any node, in percent.
     var cpuPercent: Double { members.map(\.cpuPercent).max() ?? 0 }
 
-    var json: JSONText {
-        .object([
-            "members": .integer(UInt64(members.count)), "groups": .integer(UInt64(groups)),
-            "seconds": .number(seconds, digits: 3),
-            "cpuPercentPerNode": .number(cpuPercent, digits: 4),
-            "residentMegabytesPerNode": .number(megabytes(\.residentBytes), digits: 2),
-            "ownMegabytesPerNode": .number(megabytes(\.ownBytes), digits: 2),
-            "cpuPercent": .list(members.map { .number($0.cpuPercent, digits: 4) }),
-        ])
+    var json: JSONObject {
+        [
+            "members": members.count, "groups": groups,
+            "seconds": seconds,
+            "cpuPercentPerNode": cpuPercent,
+            "residentMegabytesPerNode": megabytes(\.residentBytes),
+            "ownMegabytesPerNode": megabytes(\.ownBytes),
+            "cpuPercent": members.map { $0.cpuPercent },
+        ]
     }
 
     var text: String {

@@ -2,6 +2,7 @@ import ArgumentParser
 import CLockstep
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 import Logging
 

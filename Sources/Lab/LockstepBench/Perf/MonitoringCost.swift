@@ -2,6 +2,7 @@ import ArgumentParser
 import Dispatch
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 
@@ -83,15 +84,15 @@ struct MonitoringCost {
         return (uses + costs).joined()
     }
 
-    var json: JSONText {
-        func runs(_ use: MonitoringUse) -> JSONText { .list(reports[use, default: []].map(\.json)) }
+    var json: JSONObject {
+        func runs(_ use: MonitoringUse) -> [JSONObject] { reports[use, default: []].map(\.json) }
         let costs = scrapeCosts.map {
-            JSONText.object([
-                "path": .text($0.path), "cpuMilliseconds": .number($0.milliseconds, digits: 2),
-                "busyGroups": .integer(UInt64($0.busyGroups)), "bytes": .integer(UInt64($0.bytes)),
-            ])
+            [
+                "path": $0.path, "cpuMilliseconds": $0.milliseconds,
+                "busyGroups": $0.busyGroups, "bytes": $0.bytes,
+            ] as JSONObject
         }
-        return .object(["off": runs(.off), "unread": runs(.unread), "scraped": runs(.scraped), "scrapes": .list(costs)])
+        return ["off": runs(.off), "unread": runs(.unread), "scraped": runs(.scraped), "scrapes": costs]
     }
 }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 
 /// Measures how many messages all members receive from each other, and how soon.
@@ -81,11 +82,11 @@ struct MulticastCommand: AsyncParsableCommand {
                 throw ValidationError("--monitoring measures on one host. Leave out the options for several hosts.")
             }
             let cost = try await MonitoringCost(setup)
-            return Terminal.write(json ? cost.json.line + "\n" : cost.text)
+            return Terminal.write(json ? try cost.json.line() + "\n" : cost.text)
         }
         guard let found = try await measure(setup) else { return }
         let report = try MulticastReport(setup, found.messages, names: found.names)
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
     }
 
     private var setup: MulticastSetup {

@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 extension MulticastReport {
@@ -38,20 +39,20 @@ extension MulticastReport {
     }
 
     /// The write costs as JSON.
-    var writeJSON: JSONText {
-        guard let cost = writeCost, let awaited = awaitedWriteCost else { return .null }
-        return .object([
+    var writeJSON: JSONObject? {
+        guard let cost = writeCost, let awaited = awaitedWriteCost else { return nil }
+        return [
             "perMessageAndPeer": cost.json, "awaitedBySender": awaited.sender.json,
             "awaitedByOther": awaited.other.json,
-        ])
+        ]
     }
 }
 
 extension MulticastReport.WriteCost {
-    fileprivate var json: JSONText {
-        .object([
-            "requests": .number(requests, digits: 4), "doorbells": .number(doorbells, digits: 4),
-            "completions": .number(completions, digits: 5),
-        ])
+    fileprivate var json: JSONObject {
+        [
+            "requests": requests, "doorbells": doorbells,
+            "completions": completions,
+        ]
     }
 }

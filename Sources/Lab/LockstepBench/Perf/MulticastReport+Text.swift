@@ -1,42 +1,43 @@
+import LockstepConsole
 import LockstepFleet
 
 extension MulticastReport {
     /// All measurements as one JSON object.
-    var json: JSONText {
-        .object([
-            "members": .integer(UInt64(setup.members)),
-            "senders": .integer(UInt64(setup.senders)),
-            "size": .integer(UInt64(setup.size)),
-            "groups": .integer(UInt64(setup.groups)),
-            "order": .text(setup.order.rawValue),
-            "ringBytes": .integer(UInt64(setup.ringBytes)),
-            "pollers": .integer(UInt64(setup.pollers)),
-            "seconds": .number(setup.seconds, digits: 3),
-            "messages": .integer(messages),
-            "messagesPerSecond": .number(messagesPerSecond, digits: 1),
-            "bytesPerSecond": .number(bytesPerSecond, digits: 1),
-            "cpuNanosecondsPerMessage": .number(cpuNanosecondsPerMessage, digits: 2),
-            "ringLimitMessagesPerSecond": ringLimitMessagesPerSecond.map { .number($0, digits: 1) } ?? .null,
-            "ringLimitRatio": ringLimitRatio.map { .number($0, digits: 4) } ?? .null,
-            "fabric": .text(setup.fabric.rawValue),
-            "streamLimitBytesPerSecond": streamLimitBytesPerSecond.map { .number($0, digits: 1) } ?? .null,
-            "streamLimitRatio": streamLimitRatio.map { .number($0, digits: 4) } ?? .null,
-            "wakeLimitNanoseconds": wakeLimit.map { .integer($0.p50) } ?? .null,
+    var json: JSONObject {
+        [
+            "members": setup.members,
+            "senders": setup.senders,
+            "size": setup.size,
+            "groups": setup.groups,
+            "order": setup.order.rawValue,
+            "ringBytes": setup.ringBytes,
+            "pollers": setup.pollers,
+            "seconds": setup.seconds,
+            "messages": messages,
+            "messagesPerSecond": messagesPerSecond,
+            "bytesPerSecond": bytesPerSecond,
+            "cpuNanosecondsPerMessage": cpuNanosecondsPerMessage,
+            "ringLimitMessagesPerSecond": ringLimitMessagesPerSecond,
+            "ringLimitRatio": ringLimitRatio,
+            "fabric": setup.fabric.rawValue,
+            "streamLimitBytesPerSecond": streamLimitBytesPerSecond,
+            "streamLimitRatio": streamLimitRatio,
+            "wakeLimitNanoseconds": wakeLimit.map { $0.p50 },
             "latencyNanoseconds": Self.json(latency),
-            "latencyMessages": .integer(latency.count),
-            "roundMessagesPerSecond": .list(roundRates.map { .number($0, digits: 1) }),
+            "latencyMessages": latency.count,
+            "roundMessagesPerSecond": roundRates,
             "roundRingLimitMessagesPerSecond": ringLimitMessagesPerSecond != nil
-                ? .list(roundRingRates.map { .number($0, digits: 1) }) : .null,
+                ? roundRingRates : nil,
             "rdma": writeJSON,
-            "debugBuild": .flag(Self.isDebugBuild),
-        ])
+            "debugBuild": Self.isDebugBuild,
+        ]
     }
 
-    static func json(_ times: Percentiles) -> JSONText {
-        .object([
-            "p50": .integer(times.p50), "p99": .integer(times.p99), "p999": .integer(times.p999),
-            "max": .integer(times.max),
-        ])
+    static func json(_ times: Percentiles) -> JSONObject {
+        [
+            "p50": times.p50, "p99": times.p99, "p999": times.p999,
+            "max": times.max,
+        ]
     }
 
     /// The report as a readable table.

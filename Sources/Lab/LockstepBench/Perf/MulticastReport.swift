@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The results of a multicast measurement, computed from the figures of all members.

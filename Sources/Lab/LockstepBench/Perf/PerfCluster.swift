@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 

@@ -1,6 +1,7 @@
 import Foundation
 import Lockstep
 import LockstepCertificates
+import LockstepConsole
 import LockstepFleet
 
 /// The certificates of the members of a measurement, in a folder that is removed when this object is released.

@@ -3,7 +3,7 @@ import Lockstep
 import LockstepFabric
 
 /// The fabric that a measurement uses.
-package enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
+enum PerfFabric: String, ExpressibleByArgument, CaseIterable {
     case sharedMemory = "shared-memory"
     /// On one host through its loopback network, without encryption.
     case tcp

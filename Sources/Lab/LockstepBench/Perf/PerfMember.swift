@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 
 /// Reports a member's result to its parent process, or to the other members.

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 
 /// A plain, blocking TCP socket: the baseline for the fabric.

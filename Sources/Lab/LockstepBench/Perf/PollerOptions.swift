@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 
 /// The option for each member's number of pollers.
 struct PollerOptions: ParsableArguments {

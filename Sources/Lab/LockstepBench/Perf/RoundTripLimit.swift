@@ -1,4 +1,5 @@
 import CLockstep
+import LockstepConsole
 import LockstepFleet
 
 /// Measures one request and its answer on a plain TCP connection: the first member asks, and the second echoes.

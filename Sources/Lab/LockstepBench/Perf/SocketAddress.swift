@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 
 /// A network address, in the form that system calls take.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 
 /// Measures how long a newcomer waits for the state of a group.
@@ -33,7 +34,7 @@ struct TransferCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let report = TransferReport(shape: shape, bytes: state, trials: try measure())
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
     }
 
     private func measure() throws -> [TransferFigures] {
@@ -67,17 +68,17 @@ struct TransferReport {
     }
     private var bytesPerSecond: Double { Double(bytes) / (Double(median) / 1e9) }
 
-    var json: JSONText {
-        .object([
-            "shape": .text(shape.rawValue),
-            "stateBytes": .integer(UInt64(bytes)),
-            "trials": .integer(UInt64(trials.count)),
-            "milliseconds": .number(Double(median) / 1e6, digits: 3),
-            "bytesPerSecond": .number(bytesPerSecond, digits: 0),
-            "memoryBytesPerSecond": .number(memoryBytesPerSecond, digits: 0),
-            "trialMilliseconds": .list(times.map { .number(Double($0) / 1e6, digits: 3) }),
-            "debugBuild": .flag(MulticastReport.isDebugBuild),
-        ])
+    var json: JSONObject {
+        [
+            "shape": shape.rawValue,
+            "stateBytes": bytes,
+            "trials": trials.count,
+            "milliseconds": Double(median) / 1e6,
+            "bytesPerSecond": bytesPerSecond,
+            "memoryBytesPerSecond": memoryBytesPerSecond,
+            "trialMilliseconds": times.map { Double($0) / 1e6 },
+            "debugBuild": MulticastReport.isDebugBuild,
+        ]
     }
 
     var text: String {

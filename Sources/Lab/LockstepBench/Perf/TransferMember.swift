@@ -1,6 +1,7 @@
 import ArgumentParser
 import CLockstep
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 
 /// One member of a measurement, started by `lockstep-lab perf transfer`: the first has a state, and the second comes to it

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 
@@ -68,11 +69,11 @@ final class RollingSoak {
         """
     }
 
-    var json: JSONText {
-        .object([
-            "seconds": .number(seconds, digits: 1), "restarts": .integer(restarts), "acknowledged": .integer(answered),
-            "longestLeaveSeconds": .number(longestLeave / .seconds(1), digits: 3),
-            "violation": violation.map(JSONText.text) ?? .null,
-        ])
+    var json: JSONObject {
+        [
+            "seconds": seconds, "restarts": restarts, "acknowledged": answered,
+            "longestLeaveSeconds": longestLeave / .seconds(1),
+            "violation": violation,
+        ]
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 
@@ -128,7 +129,7 @@ package struct SoakCommand: ParsableCommand {
             } else {
                 try soak(from: seed)
             }
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
         if report.violation != nil { throw ProgramExit.failure }
     }
 
@@ -206,7 +207,7 @@ package struct SoakCommand: ParsableCommand {
 /// The report of any kind of soak.
 private protocol SoakResult {
     var text: String { get }
-    var json: JSONText { get }
+    var json: JSONObject { get }
     var violation: String? { get }
 }
 

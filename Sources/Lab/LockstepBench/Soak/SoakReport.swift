@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The results of a soak.
@@ -44,26 +45,26 @@ struct SoakReport {
 
     // MARK: - Output
 
-    var json: JSONText {
-        .object([
-            "seconds": .number(seconds, digits: 1),
-            "members": .integer(UInt64(members)),
-            "seed": .integer(seed),
-            "clusters": .integer(clusters),
-            "kills": .integer(counts.kills),
-            "stops": .integer(counts.stops),
-            "leaves": .integer(counts.leaves),
-            "joins": .integer(counts.joins),
-            "cuts": .integer(counts.cuts),
-            "falseSuspicions": .integer(counts.falseSuspicions),
-            "acknowledged": .integer(acknowledged),
-            "lost": .integer(lost),
-            "duplicated": .integer(duplicated),
-            "wrong": .integer(wrong),
-            "checked": .integer(checked),
-            "violation": violation.map { .text($0) } ?? .null,
-            "failedSeed": violation.map { _ in .integer(failedSeed) } ?? .null,
-        ])
+    var json: JSONObject {
+        [
+            "seconds": seconds,
+            "members": members,
+            "seed": seed,
+            "clusters": clusters,
+            "kills": counts.kills,
+            "stops": counts.stops,
+            "leaves": counts.leaves,
+            "joins": counts.joins,
+            "cuts": counts.cuts,
+            "falseSuspicions": counts.falseSuspicions,
+            "acknowledged": acknowledged,
+            "lost": lost,
+            "duplicated": duplicated,
+            "wrong": wrong,
+            "checked": checked,
+            "violation": violation,
+            "failedSeed": violation.map { _ in failedSeed },
+        ]
     }
 
     var text: String {

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 

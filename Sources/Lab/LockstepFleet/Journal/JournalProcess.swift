@@ -1,6 +1,7 @@
 import CLockstep
 import Glibc
 import Lockstep
+import LockstepConsole
 import Logging
 
 /// A member or a client of `lockstep-lab soak --hosts`. It calls the journal at a steady pace, and reports each answer.

@@ -1,5 +1,6 @@
 import CLockstep
 import Lockstep
+import LockstepConsole
 
 /// The arguments of a member that a program starts: pairs of a name and a value, as in `--cluster shop --callers 2`.
 package struct MemberArguments {

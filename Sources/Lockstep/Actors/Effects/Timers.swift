@@ -36,6 +36,9 @@ struct Timers {
 
     var count: Int { pending.count }
 
+    /// The due time of the first timer, on the clock of the updates. It takes linear time to find.
+    var earliest: Timestamp? { pending.values.values.lazy.map(\.due).min() }
+
     /// Sets a timer in an update, whose time is `present`.
     mutating func set(_ timer: Timer, at place: EffectID.Place, present: Timestamp) throws(LockstepError) {
         guard count < Self.countMax else {

@@ -14,7 +14,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         self.consistency = consistency
     }
 
-    init(_ channel: CallChannel) { self.init(.member(channel), .linearizable) }
+    package init(_ channel: CallChannel) { self.init(.member(channel), .linearizable) }
 
     init(_ channel: ClientChannel) { self.init(.client(channel), .linearizable) }
 

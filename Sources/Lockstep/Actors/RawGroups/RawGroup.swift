@@ -14,7 +14,7 @@ import LockstepProtocol
 public struct RawGroup<Receiver: RawReceiver>: Sendable {
     private let channel: CallChannel
 
-    init(_ channel: CallChannel) { self.channel = channel }
+    package init(_ channel: CallChannel) { self.channel = channel }
 
     /// The group's name.
     public var id: GroupID { channel.group }

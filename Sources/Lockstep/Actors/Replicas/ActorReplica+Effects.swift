@@ -81,6 +81,11 @@ extension ActorReplica {
         return system.withEffects { $0.isIdle ? nil : driver.drive(&$0) }
     }
 
+    func replanTimers() -> Timestamp? {
+        system.planTimers()
+        return system.withEffects { $0.timers.earliest }
+    }
+
     func stopEffects() { driver.stop() }
 
     var effects: (timers: Int, outbox: Int) {

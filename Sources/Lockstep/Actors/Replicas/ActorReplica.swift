@@ -15,6 +15,9 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     let counts: ThreadBound<ReplicaCounts>
     private let messages = MessageBuffer()
     private let audit: ThreadBound<StateAudit>
+    /// True if the audit also compares the results of updates, and the hash of all results so far.
+    private let auditsResults: Bool
+    private var resultsHash: UInt64 = 0
     let watch: ThreadBound<TurnWatch>
     private let pace = ThreadBound(MethodPace())
     let metrics: GroupMetrics
@@ -59,6 +62,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         self.logger = logger
         counts = ThreadBound(ReplicaCounts())
         audit = ThreadBound(StateAudit(interval: options.auditInterval, leavesOut: !options.auditsAll))
+        auditsResults = options.auditsAll
         watch = ThreadBound(TurnWatch())
     }
 
@@ -212,7 +216,15 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     /// The error that kept the replica from being restored, if any.
     var restoringFailure: (any Error)? { restoring.value.failure }
 
-    func captureHash() -> @Sendable () -> StateHasher { actor.inIsolation { Self.captureHash(of: $0) } }
+    func captureHash() -> @Sendable () -> StateHasher {
+        let hash = actor.inIsolation { Self.captureHash(of: $0) }
+        guard auditsResults else { return hash }
+        return { [resultsHash] in
+            var hasher = hash()
+            hasher.combine(resultsHash, named: Divergence.results)
+            return hasher
+        }
+    }
 
     /// Captures the state, to be hashed on any thread.
     static func captureHash(of actor: isolated Actor) -> @Sendable () -> StateHasher {
@@ -262,7 +274,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         let start = pace.value.begin(header.method)
         defer { if let start { pace.value.end(header.method, begunAt: start) } }
         switch header.kind {
-        case .call where header.baggageSize == 0:
+        case .call where header.baggageSize == 0 && !auditsResults:
             // Nearly all messages are such calls, so they take the shortest path.
             system.begin(header, position: message.position, from: message.sender)
             var delivery = Delivery(header.method, header.arguments(in: message.payload), pending.take())
@@ -278,11 +290,25 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         case .forwarded, .timer, .done: executeEffect(header, message.payload, pending, on: actor)
         case .clientCall, .session: executeOfClient(header, message.payload, pending, on: actor)
         case .tick: pending?.succeed(())
+        case .call where auditsResults: executeAudited(header, message.payload, pending, on: actor)
         default:
             let answer = execute(header, message.payload, pending, on: actor)
             if answer != nil { send(answer, to: header, message, on: actor) }
         }
         noteUpdate(header.method, on: actor)
+    }
+
+    /// Runs an update, and adds its result or its error to the hash of the results.
+    private func executeAudited(
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?, on actor: isolated Actor
+    ) {
+        var delivery = Delivery(header, payload, pending: pending, encodesResult: true)
+        actor.deliver(&delivery)
+        switch delivery.answer {
+        case .success(let bytes)?: resultsHash = bytes.withUnsafeBytes { StableHash.of($0, seed: resultsHash) }
+        case .failure(let error)?: resultsHash = StableHash.mix(resultsHash, StableHash.of("\(error)"))
+        case nil: break
+        }
     }
 
     /// Finishes an update that has run.
@@ -401,7 +427,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         guard !system.isReplaying else { return }
         let began = now()
         if let hash = audit.value.ofLargeState.take() { publish(hash) }
-        let hasher = Self.hash(of: actor, isQuick: audit.value.leavesOut)
+        var hasher = Self.hash(of: actor, isQuick: audit.value.leavesOut)
+        if auditsResults { hasher.combine(resultsHash, named: Divergence.results) }
         if !hasher.isFull {
             publish(StateAudit.Hash(hasher: hasher, version: updates, began: began, ended: now()))
         } else {

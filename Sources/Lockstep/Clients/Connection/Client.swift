@@ -18,7 +18,7 @@ public final class Client: Sendable {
     let core: ClientCore
 
     /// Waits until a member is connected.
-    init(through core: ClientCore) async throws {
+    package init(through core: ClientCore) async throws {
         (configuration, self.core) = (core.configuration, core)
         let reply = PendingReply(onCancel: .ends)
         core.orders.give(.submit(ClientCall(.connect, reply, deadline: configuration.connectTimeout.deadline)))
@@ -52,12 +52,12 @@ public final class Client: Sendable {
 }
 
 /// The thread of a client, which runs while the client or one of its handles is referenced.
-final class ClientCore: Sendable {
+package final class ClientCore: Sendable {
     let configuration: ClientConfiguration
-    let orders: ClientOrders
+    package let orders: ClientOrders
 
     /// - Parameter orders: The orders for a loop that is run elsewhere.
-    init(_ configuration: ClientConfiguration, _ orders: ClientOrders) {
+    package init(_ configuration: ClientConfiguration, _ orders: ClientOrders) {
         (self.configuration, self.orders) = (configuration, orders)
     }
 

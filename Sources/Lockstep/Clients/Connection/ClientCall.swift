@@ -1,7 +1,7 @@
 import Synchronization
 
 /// A client's request to a member, until it is answered.
-final class ClientCall: @unchecked Sendable {
+package final class ClientCall: @unchecked Sendable {
     // Unchecked because, after submission, only the client's thread accesses the mutable properties.
 
     enum Content {
@@ -72,7 +72,7 @@ struct ClientQuestion {
 }
 
 /// A session of this client with a group. Only the client's thread accesses its mutable state, except where noted.
-final class ClientSession: @unchecked Sendable {
+package final class ClientSession: @unchecked Sendable {
     let group: GroupID
     let policy: MemberPolicy
     /// The actor's schema, encoded.
@@ -132,8 +132,8 @@ final class ClientSession: @unchecked Sendable {
 }
 
 /// The orders that a client's tasks give its thread.
-final class ClientOrders: Sendable {
-    enum Order: Sendable {
+package final class ClientOrders: Sendable {
+    package enum Order: Sendable {
         case submit(ClientCall)
         /// Ends a session without telling its group.
         case abandon(ClientSession)
@@ -151,7 +151,7 @@ final class ClientOrders: Sendable {
     func note(_ members: [View.Member]) { lastMembers.withLock { $0 = members } }
 
     /// Gives an order to the thread, or answers it at once if the client is closed.
-    func give(_ order: Order) {
+    package func give(_ order: Order) {
         guard !queue.give(order) else { return }
         switch order {
         case .submit(let call): call.reply.fail(Self.closed)

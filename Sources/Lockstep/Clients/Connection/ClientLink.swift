@@ -15,7 +15,7 @@ struct ClientView {
 }
 
 /// A client's connection with a member. It belongs to the client's thread.
-final class ClientLink: Connection<ClientMessage> {
+package final class ClientLink: Connection<ClientMessage> {
     /// The limit of unanswered requests: below a member's limit, so that none is refused.
     private static let requestsMax = 200
 

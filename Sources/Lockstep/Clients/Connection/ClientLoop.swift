@@ -6,14 +6,14 @@ import Logging
 ///
 /// It keeps each call until there is an answer, and sends it again, with the same number, when the connection with its
 /// member is lost, or the member has lost its majority. So nothing that waits depends on one member.
-final class ClientLoop: SocketLoop {
+package final class ClientLoop: SocketLoop {
     /// Each turn goes through all open calls, so it takes all answers that have arrived.
-    static let messagesPerTurn = Int.max
+    package static let messagesPerTurn = Int.max
     /// The time after which a search for a member tries further addresses, beside those that have not answered yet.
     private static let searchStep: Int64 = 200_000_000
 
-    let sockets: SocketSet<ClientMessage, ClientLink, ClientOrders.Order>
-    let orders: ClientOrders
+    package let sockets: SocketSet<ClientMessage, ClientLink, ClientOrders.Order>
+    package let orders: ClientOrders
     private let configuration: ClientConfiguration
     private let key: SecretKey
     /// Connects to a member of another host; returns nil if this program cannot.
@@ -33,9 +33,9 @@ final class ClientLoop: SocketLoop {
     private var flaw: LockstepError?
     private var closing: (replies: [PendingReply], deadline: Int64)?
 
-    typealias Connect = (NodeAddress) throws(RendezvousError) -> (any ControlSocket)?
+    package typealias Connect = (NodeAddress) throws(RendezvousError) -> (any ControlSocket)?
 
-    init(
+    package init(
         _ configuration: ClientConfiguration, _ key: SecretKey, _ logger: Logger,
         connect: @escaping Connect
     ) throws(RendezvousError) {
@@ -49,7 +49,7 @@ final class ClientLoop: SocketLoop {
         map = ClientMap(cluster: configuration.cluster, seeds: configuration.seeds)
     }
 
-    func finishTurn() {
+    package func finishTurn() {
         for link in links {
             if link.end(silence: silence) <= now() {
                 close(link, "it says nothing")
@@ -85,7 +85,7 @@ final class ClientLoop: SocketLoop {
 
     // MARK: - Orders
 
-    func follow(_ order: ClientOrders.Order) {
+    package func follow(_ order: ClientOrders.Order) {
         switch order {
         case .submit(let call):
             if let full = CallLimit.refusal(at: waiting.count, waitingFor: "a member") { return fail(call, full) }
@@ -350,13 +350,13 @@ final class ClientLoop: SocketLoop {
         }
     }
 
-    func introduce(on link: ClientLink) {
+    package func introduce(on link: ClientLink) {
         send(.hello(cluster: configuration.cluster, name: configuration.name), on: link)
     }
 
-    func object(to flaw: ControlFlaw, of link: ClientLink) { close(link, describe(flaw)) }
+    package func object(to flaw: ControlFlaw, of link: ClientLink) { close(link, describe(flaw)) }
 
-    func close(_ link: ClientLink) { close(link, link.socket?.flaw ?? "it is gone, or does not read") }
+    package func close(_ link: ClientLink) { close(link, link.socket?.flaw ?? "it is gone, or does not read") }
 
     private func describe(_ flaw: ControlFlaw) -> String {
         switch flaw {
@@ -381,7 +381,7 @@ final class ClientLoop: SocketLoop {
         }
     }
 
-    func receive(_ message: ClientMessage, _: Descriptor?, from link: ClientLink) {
+    package func receive(_ message: ClientMessage, _: Descriptor?, from link: ClientLink) {
         switch message {
         case .members(let number, let speaker, let hasMajority, let nodes):
             note(ClientView(number: number, speaker: speaker, hasMajority: hasMajority, nodes: nodes), on: link)
@@ -572,7 +572,7 @@ final class ClientLoop: SocketLoop {
         }
     }
 
-    var deadline: Int64? {
+    package var deadline: Int64? {
         let present = now()
         var deadlines = links.map { $0.deadline(silence: silence) }
         // One pass: cancelled callers answer their calls meanwhile, and a lazy filter that is counted first would differ.

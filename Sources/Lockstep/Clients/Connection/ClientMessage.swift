@@ -1,6 +1,6 @@
 /// One message between a client and a member of the cluster. `docs/internals/clients.md` has the bytes.
 @Wire
-enum ClientMessage: Hashable, Sendable, Codable {
+package enum ClientMessage: Hashable, Sendable, Codable {
     /// The first message in both directions.
     case handshake(HandshakeMessage)
     /// The client identifies itself.
@@ -29,13 +29,13 @@ enum ClientMessage: Hashable, Sendable, Codable {
 }
 
 extension ClientMessage: ControlMessage {
-    static let bytesMax = ClientLimit.messageBytesMax
-    static let waitingBytesMax = ClientLimit.waitingBytesMax
+    package static let bytesMax = ClientLimit.messageBytesMax
+    package static let waitingBytesMax = ClientLimit.waitingBytesMax
 
-    var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
-    var isRejection: Bool { if case .reject = self { true } else { false } }
+    package var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
+    package var isRejection: Bool { if case .reject = self { true } else { false } }
 
-    var isValid: Bool {
+    package var isValid: Bool {
         switch self {
         case .handshake(let step): step.isValid
         case .hello(let cluster, let name): cluster.fitsName && name.fitsName
@@ -53,7 +53,7 @@ extension ClientMessage: ControlMessage {
 
 /// A client's request to a member.
 @Wire
-enum ClientRequest: Hashable, Sendable, Codable {
+package enum ClientRequest: Hashable, Sendable, Codable {
     /// Opens a session with a group, if the client's actor is compatible with the group's. `schema` is the client's,
     /// encoded.
     case open(GroupID, nonce: UInt64, timeout: Int64, schema: [UInt8])
@@ -86,7 +86,7 @@ enum ClientRequest: Hashable, Sendable, Codable {
     }
 
     /// True if a member answers the request from its own replica, whatever the other members do.
-    var isLocal: Bool { if case .query(let call) = self { call.way == .local } else { false } }
+    package var isLocal: Bool { if case .query(let call) = self { call.way == .local } else { false } }
 
     var group: GroupID {
         switch self {

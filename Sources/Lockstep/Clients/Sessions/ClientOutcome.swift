@@ -1,6 +1,6 @@
 /// The outcome of a client's update, as the replicas keep and send it.
 @Wire
-enum ClientOutcome: Codable, Sendable, Hashable {
+package enum ClientOutcome: Codable, Sendable, Hashable {
     /// The call's encoded result.
     case result([UInt8])
     /// The call threw, or its result is not available.
@@ -84,7 +84,7 @@ enum ClientOutcome: Codable, Sendable, Hashable {
 
 /// An error of a user's type, on its way to another process.
 @Wire
-struct ThrownError: Codable, Sendable, Hashable {
+package struct ThrownError: Codable, Sendable, Hashable {
     /// The name by which Swift finds the type.
     let type: String
     let bytes: [UInt8]
@@ -115,7 +115,7 @@ struct ThrownError: Codable, Sendable, Hashable {
 
 /// A member's answer to a client's request, with its place in the group's order.
 @Wire
-struct ClientAnswer: Sendable, Hashable, Codable {
+package struct ClientAnswer: Sendable, Hashable, Codable {
     /// The group's version at the request's position; 0 if the request was not ordered.
     let version: UInt64
     let outcome: ClientOutcome

@@ -7,16 +7,16 @@
 /// | 24–31 | below this, the client has the outcomes, or does not wait for them any more |
 /// | 32–39 | the update that has to run before this one; this one itself if there is none |
 @Wire
-struct ClientCallID: Sendable, Hashable, Codable {
+package struct ClientCallID: Sendable, Hashable, Codable {
     static let size = 40
 
-    let session: SessionKey
-    let sequence: UInt64
-    let settled: UInt64
+    package let session: SessionKey
+    package let sequence: UInt64
+    package let settled: UInt64
     let previous: UInt64
 
     /// - Parameter previous: Another update that has to run before, if there is one.
-    init(session: SessionKey, sequence: UInt64, settled: UInt64, after previous: UInt64? = nil) {
+    package init(session: SessionKey, sequence: UInt64, settled: UInt64, after previous: UInt64? = nil) {
         (self.session, self.sequence, self.settled) = (session, sequence, settled)
         self.previous = previous ?? sequence
     }

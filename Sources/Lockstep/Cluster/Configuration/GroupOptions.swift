@@ -64,7 +64,7 @@ public struct GroupOptions: Sendable, Hashable {
     package var restoresOneIn = 0
     /// For tests: how many positions a view has, of which it uses half.
     package var positionMax = OrderedMulticast.positionMax
-    /// For tests: no audit is left out.
+    /// True if the audit leaves out no version, however long hashing takes, and compares the results of updates too.
     package var auditsAll = false
 
     /// Creates the default options, which suit most groups.

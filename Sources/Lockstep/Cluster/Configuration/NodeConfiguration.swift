@@ -71,6 +71,8 @@ public struct NodeConfiguration: Sendable, Hashable {
     ///
     /// The updates of other members still run, so give all members the same limit. See ``GroupOptions/allowedAtMemoryLimit``.
     public var memoryLimitBytes: Int?
+    /// Nil unless the node belongs to a test cluster.
+    package var testHooks: TestHooks?
 
     /// The behavior of a node that was excluded: the others did not hear it, since it was stopped or cut off.
     public enum Rejoin: Sendable, Hashable {

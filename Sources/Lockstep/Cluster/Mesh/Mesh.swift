@@ -58,7 +58,7 @@ package final class Mesh: Sendable {
 }
 
 /// The part of a mesh that a node's groups use.
-protocol MeshPort: Sendable {
+package protocol MeshPort: Sendable {
     /// This node.
     var own: MeshNode { get }
 

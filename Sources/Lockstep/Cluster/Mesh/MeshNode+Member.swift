@@ -2,7 +2,7 @@ import LockstepFabric
 
 // A node as the mesh knows it, and as the members of a view.
 extension MeshNode {
-    init(_ member: View.Member) {
+    package init(_ member: View.Member) {
         self.init(
             name: member.name, incarnation: member.incarnation, process: member.processID,
             regionSize: member.regionSize, traits: member.traits, address: member.address)

@@ -33,7 +33,7 @@ package struct MeshNode: Sendable, Hashable, Codable {
 }
 
 extension MeshNode: ControlValue {
-    var isValid: Bool { name.fitsName && regionSize > 0 && traits.isValid && address?.isValid != false }
+    package var isValid: Bool { name.fitsName && regionSize > 0 && traits.isValid && address?.isValid != false }
 }
 
 extension [MeshNode] {

@@ -5,9 +5,9 @@ import LockstepProtocol
 /// Every node tells every seed its ``DiscoveryStage``, and each seed tells every node that calls it, as long as the node
 /// runs. A message is a whole stage, so a lost or repeated message does no harm. The machine is a plain value: it does no
 /// I/O and reads no clock, so the simulator runs it as it ships.
-struct Discovery {
+package struct Discovery {
     /// The result of a step that the node has to act on.
-    enum Event: Equatable {
+    package enum Event: Equatable {
         /// A first view has begun, with this node in it.
         case founded([MeshNode])
         /// A cluster runs, and this node has to ask its members for admission.
@@ -21,7 +21,7 @@ struct Discovery {
     }
 
     /// The reason why a member leaves its view.
-    enum Departure: Equatable {
+    package enum Departure: Equatable {
         /// The cluster has gone on to a view without this member.
         case excluded(view: UInt64)
         /// Another cluster has taken the place of this member's cluster.
@@ -44,13 +44,14 @@ struct Discovery {
         var stage: DiscoveryStage { presence.stage }
     }
 
-    let own: RendezvousHello
+    package let own: RendezvousHello
     /// The seeds, sorted, so that nodes agree on their precedence in whatever order they were given.
     let seeds: [NodeAddress]
     /// The time in which a call of a running cluster reaches a seed, in nanoseconds.
     let period: Int64
     let rules: Rules
-    private(set) var presence = Presence(number: 0, stage: .searching(isQuiet: false, canGather: false, present: []))
+    package private(set) var presence = Presence(
+        number: 0, stage: .searching(isQuiet: false, canGather: false, present: []))
     /// The nodes that were heard within two periods, in the order of their arrival.
     private(set) var contacts: [Contact] = []
     /// The time for which this node has listened. A gap between two steps counts as one period at most, because a node
@@ -63,7 +64,7 @@ struct Discovery {
     private var waitingSince: Int64?
     var gathering = Gathering()
 
-    init(_ own: RendezvousHello, seeds: [NodeAddress], period: Int64, rules: Rules = .all, now: Int64) {
+    package init(_ own: RendezvousHello, seeds: [NodeAddress], period: Int64, rules: Rules = .all, now: Int64) {
         (self.own, self.period, self.rules, lastStep) = (own, period, rules, now)
         self.seeds = seeds.sorted { ($0.host, $0.port) < ($1.host, $1.port) }
         if isSeed(own) { listen() }
@@ -74,7 +75,7 @@ struct Discovery {
         (min(failureTimeout, .milliseconds(900)) + .milliseconds(100)).nanoseconds
     }
 
-    var stage: DiscoveryStage {
+    package var stage: DiscoveryStage {
         get { presence.stage }
         set { if newValue != stage { presence = Presence(number: presence.number + 1, stage: newValue) } }
     }
@@ -82,7 +83,7 @@ struct Discovery {
     // MARK: - Events
 
     /// Notes a sign of life of another node, with its latest stage.
-    mutating func hear(_ hello: RendezvousHello, _ presence: Presence, now: Int64) {
+    package mutating func hear(_ hello: RendezvousHello, _ presence: Presence, now: Int64) {
         guard hello.node.id != own.node.id else { return }
         advance(to: now)
         if let index = contacts.firstIndex(where: { $0.id == hello.node.id }) {
@@ -100,10 +101,10 @@ struct Discovery {
     }
 
     /// Notes that the last connection with a node has ended.
-    mutating func lose(_ incarnation: UInt64) { contacts.removeAll { $0.id == incarnation } }
+    package mutating func lose(_ incarnation: UInt64) { contacts.removeAll { $0.id == incarnation } }
 
     /// Notes that this node has installed a view.
-    mutating func note(_ cluster: RunningCluster) {
+    package mutating func note(_ cluster: RunningCluster) {
         if case .candidate(let id) = stage {
             return enter(.member(ClusterReport(id: id, view: cluster.view, members: cluster.members)))
         }
@@ -113,7 +114,7 @@ struct Discovery {
     }
 
     /// Notes whether this member hears a majority of its view.
-    mutating func note(hasMajority: Bool, stake: Stake) {
+    package mutating func note(hasMajority: Bool, stake: Stake) {
         guard var report = stage.report else { return }
         (report.hasMajority, report.stake) = (hasMajority, stake)
         stage = .member(report)
@@ -124,7 +125,7 @@ struct Discovery {
     /// Goes as far as possible. Call it after each event, and at least twice in a period.
     ///
     /// - Parameter connected: The incarnations with which this node's mesh is connected.
-    mutating func step(now: Int64, wallTime: Int64, connected: Set<UInt64>) -> Event? {
+    package mutating func step(now: Int64, wallTime: Int64, connected: Set<UInt64>) -> Event? {
         advance(to: now)
         contacts.removeAll { awake - $0.heardAt > 2 * period }
         switch stage {

@@ -1,15 +1,15 @@
 /// The identity of one cluster, from its first view to the end of its last member.
 @Wire
-struct ClusterID: Hashable, Sendable, Codable {
+package struct ClusterID: Hashable, Sendable, Codable {
     /// The gatherer's wall clock at its proposal, in nanoseconds. It only decides between two clusters that meet.
     var time: Int64
     /// The incarnation of the seed that has proposed the first view, and the number of that proposal.
-    var gatherer: UInt64
-    var attempt: UInt64
+    package var gatherer: UInt64
+    package var attempt: UInt64
 }
 
 /// The state that a member would give up if it left its view.
-enum Stake: UInt8, Sendable, Codable {
+package enum Stake: UInt8, Sendable, Codable {
     /// The member is a witness, or has no group yet.
     case nothing
     /// The member has only groups in memory, of which it may hold the last copy.
@@ -20,11 +20,11 @@ enum Stake: UInt8, Sendable, Codable {
 
 /// A cluster, as one of its members reports it.
 @Wire
-struct ClusterReport: Equatable, Sendable, Codable {
-    var id: ClusterID
+package struct ClusterReport: Equatable, Sendable, Codable {
+    package var id: ClusterID
     var view: UInt64
     var members: [MeshNode]
-    var hasMajority: Bool = true
+    package var hasMajority: Bool = true
     /// The reporting member's stake, which matters only while it has no majority.
     var stake: Stake = .nothing
 
@@ -33,7 +33,7 @@ struct ClusterReport: Equatable, Sendable, Codable {
 
 /// A node's progress into a cluster, which it tells every seed, and a seed tells every node.
 @Wire
-enum DiscoveryStage: Equatable, Sendable, Codable {
+package enum DiscoveryStage: Equatable, Sendable, Codable {
     /// The node looks for a cluster. It is **quiet** if no cluster has called it for two periods. A seed that
     /// `canGather` reaches enough nodes for a first view. `present` names the searching nodes that the node reaches.
     case searching(isQuiet: Bool, canGather: Bool, present: [String])
@@ -56,12 +56,12 @@ extension DiscoveryStage {
 
     var isQuiet: Bool { if case .searching(let isQuiet, _, _) = self { isQuiet } else { false } }
     var isSearching: Bool { if case .searching = self { true } else { false } }
-    var report: ClusterReport? { if case .member(let report) = self { report } else { nil } }
+    package var report: ClusterReport? { if case .member(let report) = self { report } else { nil } }
 }
 
 /// A node's stage with its number, which grows with each change: two connections may deliver stages out of order.
 @Wire
-struct Presence: Equatable, Sendable, Codable {
-    var number: UInt64
+package struct Presence: Equatable, Sendable, Codable {
+    package var number: UInt64
     var stage: DiscoveryStage
 }

@@ -1,9 +1,13 @@
 import CLockstep
 
 /// The view and members of a running cluster, which a joining node must know.
-struct RunningCluster: Sendable, Equatable {
+package struct RunningCluster: Sendable, Equatable {
     let view: UInt64
     let members: [MeshNode]
+
+    package init(view: UInt64, members: [MeshNode]) {
+        (self.view, self.members) = (view, members)
+    }
 }
 
 /// One connection to the registrar, and the state of the node at its other end.

@@ -1,6 +1,6 @@
 /// A node's introduction. On one host, the descriptor of its region comes with it.
 @Wire
-struct RendezvousHello: Equatable, Sendable, Codable {
+package struct RendezvousHello: Equatable, Sendable, Codable {
     var cluster: String
     /// The number of nodes in the first view.
     var expected: Int
@@ -8,6 +8,10 @@ struct RendezvousHello: Equatable, Sendable, Codable {
     var votes: [VoteSummary] = []
     /// False if the node only joins a cluster that runs.
     var mayFound: Bool = true
+
+    package init(cluster: String, expected: Int, node: MeshNode, votes: [VoteSummary] = [], mayFound: Bool = true) {
+        (self.cluster, self.expected, self.node, self.votes, self.mayFound) = (cluster, expected, node, votes, mayFound)
+    }
 
     /// Returns the message for this node if the nodes that wait already expect another number.
     func mismatch(with others: Int) -> String {

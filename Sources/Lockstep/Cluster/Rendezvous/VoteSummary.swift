@@ -4,7 +4,7 @@ import LockstepLog
 ///
 /// It decides only whether a first view with fewer nodes is of use. The catalogue decides whether the group may recover.
 @Wire
-struct VoteSummary: Equatable, Sendable, Codable {
+package struct VoteSummary: Equatable, Sendable, Codable {
     var group: String
     /// The term and the view of the last holder set.
     var term: UInt64

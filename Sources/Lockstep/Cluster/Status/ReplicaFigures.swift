@@ -1,23 +1,31 @@
 /// The numbers of a replica that can be read without hashing or copying its state.
-struct ReplicaFigures: Sendable {
-    var updates: UInt64 = 0
-    var queries = 0
-    var slowUpdates = 0
-    var divergence: Divergence?
+public struct ReplicaFigures: Sendable {
+    /// The number of updates that the state contains.
+    public internal(set) var updates: UInt64 = 0
+    /// The number of queries that the replica has answered.
+    public internal(set) var queries = 0
+    /// The number of calls that ran for over 5 milliseconds.
+    public internal(set) var slowUpdates = 0
+    /// The first difference that an audit has found between replicas.
+    public internal(set) var divergence: Divergence?
     var locks: [LockStatus] = []
 }
 
 /// A lock, a semaphore or an election that is held.
-package struct LockStatus: Sendable, Equatable {
+public struct LockStatus: Sendable, Equatable, Encodable {
     /// The limits of the locks that a group reports, and of the names in each list of a lock.
     package static let (countMax, namesMax) = (100, 20)
 
-    let name: String
-    let capacity: Int
-    let holders: [String]
-    let waiters: [String]
-    /// The number of waiters, including those beyond ``namesMax``.
-    let waiting: Int
+    /// The name of the lock.
+    public let name: String
+    /// The number of tasks that may hold the lock at once.
+    public let capacity: Int
+    /// The names of the nodes and clients that hold the lock, at most 20.
+    public let holders: [String]
+    /// The names of the first 20 waiters, in their order.
+    public let waiters: [String]
+    /// The number of all waiters.
+    public let waiting: Int
 
     package init(name: String, capacity: Int, holders: [String], waiters: [String], waiting: Int) {
         (self.name, self.capacity) = (name, capacity)

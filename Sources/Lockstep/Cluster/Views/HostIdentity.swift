@@ -3,12 +3,14 @@ import Glibc
 /// Tells apart the hosts on which nodes can share memory: processes of one user, on one running kernel and in one network
 /// namespace, where they reach each other's local addresses.
 @Wire
-struct HostIdentity: Sendable, Hashable, Codable {
+package struct HostIdentity: Sendable, Hashable, Codable {
     /// The hash that identifies the host; 0 if the host is not known, or does not matter.
     let value: UInt64
 
+    package init(value: UInt64) { self.value = value }
+
     /// The identity of a node that shares its memory with no other.
-    static let unshared = HostIdentity(value: 0)
+    package static let unshared = HostIdentity(value: 0)
 
     /// The host on which this process runs.
     static let own = HostIdentity(value: digest() ?? 0)

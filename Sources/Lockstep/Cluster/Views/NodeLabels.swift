@@ -10,7 +10,8 @@ import Glibc
 /// a node takes the name of its machine.
 @Wire
 public struct NodeLabels: Sendable, Hashable, Codable, ExpressibleByDictionaryLiteral, CustomStringConvertible {
-    private var values: [String: String]
+    /// The value of each label, by its name.
+    public private(set) var values: [String: String]
 
     /// The maximum total size of a node's labels, in bytes.
     public static let bytesMax = 256

@@ -6,7 +6,7 @@ package struct NodeTraits: Sendable, Hashable, Codable {
     package var role = NodeRole.member
     package var labels = NodeLabels()
     /// Nodes with equal hosts can share memory.
-    var host = HostIdentity.own
+    package var host = HostIdentity.own
     /// The way in which RDMA reaches the node, if it does.
     var rdma: RDMAReach?
     /// The number of the node's pollers.
@@ -14,7 +14,7 @@ package struct NodeTraits: Sendable, Hashable, Codable {
 
     package init() {}
 
-    init(_ role: NodeRole, _ labels: NodeLabels) { (self.role, self.labels) = (role, labels) }
+    package init(_ role: NodeRole, _ labels: NodeLabels) { (self.role, self.labels) = (role, labels) }
 
     var isValid: Bool { labels.isValid && SharedMemoryRegion.isPollerCount(pollers) }
 }

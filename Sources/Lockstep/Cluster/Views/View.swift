@@ -10,7 +10,7 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
     public let rank: Int
 
     /// This node.
-    var me: Member { members[rank] }
+    package var me: Member { members[rank] }
 
     /// The change from the previous view; nil for the first view of the cluster.
     public let change: Change?
@@ -29,6 +29,10 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         /// The members that were no longer heard and may still run (stopped or cut off), as they were in the view
         /// before.
         public let silent: [Member]
+
+        package init(time: Timestamp, joined: [Member], left: [Member], failed: [Member], silent: [Member]) {
+            (self.time, self.joined, self.left, self.failed, self.silent) = (time, joined, left, failed, silent)
+        }
 
         /// All members that are gone, in the order of their ranks in the view before.
         public var gone: [Member] { (left + failed + silent).sorted { $0.rank < $1.rank } }
@@ -57,7 +61,7 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         /// The labels that describe the member and its location.
         public var labels: NodeLabels { traits.labels }
 
-        init(
+        package init(
             name: String, rank: Int, incarnation: UInt64, processID: Int32, traits: NodeTraits = NodeTraits(),
             regionSize: Int, peer: Peer, address: NodeAddress? = nil
         ) {
@@ -72,7 +76,7 @@ public struct View: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    init(number: UInt64, members: [Member], rank: Int, change: Change? = nil) {
+    package init(number: UInt64, members: [Member], rank: Int, change: Change? = nil) {
         (self.number, self.members, self.rank, self.change) = (number, members, rank, change)
     }
 

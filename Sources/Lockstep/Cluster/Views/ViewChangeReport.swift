@@ -80,7 +80,7 @@ extension ViewChangeReport: CustomStringConvertible {
     }
 
     /// The difference from the view before, such as `without c (died)`.
-    var summary: String {
+    public var summary: String {
         let names = [
             joined.isEmpty ? nil : "with \(joined.joined(separator: ", "))",
             text(left, "left"), text(failed, "died"), text(silent, "silent"),

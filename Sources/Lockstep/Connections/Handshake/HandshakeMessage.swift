@@ -1,6 +1,6 @@
 /// One message of a ``Handshake``.
 @Wire
-enum HandshakeMessage: Hashable, Codable {
+package enum HandshakeMessage: Hashable, Codable {
     /// The caller begins.
     case greeting(nonce: [UInt8])
     /// The called end answers, and proves that it knows the key.

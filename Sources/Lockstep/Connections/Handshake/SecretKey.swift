@@ -1,9 +1,9 @@
 /// A key with which messages are signed: HMAC-SHA256 (RFC 2104).
-struct SecretKey: Sendable, Hashable {
+package struct SecretKey: Sendable, Hashable {
     /// The key, padded to the hash's block size.
     private let bytes: [UInt8]
 
-    init(_ bytes: [UInt8]) {
+    package init(_ bytes: [UInt8]) {
         let key = bytes.count > SHA256.blockSize ? SHA256.hash(bytes) : bytes
         self.bytes = key + [UInt8](repeating: 0, count: SHA256.blockSize - key.count)
     }

@@ -4,7 +4,7 @@ import Glibc
 
 /// One end of a connection: its handshake, its outbox, and the parts of long messages. It never blocks, and belongs to
 /// one thread. Subclasses add their knowledge of the peer.
-class Connection<Message: ControlMessage> {
+package class Connection<Message: ControlMessage> {
     /// The result of an attempt to receive.
     enum Arrival {
         case nothing

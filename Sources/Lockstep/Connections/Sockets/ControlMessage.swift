@@ -1,5 +1,5 @@
 /// The messages of one kind of ``Connection``. All kinds begin with the handshake, and may end with a rejection.
-protocol ControlMessage: ControlValue {
+package protocol ControlMessage: ControlValue {
     static func handshake(_ step: HandshakeMessage) -> Self
     static func reject(_ code: RejectCode, sentence: String) -> Self
 
@@ -16,13 +16,13 @@ extension ControlMessage {
     static var bytesMax: Int { ControlLimit.messageBytesMax }
 
     /// Reads untrusted bytes that begin with a ``ControlHeader``.
-    init(decoding bytes: [UInt8]) throws(ControlFlaw) {
+    package init(decoding bytes: [UInt8]) throws(ControlFlaw) {
         try ControlHeader.check(bytes)
         try self.init(checking: bytes, headerSize: ControlHeader.size)
     }
 
     /// Returns the message behind its ``ControlHeader``.
-    func encoded() -> [UInt8] {
+    package func encoded() -> [UInt8] {
         let bytes = withBytes(header: ControlHeader.last) { Array($0) }
         precondition(bytes.count <= Self.bytesMax, "a message outgrew its bound")
         return bytes
@@ -48,7 +48,7 @@ enum ControlHeader {
 }
 
 /// The reason why a process ends a connection.
-enum RejectCode: UInt8, Codable {
+package enum RejectCode: UInt8, Codable {
     case version = 1
     case malformed, cluster, otherUser, nameTaken, expected, tooMany, otherKey
     /// Two nodes have called each other, and the call in the other direction stays.

@@ -42,14 +42,18 @@ package enum ControlArrival {
 }
 
 /// A socket that a listener has accepted.
-struct IncomingSocket {
+package struct IncomingSocket {
     let socket: any ControlSocket
     /// The channel of the fabric that the caller wants the socket for, if any.
     var channel: FabricChannel?
+
+    package init(socket: any ControlSocket, channel: FabricChannel? = nil) {
+        (self.socket, self.channel) = (socket, channel)
+    }
 }
 
 /// A source of incoming connections.
-protocol ControlListener: Sendable {
+package protocol ControlListener: Sendable {
     /// The entry to poll for incoming connections.
     var polled: pollfd { get }
 
@@ -63,7 +67,7 @@ protocol ControlListener: Sendable {
 }
 
 extension ControlListener {
-    var restsUntil: Int64? { nil }
+    package var restsUntil: Int64? { nil }
 
-    func endRestIfDue() {}
+    package func endRestIfDue() {}
 }

@@ -1,16 +1,16 @@
 import Synchronization
 
 /// The orders that any thread gives to a ``SocketLoop``.
-final class OrderQueue<Order: Sendable>: Sendable {
-    let wake: PollWake
+package final class OrderQueue<Order: Sendable>: Sendable {
+    package let wake: PollWake
     /// Nil once the queue is closed.
     private let orders = Mutex<[Order]?>([])
 
-    init() throws(RendezvousError) { wake = try PollWake() }
+    package init() throws(RendezvousError) { wake = try PollWake() }
 
     /// Adds an order and wakes the loop. Returns false if the loop has ended.
     @discardableResult
-    func give(_ order: Order) -> Bool {
+    package func give(_ order: Order) -> Bool {
         let count = orders.withLock { orders in
             orders?.append(order)
             return orders?.count
@@ -27,7 +27,7 @@ final class OrderQueue<Order: Sendable>: Sendable {
     }
 
     /// Removes and returns all orders. The loop clears ``wake`` before this call, never after it.
-    func take() -> [Order] { orders.withLock { $0 == nil ? nil : exchange(&$0, with: []) } ?? [] }
+    package func take() -> [Order] { orders.withLock { $0 == nil ? nil : exchange(&$0, with: []) } ?? [] }
 
     /// Refuses further orders, and returns the orders that were not taken.
     func close() -> [Order] {

@@ -7,7 +7,7 @@ import Logging
 ///
 /// No peer can hold up the loop: a peer that is silent, does not read, or breaks a rule loses its connection. A turn
 /// takes no longer with many idle connections than with few.
-protocol SocketLoop: AnyObject {
+package protocol SocketLoop: AnyObject {
     associatedtype Message: ControlMessage
     associatedtype Link: Connection<Message>
     associatedtype Order: Sendable
@@ -37,11 +37,11 @@ protocol SocketLoop: AnyObject {
 
 extension SocketLoop {
     static var messagesPerTurn: Int { 1 }
-    var deadline: Int64? { nil }
-    func accept(_ incoming: IncomingSocket) {}
-    func introduce(on link: Link) {}
-    func resumeSending(on link: Link) {}
-    func object(to flaw: ControlFlaw, of link: Link) { reject(link, for: flaw) }
+    package var deadline: Int64? { nil }
+    package func accept(_ incoming: IncomingSocket) {}
+    package func introduce(on link: Link) {}
+    package func resumeSending(on link: Link) {}
+    package func object(to flaw: ControlFlaw, of link: Link) { reject(link, for: flaw) }
     func finishTurn() {}
 
     // MARK: - Turning
@@ -53,13 +53,13 @@ extension SocketLoop {
     }
 
     /// The time at which the loop wakes by itself; nil at rest.
-    var nextDeadline: Int64? {
+    package var nextDeadline: Int64? {
         let next = sockets.listeners.reduce(min(deadline ?? .max, sockets.nextCheck)) { min($0, $1.restsUntil ?? .max) }
         return next == .max ? nil : next
     }
 
     /// Sleeps until there is work, and does it. Returns false once ``sockets`` is closed. In a simulation it never sleeps.
-    func turn() -> Bool {
+    package func turn() -> Bool {
         let ready = sockets.wait(until: nextDeadline)
         // Connections come before listeners: a node that returns must not find its former connection.
         for number in ready { if let link = sockets[number] { serve(link) } }
@@ -155,8 +155,8 @@ extension SocketLoop {
 }
 
 /// The orders, listeners and connections of a ``SocketLoop``. They are numbered in this order, from 0.
-final class SocketSet<Message: ControlMessage, Link: Connection<Message>, Order: Sendable> {
-    let orders: OrderQueue<Order>
+package final class SocketSet<Message: ControlMessage, Link: Connection<Message>, Order: Sendable> {
+    package let orders: OrderQueue<Order>
     /// The open connections, oldest first. The fixed order lets a simulation repeat.
     private(set) var links: [Link] = []
     var isOpen: Bool { ready != nil }

@@ -21,7 +21,8 @@ enum LinkedModules {
     /// The listener for the shutdown of a service group; nil without `LockstepServiceLifecycle`.
     static var shutdown: (any ShutdownListener)? { object(lockstep_linked_shutdown()) as? any ShutdownListener }
 
-    private static func object(_ pointer: UnsafeRawPointer?) -> AnyObject? {
+    /// Returns the object that a function of `lockstep_linked.h` points to.
+    static func object(_ pointer: UnsafeRawPointer?) -> AnyObject? {
         pointer.map { Unmanaged.fromOpaque($0).takeUnretainedValue() }
     }
 }

@@ -4,6 +4,8 @@ import Logging
 struct StreamCaller: Sendable {
     let network: any StreamNetwork
     let security: StreamSecurity
+    /// Lets a test partition the network.
+    var filter: ConnectionFilter?
 
     /// Connects to another node. Messages sent before the connection is there wait for it; if none can be made, the socket closes.
     ///
@@ -11,7 +13,7 @@ struct StreamCaller: Sendable {
     func connect(
         to address: NodeAddress, for purpose: StreamPurpose, node: String? = nil
     ) throws(RendezvousError) -> any StreamSocket {
-        try network.connect(to: address, for: purpose, node: node, security)
+        try network.connect(to: address, for: purpose, node: node, security, filter: filter)
     }
 }
 

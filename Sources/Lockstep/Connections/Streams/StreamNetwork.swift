@@ -20,16 +20,12 @@ package protocol StreamNetwork: AnyObject, Sendable {
         take: @escaping @Sendable (IncomingStream) -> Bool
     ) async throws -> any StreamPort
 
-    /// Answers HTTP requests at an address.
-    ///
-    /// - Throws: ``LockstepError/Code/invalidConfiguration`` if the address is not available.
-    func serveHTTP(at address: NodeAddress, _ respond: @escaping HTTPResponder) async throws -> any MonitoringPort
-
     /// Connects to another node. Messages sent before the connection is there wait for it; if none can be made, the socket closes.
     ///
     /// - Parameter node: The name of the node that must answer, if it is known.
     func connect(
-        to address: NodeAddress, for purpose: StreamPurpose, node: String?, _ security: StreamSecurity
+        to address: NodeAddress, for purpose: StreamPurpose, node: String?, _ security: StreamSecurity,
+        filter: ConnectionFilter?
     ) throws(RendezvousError) -> any StreamSocket
 
     /// Makes memory for a peer that is reached over such connections, one for each channel.
@@ -42,6 +38,9 @@ package protocol StreamNetwork: AnyObject, Sendable {
         size: Int, isCalled: Bool, pollers: (peer: Int, own: Int)
     ) throws(FabricError) -> any StreamMemory
 }
+
+/// Returns true if a connection to an address may be made. `close` ends that connection at any later time.
+package typealias ConnectionFilter = @Sendable (NodeAddress, _ close: @escaping @Sendable () -> Void) -> Bool
 
 /// The certificate and the key of a node, read and checked.
 package protocol StreamCredentials: Sendable {
@@ -63,12 +62,6 @@ package protocol StreamPort: Sendable {
 
     /// Frees the address.
     func close()
-}
-
-/// An address at which a node answers HTTP requests.
-package protocol MonitoringPort: StreamPort {
-    /// The number of open connections, and their limit.
-    var connections: (count: Int, limit: Int) { get }
 }
 
 /// One end of a connection between hosts.

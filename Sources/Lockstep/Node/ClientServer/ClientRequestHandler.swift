@@ -1,7 +1,11 @@
 /// Executes clients' requests on a member.
-struct ClientRequestHandler: Sendable {
+package struct ClientRequestHandler: Sendable {
     let node: String
     let registry: GroupRegistry
+
+    package init(node: String, registry: GroupRegistry) {
+        (self.node, self.registry) = (node, registry)
+    }
 
     typealias Reply = @Sendable (ClientMessage) -> Void
 

@@ -56,7 +56,7 @@ final class ClientServer: Sendable {
 }
 
 /// A member's connection with a client.
-final class ClientGuest: Connection<ClientMessage> {
+package final class ClientGuest: Connection<ClientMessage> {
     /// True once the client has introduced itself.
     var isKnown = false
     var unanswered = 0
@@ -65,7 +65,7 @@ final class ClientGuest: Connection<ClientMessage> {
     /// One watch for each session; there may be several with one group.
     var watches: [ClientWatch] = []
 
-    typealias Job = (number: UInt64, request: ClientRequest)
+    package typealias Job = (number: UInt64, request: ClientRequest)
 
     override var expiry: Int64 {
         isKnown ? heardAt + ClientLimit.silenceNanoseconds : openedAt + ControlLimit.silenceNanoseconds

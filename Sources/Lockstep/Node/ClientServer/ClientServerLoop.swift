@@ -1,8 +1,8 @@
 import Logging
 
 /// The thread of a ``ClientServer``.
-final class ClientServerLoop: SocketLoop {
-    enum Order: Sendable {
+package final class ClientServerLoop: SocketLoop {
+    package enum Order: Sendable {
         /// The reply to a client's request.
         case reply(to: UInt64, ClientMessage)
         /// The group has confirmed the session of a request to watch it.
@@ -19,9 +19,9 @@ final class ClientServerLoop: SocketLoop {
         case stop(isOrderly: Bool)
     }
 
-    static let messagesPerTurn = 64
+    package static let messagesPerTurn = 64
 
-    let sockets: SocketSet<ClientMessage, ClientGuest, Order>
+    package let sockets: SocketSet<ClientMessage, ClientGuest, Order>
     private let handler: ClientRequestHandler
     private let cluster: String
     private let key: SecretKey
@@ -29,7 +29,7 @@ final class ClientServerLoop: SocketLoop {
     private var drained: PendingReply?
     private var hasMajority = true
 
-    init(
+    package init(
         _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [any ControlListener],
         _ logger: Logger
     ) throws(RendezvousError) {
@@ -37,26 +37,26 @@ final class ClientServerLoop: SocketLoop {
         sockets = try SocketSet(of: handler.node, in: cluster, listeners: listeners, logger: logger)
     }
 
-    func accept(_ incoming: IncomingSocket) {
+    package func accept(_ incoming: IncomingSocket) {
         let local = ClientAddress(cluster: cluster, node: handler.node)
         let address = incoming.socket.isOnOneHost ? local.text : ClientAddress.remote(in: cluster)
         let guest = ClientGuest(incoming.socket, Handshake(as: .called, at: address, key: key))
         admit(guest, limit: ClientLimit.connectionsMax)
     }
 
-    func close(_ guest: ClientGuest) {
+    package func close(_ guest: ClientGuest) {
         guard sockets.remove(guest) else { return }
         guest.close()
         for (_, way) in guest.ways.sorted(by: { $0.key.name < $1.key.name }) { way.finish() }
     }
 
-    func finishTurn() {
+    package func finishTurn() {
         if let drained, sockets.links.allSatisfy({ $0.unanswered == 0 }) { drained.succeed(()) }
     }
 
     // MARK: - Requests
 
-    func receive(_ message: ClientMessage, _: Descriptor?, from guest: ClientGuest) throws(ControlFlaw) {
+    package func receive(_ message: ClientMessage, _: Descriptor?, from guest: ClientGuest) throws(ControlFlaw) {
         switch message {
         case .hello(let cluster, let name) where !guest.isKnown:
             guard cluster == self.cluster, guest.socket?.mayBe(name) == true else {
@@ -168,7 +168,7 @@ final class ClientServerLoop: SocketLoop {
 
     // MARK: - Replies
 
-    func follow(_ order: Order) {
+    package func follow(_ order: Order) {
         switch order {
         case .reply(let number, let message): if let guest = sockets[number] { reply(message, to: guest) }
         case .watch(let job, let number): if let guest = sockets[number] { beginWatch(job, of: guest) }
@@ -217,7 +217,7 @@ final class ClientServerLoop: SocketLoop {
     }
 
     /// Sends the changes of the groups that a client watches, as fast as the client reads them.
-    func resumeSending(on guest: ClientGuest) {
+    package func resumeSending(on guest: ClientGuest) {
         for watch in guest.watches where !watch.isWaiting {
             do {
                 let (orders, number) = (sockets.orders, guest.number)

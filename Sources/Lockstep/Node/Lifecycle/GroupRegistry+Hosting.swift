@@ -7,7 +7,7 @@ import Synchronization
 // How a node comes to have a replica of a group.
 extension GroupRegistry {
     /// Makes a replica of an actor, and returns the channel of its group.
-    func host<Replica: ReplicatedActor>(
+    package func host<Replica: ReplicatedActor>(
         _ group: GroupID, _ options: GroupOptions, _ placement: ReplicaPlacement,
         _ perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
@@ -50,7 +50,7 @@ extension GroupRegistry {
     }
 
     /// Makes a receiver, and returns the channel of its group.
-    func hostRaw<Receiver: RawReceiver>(
+    package func hostRaw<Receiver: RawReceiver>(
         _ group: GroupID, _ order: RawOrder, _ options: GroupOptions, _ placement: ReplicaPlacement,
         _ make: @escaping @Sendable () -> Receiver
     ) async throws -> CallChannel {

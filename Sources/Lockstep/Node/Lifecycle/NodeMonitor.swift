@@ -3,8 +3,8 @@ import LockstepFabric
 import Logging
 import Synchronization
 
-/// Reads a node for its monitoring port, for `lockstep doctor` and for swift-metrics. It does nothing until one of them asks.
-actor NodeMonitor {
+/// Reads a node for ``Node/report()``, the monitoring port and `lockstep doctor`. It does nothing until one of them asks.
+package actor NodeMonitor {
     /// The time for which readers share a report, in nanoseconds. It bounds the work that any number of them cause.
     private static let freshness: Int64 = 200_000_000
     private static let second: Int64 = 1_000_000_000
@@ -21,8 +21,6 @@ actor NodeMonitor {
     private nonisolated let subject = Mutex(Subject())
     private let space = DiskSpace()
     private var reading: (task: Task<NodeReport, Never>, expiry: Int64)?
-    /// The texts of the last report, by their paths.
-    private var texts: [String: [UInt8]] = [:]
     /// Up to two reports, ten seconds or more apart. Counters are compared with the first.
     private var earlier: [NodeReport] = []
     private var delays = DelayHistory()
@@ -36,14 +34,12 @@ actor NodeMonitor {
 
     /// Opens the port, if the configuration has one.
     func start() async throws {
-        guard let address = configuration.monitoring?.listen else { return }
-        let port = try await LinkedModules.network().serveHTTP(at: address) { await self.respond(to: $0, isLocal: $1) }
+        guard let settings = configuration.monitoring else { return }
+        let port = try await LinkedModules.monitoring().serve(self, settings)
         subject.withLock { $0.port = port }
     }
 
     nonisolated var address: NodeAddress? { subject.withLock { $0.port?.address } }
-
-    nonisolated var isLeaving: Bool { subject.withLock { $0.isLeaving } }
 
     nonisolated func note(_ progress: JoinProgress) { subject.withLock { $0.progress = progress } }
 
@@ -60,7 +56,7 @@ actor NodeMonitor {
     }
 
     /// The node's state in its cluster, and the reason why that admits no calls.
-    private var readiness: (state: NodeReport.State, obstacle: String?) {
+    package nonisolated var readiness: (state: NodeReport.State, obstacle: String?) {
         let subject = subject.withLock { $0 }
         guard let ended = subject.incarnation?.membership.ended else {
             return (.joining, "The node is joining its cluster" + (subject.progress.map { ": \($0)" } ?? "."))
@@ -71,47 +67,14 @@ actor NodeMonitor {
         return (ending.code == .excluded && configuration.rejoin == .automatically ? .joining : .out, ending.message)
     }
 
-    // MARK: - Requests
-
-    func respond(to path: String, isLocal: Bool) async -> HTTPResponse {
-        let mayRead = isLocal || configuration.monitoring?.allowsStrangers == true
-        func health(_ obstacle: String?) -> HTTPResponse {
-            obstacle.map { HTTPResponse(.unavailable, mayRead ? "\($0)\n" : "unavailable\n") }
-                ?? HTTPResponse(.ok, "ok\n")
-        }
-        switch path {
-        case "/health/live": return health(readiness.state == .out ? readiness.obstacle : nil)
-        case "/health/ready":
-            if let obstacle = readiness.obstacle { return health(obstacle) }
-            return health(await report().notReady)
-        case _ where !mayRead:
-            return HTTPResponse(.forbidden, "Ask at localhost, or set `monitoring.allowsStrangers` on this node.\n")
-        case "/": return HTTPResponse(.ok, type: "text/html", StatusPage.html)
-        case "/metrics":
-            return HTTPResponse(.ok, type: "text/plain; version=0.0.4", body: await text(at: path, \.prometheusText))
-        case "/status.json":
-            return HTTPResponse(.ok, type: "application/json", body: await text(at: path) { Array($0.json.utf8) })
-        default:
-            return HTTPResponse(.notFound, "The paths are /, /metrics, /status.json, /health/live and /health/ready.\n")
-        }
-    }
-
-    private func text(at path: String, _ render: (NodeReport) -> [UInt8]) async -> [UInt8] {
-        let report = await report()
-        let text = texts[path] ?? render(report)
-        texts[path] = text
-        return text
-    }
-
     // MARK: - Reports
 
-    func report() async -> NodeReport {
+    package func report() async -> NodeReport {
         if let reading, now() < reading.expiry { return await reading.task.value }
         let task = Task {
             var report = await read()
             diagnose(&report)
             reading?.expiry = now() + Self.freshness
-            texts = [:]
             return report
         }
         reading = (task, .max)
@@ -122,6 +85,7 @@ actor NodeMonitor {
         var report = NodeReport(
             cluster: configuration.cluster, node: configuration.name, expected: configuration.expecting)
         (report.state, report.obstacle) = readiness
+        report.isLeaving = subject.withLock { $0.isLeaving }
         report.seeds = configuration.seeds
         report.readProcess()
         let (services, connections) = subject.withLock { ($0.services, $0.port?.connections) }
@@ -156,7 +120,8 @@ extension Incarnation {
         await survey.read(registry, into: &report)
         let (view, region) = (membership.view, membership.resources.region)
         report.view = view.number
-        report.members = view.members.map { ($0, membership.inbox.link(to: $0.incarnation)?.0) }
+        report.members = view.members
+        for id in view.members.map(\.incarnation) { report.links[id] = membership.inbox.link(to: id)?.0 }
         report.changes = await membership.changes
         (report.silent, report.hearsMajority) = await (membership.silentMembers, membership.asking == nil)
         report.tolerance = survey.catalogue?.tolerance(in: view, without: report.silent)
@@ -193,17 +158,13 @@ extension Node {
     /// The address of the monitoring port; nil without ``NodeConfiguration/monitoring``, and after the node has left.
     public var monitoringAddress: NodeAddress? { lifecycle.monitor.address }
 
-    /// Passes the metrics of `/metrics` to the backend of swift-metrics, until the task is cancelled or the node leaves.
+    /// Returns a reading of this node: whether it is ready, its problems, its groups and the fill of its resources.
     ///
-    /// It needs no ``NodeConfiguration/monitoring``. The counters of calls reach the backend without this method, too.
+    /// The reading neither copies nor hashes the state of an actor, and it returns also when a poller is stuck. Callers within
+    /// 200 milliseconds share one reading. `LockstepMonitoring` serves the same reading as metrics and as a live page.
     ///
-    /// - Parameter interval: The time between two readings. Less than 200 milliseconds counts as that.
-    public func publishMetrics(every interval: Duration = .seconds(10)) async {
-        var publisher = MetricsPublisher()
-        while !Task.isCancelled, !lifecycle.monitor.isLeaving {
-            publisher.publish(await lifecycle.monitor.report().polledMetrics)
-            try? await sleep(for: max(interval, .milliseconds(200)))
-        }
-        publisher.publish([])
-    }
+    /// ```swift
+    /// if let reason = await node.report().notReady { print("Send no requests to this node: \(reason)") }
+    /// ```
+    public func report() async -> NodeReport { await lifecycle.monitor.report() }
 }

@@ -2,7 +2,7 @@ import LockstepProtocol
 
 extension LockstepError {
     /// The error for calls in flight when this node loses the majority.
-    static let noMajority = LockstepError(
+    package static let noMajority = LockstepError(
         .outcomeUnknown,
         """
         The call was sent, and then this node lost the majority of its view. The call may have run, or may run later. \
@@ -11,7 +11,7 @@ extension LockstepError {
     )
 
     /// Creates the error that says why a node is out of its cluster.
-    init(_ exclusion: Exclusion) {
+    package init(_ exclusion: Exclusion) {
         switch exclusion {
         case .left:
             self = LockstepError.hasLeft

@@ -15,7 +15,7 @@ extension Membership {
         let (before, wall, after) = (now(), readWallClock(), now())
         clocks.compare(own: wall - after...wall - before, others: others)
         let clock = resources.pollers.clock
-        clock.set(offset: clocks.offset)
+        clock.set(offset: clocks.offset + (configuration.testHooks?.clockAdvance() ?? 0))
         if clocks.isConclusive, !clock.isCompared { clock.isCompared = true }
         (machine.wallClock, machine.hostTime) = (UInt64(clamping: wall), UInt64(clamping: clock.nanoseconds))
         noteWrongClocks(at: after)

@@ -105,8 +105,9 @@ extension Membership {
             throw LockstepError(error)
         }
         let own = NodeIdentity(cluster: configuration.cluster, name: configuration.name)
-        let endpoint = try await StreamEndpoint.listen(
-            at: address, StreamCaller(security, of: own, logger: logger), deadline: deadline, logger: logger)
+        var caller = try StreamCaller(security, of: own, logger: logger)
+        caller.filter = configuration.testHooks?.connectionFilter
+        let endpoint = try await StreamEndpoint.listen(at: address, caller, deadline: deadline, logger: logger)
         logger.info("listening", metadata: ["at": "\(endpoint.address)", "fabric": "\(configuration.fabric)"])
         return NodeNetwork(
             endpoint: endpoint, seeds: configuration.seeds, sharesMemory: configuration.fabric.sharesMemory,

@@ -174,28 +174,28 @@ extension Membership {
 // MARK: - Requests of the pollers
 
 extension Membership: MembershipPort {
-    nonisolated func requestView(in view: UInt64) { tell { $0.machine.noteChangeWanted(in: view) } }
+    package nonisolated func requestView(in view: UInt64) { tell { $0.machine.noteChangeWanted(in: view) } }
 
-    nonisolated func noteCatalogue(in view: UInt64) { tell { $0.machine.noteInstalled(view) } }
+    package nonisolated func noteCatalogue(in view: UInt64) { tell { $0.machine.noteInstalled(view) } }
 
-    nonisolated func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64) {
+    package nonisolated func requestState(of group: GroupID, from sources: [View.Member], shard: Int, in view: UInt64) {
         tell { $0.exchange.ask(sources, for: group, shard: shard, in: view) }
     }
 
-    nonisolated func transfer(to shard: Int) -> StateProgress? { exchange.progress(of: shard) }
+    package nonisolated func transfer(to shard: Int) -> StateProgress? { exchange.progress(of: shard) }
 
-    nonisolated func noteRestored(group: Int, in view: UInt64) {
+    package nonisolated func noteRestored(group: Int, in view: UInt64) {
         tell { $0.machine.noteRestored(group: group, in: view) }
     }
 
-    nonisolated func noteLeaving(_ mayLeave: Bool) {
+    package nonisolated func noteLeaving(_ mayLeave: Bool) {
         tell {
             $0.isNeeded = !mayLeave
             $0.machine.noteLeaving(mayLeave)
         }
     }
 
-    nonisolated func giveUp(_ error: LockstepError) {
+    package nonisolated func giveUp(_ error: LockstepError) {
         logger.critical("this node leaves", metadata: ["reason": "\(error.message)"])
         tell {
             $0.reasonToLeave = $0.reasonToLeave ?? error
@@ -203,9 +203,9 @@ extension Membership: MembershipPort {
         }
     }
 
-    nonisolated var callDeadline: Int64? { resources.calls.deadline }
+    package nonisolated var callDeadline: Int64? { resources.calls.deadline }
 
-    nonisolated func expireCalls(at now: Int64) { resources.calls.expire(at: now) }
+    package nonisolated func expireCalls(at now: Int64) { resources.calls.expire(at: now) }
 
-    nonisolated func endCalls(because error: LockstepError) { resources.calls.end(because: error) }
+    package nonisolated func endCalls(because error: LockstepError) { resources.calls.end(because: error) }
 }

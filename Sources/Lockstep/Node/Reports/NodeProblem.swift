@@ -1,15 +1,21 @@
 /// A fault that a running node has found, with the next step. The page and `lockstep doctor --cluster` show it.
-package struct NodeProblem: Sendable, Hashable, Codable {
-    package enum Severity: String, Sendable, Codable { case warning, failure }
+public struct NodeProblem: Sendable, Hashable, Codable {
+    /// The urgency of a problem: with a `failure` some calls cannot succeed, and with a `warning` they still do.
+    public enum Severity: String, Sendable, Codable { case warning, failure }
 
-    package enum Topic: String, Sendable, Codable, CaseIterable {
+    /// The part of the system that a problem concerns.
+    public enum Topic: String, Sendable, Codable, CaseIterable {
         case node, member, group, poller, disk, quota, clock, resource
     }
 
-    package let severity: Severity
-    package let topic: Topic
-    package let text: String
-    package let advice: String
+    /// The urgency of the problem.
+    public let severity: Severity
+    /// The part of the system that the problem concerns.
+    public let topic: Topic
+    /// The fault, as a sentence.
+    public let text: String
+    /// The next step for an operator, as a sentence.
+    public let advice: String
 
     /// Asks a node of this host and user; it blocks until there is an answer.
     package static func all(at address: StatusAddress) throws(LockstepError) -> [NodeProblem] {
@@ -48,7 +54,7 @@ struct Diagnosis {
 
     /// Names the members that are not heard. They come first, since they cause most other problems of an outage.
     private mutating func checkSilence(_ report: NodeReport) {
-        let names = report.members.map(\.member).filter { report.silent.contains($0.incarnation) }.map {
+        let names = report.members.filter { report.silent.contains($0.incarnation) }.map {
             "\"\($0.name)\""
         }
         guard !names.isEmpty else { return }
@@ -116,7 +122,7 @@ struct Diagnosis {
                 "Start the missing nodes: `lockstep status` shows why they are gone.")
         }
         // A node with a data directory has durable groups, whose voters are the voting members.
-        for (member, _) in report.members where report.disk != nil && !report.seeds.isEmpty && member.role == .member {
+        for member in report.members where report.disk != nil && !report.seeds.isEmpty && member.role == .member {
             guard let address = member.address, !report.seeds.contains(address) else { continue }
             add(
                 .warning, .member, "The member \"\(member.name)\" votes, and its address \(address) is no seed.",

@@ -22,10 +22,9 @@ extension NodeReport {
             path: path, writtenBytes: log.bytesWritten.load(ordering: .relaxed), writes: log.writes.counts)
         for index in groups.indices {
             groups[index].log = histories[groups[index].name].map { history in
-                (
-                    history.end.version, history.snapshots.last?.position.version,
-                    history.snapshots.first.map(history.bytes) ?? 0
-                )
+                GroupReport.Log(
+                    version: history.end.version, snapshotVersion: history.snapshots.last?.position.version,
+                    bytes: history.snapshots.first.map(history.bytes) ?? 0)
             }
         }
     }

@@ -3,7 +3,7 @@ import LockstepProtocol
 import Synchronization
 
 /// The channel through which any task calls a group that this node hosts.
-final class CallChannel: Sendable {
+package final class CallChannel: Sendable {
     let group: GroupID
     /// Nil for raw groups.
     let actorType: Any.Type?

@@ -4,7 +4,7 @@ import Logging
 import Synchronization
 
 /// The groups that a node hosts, accessible from any thread.
-final class GroupRegistry: Sendable {
+package final class GroupRegistry: Sendable {
     let pollers: Pollers
     let callTimeout: Duration
     /// The calls of this node to single members.
@@ -39,7 +39,7 @@ final class GroupRegistry: Sendable {
         var successor: GroupRegistry?
     }
 
-    init(
+    package init(
         pollers: Pollers, region: SharedMemoryRegion, catalogueQueue: SendQueue, calls: MemberCalls,
         view: @escaping @Sendable () -> View,
         configuration: NodeConfiguration, logger: Logger
@@ -156,7 +156,7 @@ final class GroupRegistry: Sendable {
 
     /// Forgets every group, because the node has left, and returns their channels.
     @discardableResult
-    func leave(because error: LockstepError) -> [CallChannel] {
+    package func leave(because error: LockstepError) -> [CallChannel] {
         state.withLock { state in
             state.departure = state.departure ?? error
             state.groups = [:]

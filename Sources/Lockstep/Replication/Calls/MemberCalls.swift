@@ -7,7 +7,7 @@ import Synchronization
 /// The calls in flight from one group to one member are limited; further calls wait here. So a member that does not
 /// answer costs a bounded amount of memory on both sides, and a call that has not left this node is known not to have
 /// run.
-final class MemberCalls: Sendable {
+package final class MemberCalls: Sendable {
     /// With the longest results this fills half of the mesh's buffer for a node that does not read.
     fileprivate static let onTheirWayMax = 32
 
@@ -84,7 +84,7 @@ final class MemberCalls: Sendable {
         }
     }
 
-    init(pollers: Pollers) { self.pollers = pollers }
+    package init(pollers: Pollers) { self.pollers = pollers }
 
     // MARK: - Calling
 
@@ -177,7 +177,7 @@ final class MemberCalls: Sendable {
     // MARK: - Receiving
 
     /// Handles a message from the mesh; ignores any that no correct node would send.
-    func take(_ kind: UInt16, _ bytes: [UInt8], from node: UInt64) {
+    package func take(_ kind: UInt16, _ bytes: [UInt8], from node: UInt64) {
         switch kind {
         case MemberCallBytes.kind:
             guard let call = try? MemberCallBytes(checking: bytes) else { return }
@@ -223,7 +223,7 @@ final class MemberCalls: Sendable {
     // MARK: - Deadlines
 
     /// The time of the next check for expired calls; nil if no call waits.
-    var deadline: Int64? {
+    package var deadline: Int64? {
         let alarm = alarm.load(ordering: .relaxed)
         return alarm == .max ? nil : alarm
     }
@@ -234,7 +234,7 @@ final class MemberCalls: Sendable {
     }
 
     /// Fails the calls whose deadline has passed.
-    func expire(at now: Int64) {
+    package func expire(at now: Int64) {
         guard alarm.load(ordering: .relaxed) <= now else { return }
         alarm.store(.max, ordering: .relaxed)
         let (late, next) = state.withLock { state in
@@ -260,10 +260,10 @@ final class MemberCalls: Sendable {
     // MARK: - Members that come and go
 
     /// Starts sending calls over `mesh`.
-    func begin(over mesh: any MeshPort) { state.withLock { $0.mesh = mesh } }
+    package func begin(over mesh: any MeshPort) { state.withLock { $0.mesh = mesh } }
 
     /// Sets the members of the next view, and fails the calls to all other nodes.
-    func keep(only members: Set<UInt64>) {
+    package func keep(only members: Set<UInt64>) {
         let gone = state.withLock { state in
             state.members = members
             state.lost.formIntersection(members)
@@ -279,7 +279,7 @@ final class MemberCalls: Sendable {
     }
 
     /// Fails the open calls to a node whose connection has broken.
-    func noteDisconnected(_ node: UInt64) {
+    package func noteDisconnected(_ node: UInt64) {
         let lost = state.withLock { state in
             if state.members.contains(node) { state.lost.insert(node) }
             return state.forget { $0 == node }
@@ -293,10 +293,10 @@ final class MemberCalls: Sendable {
         }
     }
 
-    func noteConnected(_ node: UInt64) { state.withLock { _ = $0.lost.remove(node) } }
+    package func noteConnected(_ node: UInt64) { state.withLock { _ = $0.lost.remove(node) } }
 
     /// Fails all open and later calls, because this node is out of its cluster.
-    func end(because error: LockstepError) {
+    package func end(because error: LockstepError) {
         let open = state.withLock { state in
             state.failure = state.failure ?? error
             state.mesh = nil

@@ -4,7 +4,7 @@ import LockstepProtocol
 
 /// The groups of a cluster: which members host each, with which methods, where its counter row and ring lie, and which
 /// members have the state. It changes by ordered updates and at each view, so it is equal at all members.
-struct CatalogueState: Codable, Sendable {
+package struct CatalogueState: Codable, Sendable {
     /// The most groups that fit in a member's report at a view change.
     static let groupsMax = 10_000
 
@@ -177,7 +177,7 @@ struct CatalogueState: Codable, Sendable {
     }
 
     /// True if every member that had the state of a group is gone.
-    func isLost(_ group: GroupID) -> Bool { groups[group.name]?.stage == .lost }
+    package func isLost(_ group: GroupID) -> Bool { groups[group.name]?.stage == .lost }
 
     /// True if this node has to say whether it was given all of the state of a group.
     func asksForState(of group: GroupID, in view: View) -> Bool {
@@ -190,7 +190,7 @@ struct CatalogueState: Codable, Sendable {
     }
 
     /// True if a group has been active.
-    func hasBegun(_ group: GroupID) -> Bool { groups[group.name].map { $0.stage != .waiting } ?? false }
+    package func hasBegun(_ group: GroupID) -> Bool { groups[group.name].map { $0.stage != .waiting } ?? false }
 
     /// Returns the number of members that have the state of an active group.
     func replicaCount(of group: GroupID) -> Int {
@@ -221,12 +221,12 @@ struct CatalogueState: Codable, Sendable {
     }
 
     /// Returns the reason why the calls of an active group wait, as readable text; nil if they do not.
-    func suspension(of group: GroupID) -> String? {
+    package func suspension(of group: GroupID) -> String? {
         groups[group.name].flatMap { $0.suspension ?? $0.durable?.suspension }
     }
 
     /// Returns the record of a durable group; nil for any other.
-    func durable(_ group: GroupID) -> DurableEntry? { groups[group.name]?.durable }
+    package func durable(_ group: GroupID) -> DurableEntry? { groups[group.name]?.durable }
 
     /// Returns the input for this node's placement function of a group, with the question's number.
     func placementQuestion(of group: GroupID, in view: View) -> (number: UInt64, request: PlacementContext)? {

@@ -1,6 +1,6 @@
 import LockstepLog
 
-/// The catalogue's record of deleted groups. `docs/operating/durability.md` has the rules.
+/// The catalogue's record of deleted groups. `docs/operating/backup-and-recovery.md` has the rules.
 ///
 /// Each change begins a round. In a round every member closes the deleted groups, erases their logs, records the deletions in
 /// its data directory, and reports that. A name can be hosted again when all members have reported the present round.

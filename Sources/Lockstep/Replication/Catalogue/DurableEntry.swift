@@ -42,8 +42,8 @@ extension DataDirectory {
 }
 
 /// The catalogue's record of a durable group: its recovery, and the changes of its holders. `docs/internals/recovery.md` has the rules.
-struct DurableEntry: Codable, Sendable {
-    enum Stage: Codable {
+package struct DurableEntry: Codable, Sendable {
+    package enum Stage: Codable {
         /// No replica has the state. The hosts promise a new term, and offer their logs.
         case recovering
         /// The hosts with the best log give it to the other replicas, or too few replicas have it for a holder set.
@@ -69,9 +69,9 @@ struct DurableEntry: Codable, Sendable {
         let directory: DataDirectory
     }
 
-    private(set) var stage = Stage.recovering
+    package private(set) var stage = Stage.recovering
     /// The vote that every host has to record.
-    private(set) var vote = Vote()
+    package private(set) var vote = Vote()
     /// The entries that every replica passes over in this term.
     private(set) var skipped: Set<LogEntryID> = []
     /// The hosts, by the identities of their directories.

@@ -6,7 +6,7 @@ import LockstepProtocol
 /// A view leaves the memory of the one before it readable, because a slower member may still deliver from it. The
 /// counter row has a place for each parity of the view: when that is used again, every member has installed the view in
 /// between. The ring is in the place that ``RingPlaces`` gives.
-struct ShardPlace: Codable, Sendable, Hashable {
+package struct ShardPlace: Codable, Sendable, Hashable {
     private let rows: Int
     private let rings: Int
     /// The size of one place for the ring; 0 for a member that does not send.
@@ -36,7 +36,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
     }
 
     /// The first allocations of every region.
-    static let catalogue = ShardPlace(
+    package static let catalogue = ShardPlace(
         rows: SharedMemoryRegion.firstAllocation,
         rings: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size,
         ringSize: CatalogueShard.ringSize
@@ -55,7 +55,7 @@ struct ShardPlace: Codable, Sendable, Hashable {
     /// Takes memory for a shard, on a NUMA node if one is given. The first two places for the ring are backed with memory.
     ///
     /// - Parameter isReadInPlace: True if members read messages in the sender's memory, so that the ring needs more places.
-    static func allocate(
+    package static func allocate(
         in region: SharedMemoryRegion, ringSize: Int, isReadInPlace: Bool = false, near home: PollerHome = PollerHome()
     ) throws(FabricError) -> ShardPlace {
         let rows = try region.allocate(2 * CounterRow.size, onNUMANode: home.numaNode)

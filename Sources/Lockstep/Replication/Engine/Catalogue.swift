@@ -2,10 +2,10 @@ import LockstepProtocol
 import Logging
 
 /// The groups of a cluster as the catalogue of this node had them at some moment.
-struct CatalogueCopy: Sendable {
-    private(set) var state = CatalogueState()
+package struct CatalogueCopy: Sendable {
+    package private(set) var state = CatalogueState()
     /// False until this node has the catalogue, which a late joiner receives from another member.
-    private(set) var isWhole = false
+    package private(set) var isWhole = false
 
     init() {}
 
@@ -16,7 +16,7 @@ struct CatalogueCopy: Sendable {
 ///
 /// Its state is a ``CatalogueState``. Its updates are totally ordered, so all members agree on which member was first,
 /// and from when on a group is active.
-final class Catalogue: Replica, ReplicaState {
+package final class Catalogue: Replica, ReplicaState {
     private(set) var view: View
     private(set) var state: CatalogueState
     private(set) var updates: UInt64 = 0
@@ -25,7 +25,7 @@ final class Catalogue: Replica, ReplicaState {
     private let poller: Poller
     private let logger: Logger
 
-    init(view: View, isWhole: Bool, poller: Poller, logger: Logger) {
+    package init(view: View, isWhole: Bool, poller: Poller, logger: Logger) {
         self.view = view
         self.isWhole = isWhole
         self.poller = poller

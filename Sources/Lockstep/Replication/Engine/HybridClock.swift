@@ -4,7 +4,7 @@ import Synchronization
 ///
 /// An update gets a later time than all that have run on its sender's node, whatever the clock of that host says. So the updates up to one
 /// time include their causes in other groups.
-final class HybridClock: Sendable {
+package final class HybridClock: Sendable {
     private let base: ClusterClock
     private let latest = Atomic<Int64>(0)
 

@@ -2,7 +2,7 @@ import Synchronization
 
 /// The time until which the other members do not go on without this one. The membership's thread publishes that time to
 /// the other threads.
-final class Lease: Sendable {
+package final class Lease: Sendable {
     private let end = Atomic<Int64>(.min)
     /// The time at which the last lease expired or was given up: since then the others may have gone on.
     private let lastEnd = Atomic<Int64>(now())
@@ -11,7 +11,7 @@ final class Lease: Sendable {
 
     /// Sets the end of the lease on the monotonic clock: `.min` for no lease, `.max` if there is no other member.
     /// Returns true if the lease holds and a poller waits for it.
-    func set(until end: Int64) -> Bool {
+    package func set(until end: Int64) -> Bool {
         let before = self.end.load(ordering: .relaxed)
         if end == .min, before != .min { lastEnd.store(min(before, now()), ordering: .relaxed) }
         self.end.store(end, ordering: .sequentiallyConsistent)

@@ -9,7 +9,7 @@ import Synchronization
 /// It is the executor of the replicas it hosts, so that their isolation is that thread. Between turns it runs a
 /// bounded number of jobs. With nothing to do it spins for a moment if it owns its core (``Spinner``), and then
 /// sleeps and costs nothing.
-final class Poller: SerialExecutor {
+package final class Poller: SerialExecutor {
     /// Jobs of actors and tasks that run between two turns.
     static let jobsPerTurnMax = 256
 
@@ -60,7 +60,7 @@ final class Poller: SerialExecutor {
 
     /// Runs a command on the poller's thread; false if it has ended.
     @discardableResult
-    func run(_ command: @escaping @Sendable (PollerLoop) -> Void) -> Bool {
+    package func run(_ command: @escaping @Sendable (PollerLoop) -> Void) -> Bool {
         leave { $0.commands.append(command) }
     }
 
@@ -147,7 +147,7 @@ final class Poller: SerialExecutor {
     }
 
     /// True if the inbox may hold work.
-    var isWorkLeft: Bool { hasWork.load(ordering: .relaxed) }
+    package var isWorkLeft: Bool { hasWork.load(ordering: .relaxed) }
 
     /// Exchanges empty lists for the work queued since the last call. Jobs are taken when the jobs taken before have
     /// run.
@@ -176,7 +176,7 @@ final class Poller: SerialExecutor {
 
     // MARK: - Executor
 
-    func enqueue(_ job: consuming ExecutorJob) {
+    package func enqueue(_ job: consuming ExecutorJob) {
         enqueue(Job(job: UnownedJob(job), preference: nil))
     }
 
@@ -202,10 +202,10 @@ final class Poller: SerialExecutor {
     }
 
     /// Takes the loop of a simulated node, whose thread is never started.
-    func adopt(_ loop: PollerLoop) { self.loop = Unmanaged.passUnretained(loop) }
+    package func adopt(_ loop: PollerLoop) { self.loop = Unmanaged.passUnretained(loop) }
 
     /// Ends the loop of a simulated node.
-    func dismiss(_ loop: PollerLoop, because error: LockstepError) {
+    package func dismiss(_ loop: PollerLoop, because error: LockstepError) {
         occupy {
             loop.stop(because: error)
             end(loop)
@@ -213,7 +213,7 @@ final class Poller: SerialExecutor {
     }
 
     /// Runs `body` as if on the poller's thread, which was never started.
-    func occupy<Value>(_ body: () throws -> Value) rethrows -> Value {
+    package func occupy<Value>(_ body: () throws -> Value) rethrows -> Value {
         let before = thread.exchange(currentThread(), ordering: .relaxed)
         defer { thread.store(before, ordering: .relaxed) }
         return try body()
@@ -236,11 +236,11 @@ final class Poller: SerialExecutor {
         }
     }
 
-    func asUnownedSerialExecutor() -> UnownedSerialExecutor { UnownedSerialExecutor(ordinary: self) }
+    package func asUnownedSerialExecutor() -> UnownedSerialExecutor { UnownedSerialExecutor(ordinary: self) }
 
-    func isIsolatingCurrentContext() -> Bool? { isOnThread }
+    package func isIsolatingCurrentContext() -> Bool? { isOnThread }
 
-    func checkIsolated() {
+    package func checkIsolated() {
         precondition(isOnThread, "a replica's state may be touched only by its calls, on its poller")
     }
 
@@ -250,14 +250,14 @@ final class Poller: SerialExecutor {
 
 /// The task executor that runs on a poller's thread. It is a separate executor, because a task that runs as if it were
 /// isolated to the poller would be enqueued again at each call of a nonisolated function.
-final class PollerTasks: TaskExecutor {
+package final class PollerTasks: TaskExecutor {
     private let poller: Poller
 
     init(_ poller: Poller) { self.poller = poller }
 
-    func enqueue(_ job: consuming ExecutorJob) {
+    package func enqueue(_ job: consuming ExecutorJob) {
         poller.enqueue(Poller.Job(job: UnownedJob(job), preference: asUnownedTaskExecutor()))
     }
 
-    func asUnownedTaskExecutor() -> UnownedTaskExecutor { UnownedTaskExecutor(ordinary: self) }
+    package func asUnownedTaskExecutor() -> UnownedTaskExecutor { UnownedTaskExecutor(ordinary: self) }
 }

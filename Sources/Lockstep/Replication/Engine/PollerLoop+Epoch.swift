@@ -143,7 +143,7 @@ extension PollerLoop {
     }
 
     /// Marks the shards that need the lease for a turn, because the lease holds again.
-    func noteLease() {
+    package func noteLease() {
         for (shard, engine) in shards.value.engines.enumerated() where engine?.value.needsLease == true {
             shards.value.noteChanged(shard)
         }
@@ -256,7 +256,7 @@ extension PollerLoop {
 }
 
 /// The requests that a poller makes to the membership of its node.
-protocol MembershipPort: Sendable {
+package protocol MembershipPort: Sendable {
     /// Requests a new view, such as one in which a waiting member becomes a replica of a group.
     func requestView(in view: UInt64)
 

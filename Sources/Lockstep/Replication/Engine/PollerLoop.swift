@@ -5,14 +5,14 @@ import LockstepProtocol
 
 /// The state of a poller's loop. Only the holder of the ``LoopLock`` touches it: the poller's thread, or a task while
 /// that thread sleeps.
-final class PollerLoop {
+package final class PollerLoop {
     let poller: Poller
     let fabric: any Fabric
     var view: View
     /// The view changes since the last view in which no group was searching for its state.
     var changes: [View.Change] = []
     /// True when the view is over and the next has not begun.
-    var isWedged = false
+    package var isWedged = false
     /// The groups of the cluster, if this is the node's first poller.
     private let ownCatalogue: Catalogue?
     /// On the other pollers, the last catalogue received from the first.
@@ -75,7 +75,7 @@ final class PollerLoop {
         var busy: Int?
     }
 
-    init(
+    package init(
         poller: Poller, fabric: any Fabric, view: View, catalogue: Catalogue?, catalogueQueue: SendQueue,
         others: ArraySlice<Poller> = [], membership: any MembershipPort, spins: Bool = true, rules: Rules = .all
     ) {
@@ -95,11 +95,11 @@ final class PollerLoop {
     }
 
     /// The catalogue as this poller knows it.
-    var catalogue: CatalogueCopy { ownCatalogue.map { CatalogueCopy($0) } ?? toldCatalogue }
+    package var catalogue: CatalogueCopy { ownCatalogue.map { CatalogueCopy($0) } ?? toldCatalogue }
 
     /// The groups after everything that this node has received in a wedged view. Other members may have delivered those
     /// messages, and may have a group's state as a result.
-    var receivedCatalogue: CatalogueState {
+    package var receivedCatalogue: CatalogueState {
         guard let ownCatalogue, ownCatalogue.isWhole, let engine = shards.value[CatalogueShard.index] else {
             return catalogue.state
         }
@@ -125,7 +125,7 @@ final class PollerLoop {
     /// Turns once, and rests if there was nothing to do. Checks the deadlines now and then.
     ///
     /// - Parameter turns: The number of turns since the last check.
-    func step(_ turns: inout Int) {
+    package func step(_ turns: inout Int) {
         turns += 1
         if turn() {
             spinner.value.noteWork()
@@ -484,7 +484,7 @@ final class PollerLoop {
     }
 
     /// Answers when this node may leave: when others have the state of its replicas.
-    func noteLeaving(_ reply: PendingReply) {
+    package func noteLeaving(_ reply: PendingReply) {
         leaveWaiters.append(reply)
         answerLeaveWaiters()
         if !leaveWaiters.isEmpty { announce(.leaving) }
@@ -510,6 +510,12 @@ final class PollerLoop {
         self.mayLeave = isFree
         if !isFree { announce(.leaving) }
         membership.noteLeaving(isFree)
+    }
+
+    /// Returns whether this node has the state of a group, and the error with which it refuses calls; nil if it hosts no such group.
+    package func replicaState(of group: GroupID) -> (hasState: Bool, refusal: LockstepError?)? {
+        let engine = shards.value.engines.lazy.compactMap(\.self).first { $0.value.group == group }
+        return engine.map { ($0.value.hasState, $0.value.queue.refusal) }
     }
 
     /// Sets whether this member runs a shard's effects.
@@ -542,7 +548,7 @@ final class PollerLoop {
     }
 
     /// Ends every shard. With `deliversTheRest`, first delivers the messages that can still be delivered.
-    func fail(_ error: LockstepError, deliversTheRest: Bool = true) {
+    package func fail(_ error: LockstepError, deliversTheRest: Bool = true) {
         guard failure == nil else { return }
         if deliversTheRest { deliverTheRest() }
         failure = error
@@ -561,7 +567,7 @@ final class PollerLoop {
     }
 
     /// Fails the sent, unanswered calls with an unknown outcome. The shards may continue later.
-    func failInFlight(_ error: LockstepError) {
+    package func failInFlight(_ error: LockstepError) {
         for engine in shards.value.engines { engine?.value.failInFlight(error) }
     }
 

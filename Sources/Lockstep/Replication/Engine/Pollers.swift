@@ -7,14 +7,14 @@ import Synchronization
 ///
 /// The first poller also holds the catalogue. It receives all commands about views and passes them on, so the others
 /// see catalogue changes and the end of a view in the same order as it does.
-final class Pollers: Sendable {
+package final class Pollers: Sendable {
     let all: [Poller]
     /// The updates that take long, here and at the other members.
     let stalls = StallBoard()
     /// The time with which the node stamps its updates.
     let clock = ClusterClock()
     /// The log of the node's durable groups; nil if the node has no data directory.
-    let log: NodeLog?
+    package let log: NodeLog?
     private let tasks: [PollerTasks]
     private let placed = Mutex(Placed())
 
@@ -25,7 +25,7 @@ final class Pollers: Sendable {
     }
 
     /// Creates one poller for each channel of the region.
-    init(_ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil) {
+    package init(_ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil) {
         self.log = log
         precondition(homes.count == region.pollers, "a region must have a channel for each poller")
         let lease = Lease()
@@ -35,11 +35,11 @@ final class Pollers: Sendable {
         tasks = all.map { PollerTasks($0) }
     }
 
-    var first: Poller { all[0] }
+    package var first: Poller { all[0] }
     /// All pollers but the first.
     var others: ArraySlice<Poller> { all.dropFirst() }
     /// The node's lease, shared by all pollers: while it holds, the other members do not go on without this node.
-    var lease: Lease { first.lease }
+    package var lease: Lease { first.lease }
 
     // MARK: - The poller of a group
 
@@ -57,7 +57,7 @@ final class Pollers: Sendable {
     func poller(of group: GroupID) -> Poller { placed.withLock { $0.groups[group] } ?? first }
 
     /// The state that this node would give up if it left its view.
-    var stake: Stake {
+    package var stake: Stake {
         if log?.votes.isEmpty == false { return .durable }
         return placed.withLock { Array($0.groups.keys) }.contains { log?[$0] == nil } ? .memory : .nothing
     }
@@ -65,18 +65,20 @@ final class Pollers: Sendable {
     func poller(ofShard shard: Int) -> Poller { placed.withLock { $0.shards[shard] } ?? first }
 
     /// Returns the executor for tasks that prefer a poller's thread.
-    func executor(of poller: Poller) -> PollerTasks { tasks[poller.index] }
+    package func executor(of poller: Poller) -> PollerTasks { tasks[poller.index] }
 
     // MARK: - Work for all pollers
 
     /// Runs a command on every poller, in no particular order.
-    func run(_ command: @escaping @Sendable (PollerLoop) -> Void) {
+    package func run(_ command: @escaping @Sendable (PollerLoop) -> Void) {
         for poller in all { poller.run(command) }
     }
 
     /// Runs a command on every poller; the other pollers run it after all earlier commands from the first. Calls `then`
     /// when each poller has run it or has ended.
-    func runInOrder(_ command: @escaping @Sendable (PollerLoop) -> Void, then: @escaping @Sendable () -> Void = {}) {
+    package func runInOrder(
+        _ command: @escaping @Sendable (PollerLoop) -> Void, then: @escaping @Sendable () -> Void = {}
+    ) {
         let runOnOthers: @Sendable () -> Void = { [self] in others.run(command) { _ in then() } }
         let isRunning = first.run { loop in
             command(loop)
@@ -103,7 +105,7 @@ final class Pollers: Sendable {
 
 extension Pollers {
     /// Wedges the shards of a view on every poller; `then` receives the report for the membership.
-    func wedge(view: UInt64, then: @escaping @Sendable (WedgeReport) -> Void) {
+    package func wedge(view: UInt64, then: @escaping @Sendable (WedgeReport) -> Void) {
         let wedge: @Sendable (PollerLoop) -> WedgedLoop? = { loop in
             guard loop.view.number == view else { return nil }
             return WedgedLoop(
@@ -125,7 +127,7 @@ extension Pollers {
     /// - Parameters:
     ///   - connect: Connects each poller's fabric with exactly the members of the next view.
     ///   - then: Told whether this node has the whole catalogue.
-    func install(
+    package func install(
         _ view: View, _ installation: Installation, connect: @escaping @Sendable (any Fabric) -> Void,
         then: @escaping @Sendable (_ isWhole: Bool) -> Void
     ) {

@@ -122,6 +122,9 @@ protocol ReplicaState: AnyObject {
     /// The numbers of pending timers and outbox entries that updates have requested.
     var effects: (timers: Int, outbox: Int) { get }
 
+    /// Plans the timers anew, because the node's clock has jumped. Returns the due time of the first timer.
+    func replanTimers() -> Timestamp?
+
     /// The numbers that monitoring reads.
     var figures: ReplicaFigures { get }
 
@@ -257,6 +260,8 @@ extension ReplicaState {
     func restore(from snapshot: ReplicaSnapshot) throws {}
 
     var effects: (timers: Int, outbox: Int) { (0, 0) }
+
+    func replanTimers() -> Timestamp? { nil }
 
     var figures: ReplicaFigures { ReplicaFigures(updates: updates) }
 

@@ -8,7 +8,7 @@ import Synchronization
 /// A task claims space, writes into it without suspending, and commits. The poller gives rounds in the order of the
 /// commits. When the ring is full, or not open yet, tasks wait in the order in which they came; none of them spins.
 @usableFromInline
-final class SendQueue: Sendable {
+package final class SendQueue: Sendable {
     /// The size of the longest message, in bytes.
     let payloadMax: Int
     /// Longer messages are written without the lock.
@@ -162,7 +162,7 @@ final class SendQueue: Sendable {
         let number: UInt64
     }
 
-    init(
+    package init(
         group: GroupID, shard: Int, ringSize: Int, poller: Poller, region: SharedMemoryRegion,
         catalogue: SendQueue? = nil, changesKept: Int = 0, clock: HybridClock? = nil
     ) {

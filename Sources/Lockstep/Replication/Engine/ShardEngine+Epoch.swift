@@ -138,7 +138,7 @@ extension ShardEngine {
     var sources: [View.Member] { active?.value.part.sources ?? [] }
 
     /// True if the replica takes part in a view with its state.
-    var hasState: Bool { active != nil && backlog == nil && !hasFailed }
+    package var hasState: Bool { active != nil && backlog == nil && !hasFailed }
 
     /// Receives the state of a replica with its position, or nil if the replica has none to give.
     typealias StateRequest = @Sendable (_ given: (position: UInt64, snapshot: ReplicaSnapshot)?) -> Void

@@ -6,9 +6,9 @@ import LockstepProtocol
 /// thread.
 struct ShardEngine: ~Copyable {
     private let inPlace = InPlace()
-    let group: GroupID
+    package let group: GroupID
     let replica: any Replica
-    let queue: SendQueue
+    package let queue: SendQueue
     let placement: ReplicaPlacement
     let delivery: OrderedMulticast.DeliveryOrder
     let positionMax: UInt64
@@ -113,8 +113,11 @@ struct ShardEngine: ~Copyable {
     /// Sets whether this member runs the effects. The sender of the lowest rank does, so a new view may change that.
     mutating func setRunsEffects(_ runsEffects: Bool) {
         replica.setRunsEffects(runsEffects)
-        effectsDue = replica.driveEffects()
+        driveEffects()
     }
+
+    /// Runs the effects that are ready, and notes when the next are due.
+    mutating func driveEffects() { effectsDue = replica.driveEffects() }
 
     /// True if a turn would find work, as far as can be seen here at once.
     var hasNews: Bool { !hasFailed && active?.value.hasNews(queue) == true }
@@ -155,7 +158,7 @@ struct ShardEngine: ~Copyable {
         do throws(ProtocolError) {
             let outcome = try active.value.turn(fabric, queue, replica, &backlog, &hasWaiters, looksForAnswers, isLent)
             guard outcome.hasDelivered else { return outcome.hasWorked }
-            effectsDue = replica.driveEffects()
+            driveEffects()
             if active.value.own.isCanary {
                 serveEarly()
                 serveStateRequests()
@@ -217,7 +220,7 @@ struct ShardEngine: ~Copyable {
     mutating func expire(at now: Int64, because reason: LockstepError) {
         queue.expire(at: now, reason)
         active?.value.own.unordered.forgetAnswered()
-        if let due = effectsDue, due <= now { effectsDue = replica.driveEffects() }
+        if let due = effectsDue, due <= now { driveEffects() }
     }
 
     /// Periodically records which members lag.

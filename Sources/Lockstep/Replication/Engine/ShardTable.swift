@@ -3,7 +3,7 @@ import LockstepFabric
 /// The shards of a poller, and which of them it has to look at.
 struct ShardTable {
     /// The engines, by the shards' numbers on this node.
-    private(set) var engines: [ThreadBound<ShardEngine>?] = []
+    package private(set) var engines: [ThreadBound<ShardEngine>?] = []
     /// The index of each active shard, by its ID.
     private var shardOfID: [Int?] = []
     /// The shards that the next turn has to visit.

@@ -2,7 +2,7 @@ import LockstepFabric
 import LockstepProtocol
 
 /// A message between nodes outside the protocol: for joining nodes, and for replicas that need state.
-enum ClusterMessage: Codable, Sendable {
+package enum ClusterMessage: Codable, Sendable {
     /// Asks a member for its installed view.
     case whichView
     case view(ViewRecord)
@@ -24,10 +24,10 @@ enum ClusterMessage: Codable, Sendable {
     case leave
 
     /// The mesh's number for these messages.
-    static let kind: UInt16 = 1
+    package static let kind: UInt16 = 1
 
     /// A member of a view, or a node that wants to be one.
-    struct NodeRecord: Codable, Sendable {
+    package struct NodeRecord: Codable, Sendable {
         let peer: Int
         let incarnation: UInt64
         let votes: Bool
@@ -35,12 +35,12 @@ enum ClusterMessage: Codable, Sendable {
     }
 
     /// A view, as a joining node has to know it.
-    struct ViewRecord: Codable, Sendable {
+    package struct ViewRecord: Codable, Sendable {
         let number: UInt64
         let members: [NodeRecord]
     }
 
-    init(_ bytes: [UInt8]) throws { self = try WireReader.value(in: bytes) }
+    package init(_ bytes: [UInt8]) throws { self = try WireReader.value(in: bytes) }
 
     var bytes: [UInt8] { get throws { try WireWriter.bytes(of: self) } }
 }

@@ -19,9 +19,9 @@ public struct Delivery: Sendable {
     /// The encoded answer for a client, or for the member that asked all members.
     var answer: EncodedAnswer? { encoded?.answer }
 
-    init(_ header: CallHeader, _ payload: UnsafeRawBufferPointer, pending: PendingReply?) {
+    init(_ header: CallHeader, _ payload: UnsafeRawBufferPointer, pending: PendingReply?, encodesResult: Bool = false) {
         method = header.method
-        isEncoded = header.kind.isEncoded
+        isEncoded = encodesResult || header.kind.isEncoded
         reader = WireReader(header.arguments(in: payload))
         self.pending = pending
     }

@@ -32,7 +32,7 @@ enum MemberReply: Sendable {
 
 /// A call to one member, as it travels.
 @Wire
-struct MemberCallBytes: Hashable, Sendable, Codable {
+package struct MemberCallBytes: Hashable, Sendable, Codable {
     /// The mesh's number for these messages.
     static let kind: UInt16 = 2
     /// The most bytes that the encoding adds to the payload and the group's name.
@@ -57,7 +57,7 @@ struct MemberCallBytes: Hashable, Sendable, Codable {
 }
 
 extension MemberCallBytes: ControlValue {
-    var isValid: Bool { group.name.fitsName && way != .readIndex && patience >= 0 && questionInPayload != nil }
+    package var isValid: Bool { group.name.fitsName && way != .readIndex && patience >= 0 && questionInPayload != nil }
 }
 
 /// The reply to a call to one member, as it travels.

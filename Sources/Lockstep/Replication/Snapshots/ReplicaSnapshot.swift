@@ -1,7 +1,7 @@
 import LockstepLog
 
 /// The entries of a durable group that a replica has when it asks for the state.
-struct LogRequest: Codable, Sendable {
+package struct LogRequest: Codable, Sendable {
     let outline: LogOutline
     /// The index of its oldest snapshot: entries before that are of no use to it.
     let firstSnapshot: UInt64

@@ -1,5 +1,5 @@
 /// A part of a state on its way from one replica to another.
-struct StateChunk: Codable, Sendable {
+package struct StateChunk: Codable, Sendable {
     /// The chunk's index in its state, from 0.
     let number: UInt64
     /// The chunk's size in bytes, whether it travels in shared memory or in `bytes`.
@@ -14,9 +14,13 @@ struct StateChunk: Codable, Sendable {
     let progress: Double
 
     /// The slots in which chunks travel, used in rotation: parts of shared memory, or messages.
-    struct Slots: Codable, Sendable {
+    package struct Slots: Codable, Sendable {
         let count: Int
         let size: Int
+
+        package init(count: Int, size: Int) {
+            (self.count, self.size) = (count, size)
+        }
 
         /// The slots for states that take more than a message or two.
         static let large = Slots(count: 8, size: 1 << 20)

@@ -1,5 +1,5 @@
 /// The progress of a replica in getting its state.
-struct StateProgress {
+package struct StateProgress {
     /// The incarnation of the member that was asked last.
     let source: UInt64
     /// The time at which the search began, on the monotonic clock.

@@ -5,7 +5,7 @@ import Synchronization
 /// while the other decodes, and neither needs memory for all of it twice.
 ///
 /// `docs/internals/state-transfer.md` has the messages.
-final class StateExchange: Sendable {
+package final class StateExchange: Sendable {
     private let pollers: Pollers
     private let mesh: any MeshPort
     /// The number and the size of the messages in which a state travels.
@@ -36,7 +36,7 @@ final class StateExchange: Sendable {
         let request: UInt64
     }
 
-    init(
+    package init(
         pollers: Pollers, mesh: any MeshPort, messages: StateChunk.Slots = .messages,
         sharesMemory: @escaping @Sendable (_ node: UInt64) -> Bool?
     ) {
@@ -46,7 +46,7 @@ final class StateExchange: Sendable {
     // MARK: - Members that come and go
 
     /// Ends the transfers with all nodes but `members`. Replicas that need their state ask anew.
-    func keep(only members: Set<UInt64>) {
+    package func keep(only members: Set<UInt64>) {
         state.withLock { state in
             state.searches.endOpen()
             state.sources = state.sources.filter { members.contains($0.key) }
@@ -55,7 +55,7 @@ final class StateExchange: Sendable {
     }
 
     /// The connection to a node has ended: data in transit is lost.
-    func noteDisconnected(_ node: UInt64) {
+    package func noteDisconnected(_ node: UInt64) {
         end { $0 == node }
         for request in state.withLock({ $0.searches.open(at: node) }) { refuse(request, because: nil) }
     }
@@ -72,7 +72,7 @@ final class StateExchange: Sendable {
     }
 
     /// Ends all transfers, because this node is out of the cluster.
-    func close() {
+    package func close() {
         let former = state.withLock { state in
             defer { state = State(hasEnded: true) }
             return state
@@ -84,7 +84,7 @@ final class StateExchange: Sendable {
     // MARK: - Asking
 
     /// Asks the sources in turn for a group's state, until one sends it or the view ends.
-    func ask(_ sources: [View.Member], for group: GroupID, shard: Int, in view: UInt64) {
+    package func ask(_ sources: [View.Member], for group: GroupID, shard: Int, in view: UInt64) {
         guard !sources.isEmpty else { return }
         state.withLock { state in
             guard !state.hasEnded else { return }
@@ -117,7 +117,7 @@ final class StateExchange: Sendable {
     }
 
     /// Returns the progress of a shard's last search: the source, the start time, and the amount received.
-    func progress(of shard: Int) -> StateProgress? {
+    package func progress(of shard: Int) -> StateProgress? {
         state.withLock { state -> StateProgress? in
             guard let search = state.searches.progress(of: shard) else { return nil }
             let (bytes, fraction) = state.incoming[search.request]?.state.progress ?? (0, 0)
@@ -128,7 +128,7 @@ final class StateExchange: Sendable {
     // MARK: - Taking
 
     /// Takes a message of another node: a request for a state, or an answer to one.
-    func take(_ message: ClusterMessage, from node: UInt64, _ descriptor: Descriptor?) {
+    package func take(_ message: ClusterMessage, from node: UInt64, _ descriptor: Descriptor?) {
         switch message {
         case .giveState(let group, let request, let view, let log):
             give(GroupID(group), log, in: view, to: Receiver(node: node, request: request))

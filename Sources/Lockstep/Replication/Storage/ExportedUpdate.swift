@@ -13,8 +13,8 @@ package struct ExportedUpdate {
     /// A value of the wire format.
     package enum Value {
         case null
-        /// A Bool or a finite number, as Swift prints it.
-        case literal(String)
+        /// A Bool or a number.
+        case scalar(any Encodable)
         case text(String)
         case list([Value])
         case map([(key: Value, value: Value)])
@@ -60,19 +60,16 @@ extension WireReader {
     }
 
     private mutating func readUntyped() throws -> ExportedUpdate.Value {
-        func number(_ value: some FloatingPoint) -> ExportedUpdate.Value {
-            value.isFinite ? .literal("\(value)") : .text("\(value)")
-        }
-        return switch try readHead() {
+        switch try readHead() {
         case .absent: .null
         case .some: try readContents { try $0.readUntyped() }
-        case .bool(let value): .literal("\(value)")
-        case .unsigned(let value): .literal("\(value)")
-        case .wideUnsigned(let value): .literal("\(value)")
-        case .negative(let complement): .literal("\(~Int128(complement))")
-        case .wideNegative(let complement): .literal("\(~Int128(clamping: complement))")
-        case .float(let bits): number(Float(bitPattern: bits))
-        case .double(let bits): number(Double(bitPattern: bits))
+        case .bool(let value): .scalar(value)
+        case .unsigned(let value): .scalar(value)
+        case .wideUnsigned(let value): .scalar(value)
+        case .negative(let complement): .scalar(~Int128(complement))
+        case .wideNegative(let complement): .scalar(~Int128(clamping: complement))
+        case .float(let bits): .scalar(Float(bitPattern: bits))
+        case .double(let bits): .scalar(Double(bitPattern: bits))
         case .string(let count): .text(String(decoding: try readRaw(count), as: UTF8.self))
         case .bytes(let count): .text(Array(try readRaw(count)).hexDigits)
         case .array(let count), .set(let count):

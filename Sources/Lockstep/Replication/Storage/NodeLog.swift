@@ -6,7 +6,7 @@ import Logging
 import Synchronization
 
 /// The data directory of a running node. One thread writes all that its groups have queued meanwhile, in one batch (group commit).
-final class NodeLog: Sendable {
+package final class NodeLog: Sendable {
     let store: LogStore
     let configuration: NodeConfiguration
     let rules: Rules
@@ -58,10 +58,10 @@ final class NodeLog: Sendable {
     }
 
     /// The votes in the directory, as a joining node reports them.
-    var votes: [VoteSummary] { VoteSummary.all(in: store.manifest) }
+    package var votes: [VoteSummary] { VoteSummary.all(in: store.manifest) }
 
     /// Locks and reads a node's directory. No thread stays, and nothing is written, until a durable group is hosted.
-    static func open(
+    package static func open(
         _ disk: any Disk, for configuration: NodeConfiguration, segmentBytes: Int = LogStore.usualSegmentBytes,
         rules: Rules = .all, logger: Logger
     ) async throws -> NodeLog {
@@ -100,7 +100,7 @@ final class NodeLog: Sendable {
     var identity: UInt64 { store.manifest.identity }
 
     /// The reason why nothing is written any more; nil until then.
-    var ending: LockstepError? { state.withLock(\.ending) }
+    package var ending: LockstepError? { state.withLock(\.ending) }
 
     /// The logs of the hosted groups.
     subscript(group: GroupID) -> GroupLog? {
@@ -285,14 +285,16 @@ final class NodeLog: Sendable {
     // MARK: - The end
 
     /// Sets the closure that takes the node out of its cluster.
-    func onFailure(_ body: @escaping @Sendable (LockstepError) -> Void) { state.withLock { $0.onFailure = body } }
+    package func onFailure(_ body: @escaping @Sendable (LockstepError) -> Void) {
+        state.withLock { $0.onFailure = body }
+    }
 
     /// Writes nothing more, and lets the node leave: the contents of a file are unknown after a failed write.
     func fail(_ error: LockstepError) { end(because: error)?(error) }
 
     /// Takes no more work. Returns the closure of ``onFailure(_:)`` the first time.
     @discardableResult
-    func end(because error: LockstepError) -> (@Sendable (LockstepError) -> Void)? {
+    package func end(because error: LockstepError) -> (@Sendable (LockstepError) -> Void)? {
         let former = state.withLock { state in
             let former = state
             (state.ending, state.queue, state.groups, state.onFailure) = (state.ending ?? error, [], [:], nil)

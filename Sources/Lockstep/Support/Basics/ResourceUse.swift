@@ -1,8 +1,8 @@
 /// The fill of a queue, a buffer or a table that has a limit.
-struct ResourceUse: Sendable {
+public struct ResourceUse: Sendable {
     /// The values of the label `resource`. A name that begins with `kept_` is a history, which drops its oldest entry: the
     /// page and the alert rules recognize it by this prefix.
-    enum Kind: String, CaseIterable {
+    public enum Kind: String, CaseIterable, Sendable {
         case ring = "ring_bytes"
         case backlog = "backlog_bytes"
         case transferBacklog = "transfer_backlog_bytes"
@@ -35,11 +35,14 @@ struct ResourceUse: Sendable {
         case keptReplicas = "kept_past_replicas"
     }
 
-    let kind: Kind
-    let used: Int
-    let limit: Int
+    /// The resource. `docs/operating/limits.md` says what happens when each kind is full.
+    public let kind: Kind
+    /// The amount in use: bytes if the name of the kind ends in `_bytes`, and otherwise a count.
+    public let used: Int
+    /// The largest amount, in the unit of ``used``.
+    public let limit: Int
     /// The group that owns the resource; nil if the node does.
-    var group: String?
+    public let group: String?
 
     init(_ kind: Kind, _ used: Int, of limit: Int, group: String? = nil) {
         (self.kind, self.used, self.limit, self.group) = (kind, used, limit, group)

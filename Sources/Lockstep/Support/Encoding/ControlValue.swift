@@ -1,7 +1,7 @@
 import Glibc
 
 /// A defect of a received message.
-enum ControlFlaw: Error, Equatable {
+package enum ControlFlaw: Error, Equatable {
     /// The message is of another version: nothing after its header can be relied on.
     case otherVersion(UInt16)
     case malformed(String)
@@ -12,7 +12,7 @@ enum ControlFlaw: Error, Equatable {
 }
 
 /// A value that another process sends. `@Wire` generates its encoding, and ``isValid`` has its bounds.
-protocol ControlValue: WireCodable {
+package protocol ControlValue: WireCodable {
     /// False if no correct process sends this value.
     var isValid: Bool { get }
 }

@@ -4,7 +4,7 @@ import LockstepFabric
 import Synchronization
 
 /// A thread that blocks, as the threads of Swift's own pool must not.
-final class BlockingThread: Sendable {
+package final class BlockingThread: Sendable {
     private final class Body: Sendable {
         let name: String
         let run: @Sendable () -> Void
@@ -17,7 +17,7 @@ final class BlockingThread: Sendable {
 
     private let handle: Mutex<pthread_t?>
 
-    init(name: String, run: @escaping @Sendable () -> Void) throws(ThreadError) {
+    package init(name: String, run: @escaping @Sendable () -> Void) throws(ThreadError) {
         precondition(name.utf8.count < 16, "the kernel refuses a thread's name of 16 bytes or more")
         let body = Unmanaged.passRetained(Body(name: name, run: run))
         var thread = pthread_t()
@@ -36,7 +36,7 @@ final class BlockingThread: Sendable {
 
     /// Runs work on a thread of its own, real or simulated.
     static func start(named name: String, _ body: @escaping @Sendable () -> Void) throws(ThreadError) {
-        if let process = SimulatedProcess.current { return process.run(body) }
+        if let process = simulatedSurroundings { return process.run(body) }
         _ = try BlockingThread(name: name, run: body)
     }
 
@@ -68,7 +68,7 @@ final class BlockingThread: Sendable {
     }
 
     /// Waits for the thread's end; on the thread itself, only detaches it.
-    func finish() {
+    package func finish() {
         let thread = handle.withLock { handle in
             defer { handle = nil }
             return handle
@@ -87,10 +87,10 @@ final class BlockingThread: Sendable {
 }
 
 /// The process may start no more threads.
-struct ThreadError: Error, CustomStringConvertible {
+package struct ThreadError: Error, CustomStringConvertible {
     let errno: Int32
 
-    var description: String {
+    package var description: String {
         "A thread cannot be started: \(String(cString: strerror(errno))). Raise the limit on threads of this process."
     }
 }

@@ -1,36 +1,41 @@
 import CoreMetrics
 import Synchronization
 
+/// A histogram of durations, with fixed buckets.
+public struct DurationCounts: Sendable {
+    /// The upper bounds of all buckets but the last, in seconds.
+    public static let bounds = [
+        5e-6, 1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5,
+    ]
+
+    /// One count for each of ``bounds``, and one for longer durations.
+    public internal(set) var buckets = InlineArray<18, Int>(repeating: 0)
+    /// The number of all durations.
+    public internal(set) var count = 0
+    /// The sum of all durations.
+    public internal(set) var seconds = 0.0
+
+    /// Adds the durations of another histogram.
+    public mutating func add(_ other: DurationCounts) {
+        for index in buckets.indices { buckets[index] += other.buckets[index] }
+        count += other.count
+        seconds += other.seconds
+    }
+}
+
 /// Counts durations in fixed buckets, and passes each to the metrics system of the process.
 final class DurationHistogram: Sendable {
     static let updatesName = "lockstep_update_duration_seconds"
     static let writesName = "lockstep_log_write_duration_seconds"
-    /// The upper bounds of all buckets but the last, in seconds.
-    static let bounds = [
-        5e-6, 1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5,
-    ]
 
-    struct Counts: Sendable {
-        /// One count for each of ``DurationHistogram/bounds``, and one for longer durations.
-        var buckets = InlineArray<18, Int>(repeating: 0)
-        var count = 0
-        var seconds = 0.0
-
-        mutating func add(_ other: Counts) {
-            for index in buckets.indices { buckets[index] += other.buckets[index] }
-            count += other.count
-            seconds += other.seconds
-        }
-    }
-
-    private let state = Mutex(Counts())
+    private let state = Mutex(DurationCounts())
     private let timer: CoreMetrics.Timer
 
     init(_ name: String, _ dimensions: [(String, String)] = []) {
         timer = CoreMetrics.Timer(label: name, dimensions: dimensions)
     }
 
-    var counts: Counts { state.withLock { $0 } }
+    var counts: DurationCounts { state.withLock { $0 } }
 
     /// Records the time that has passed on the monotonic clock.
     @inline(never)
@@ -38,7 +43,7 @@ final class DurationHistogram: Sendable {
         let nanoseconds = now() - start
         let seconds = Double(nanoseconds) / 1e9
         state.withLock { counts in
-            counts.buckets[Self.bounds.count { $0 < seconds }] += 1
+            counts.buckets[DurationCounts.bounds.count { $0 < seconds }] += 1
             counts.count += 1
             counts.seconds += seconds
         }

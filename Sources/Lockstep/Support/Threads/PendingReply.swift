@@ -8,7 +8,7 @@ import Synchronization
 /// `@unchecked Sendable`: the outcome is written once, by the first thread that answers, before `phase` says so, and is only read after.
 /// So Swift need not check exclusive access at run time, which would take longer than the accesses.
 @usableFromInline
-final class PendingReply: @unchecked Sendable {
+package final class PendingReply: @unchecked Sendable {
     @usableFromInline let phase = Atomic<UInt8>(Phase.pending)
     private let waiters = Mutex(Waiters())
     private let cancellation: Cancellation
@@ -59,7 +59,7 @@ final class PendingReply: @unchecked Sendable {
     }
 
     /// The behaviour of a waiting task when it is cancelled.
-    enum Cancellation {
+    package enum Cancellation {
         /// The task stops waiting; its call may still be executed.
         case leavesUnknown
         /// The task stops waiting for an operation that changes nothing.
@@ -68,10 +68,10 @@ final class PendingReply: @unchecked Sendable {
         case waitsOn
     }
 
-    init(onCancel cancellation: Cancellation = .leavesUnknown) { self.cancellation = cancellation }
+    package init(onCancel cancellation: Cancellation = .leavesUnknown) { self.cancellation = cancellation }
 
     /// True if the call has an outcome.
-    @inlinable var isAnswered: Bool { phase.load(ordering: .acquiring) == Phase.answered }
+    @inlinable package var isAnswered: Bool { phase.load(ordering: .acquiring) == Phase.answered }
 
     /// Resets the reply for reuse. It must have an outcome that no task will read again.
     func renew() {
@@ -95,9 +95,9 @@ final class PendingReply: @unchecked Sendable {
     /// The error of the reply, if it has failed.
     var failure: (any Error)? { isAnswered ? error : nil }
 
-    func succeed<Value: Sendable>(_ value: Value) { answer { $0.result.put(value) } }
+    package func succeed<Value: Sendable>(_ value: Value) { answer { $0.result.put(value) } }
 
-    func fail(_ error: any Error) { answer { $0.error = error } }
+    package func fail(_ error: any Error) { answer { $0.error = error } }
 
     /// Takes the outcome of another call, which is answered.
     func answer(like other: PendingReply) { answer { ($0.error, $0.result) = (other.error, other.result) } }
@@ -131,7 +131,8 @@ final class PendingReply: @unchecked Sendable {
 
     /// Waits for the outcome.
     @inlinable @inline(__always)
-    nonisolated(nonsending) func value<Value: Sendable>(as type: Value.Type = Value.self) async throws -> Value {
+    package nonisolated(nonsending) func value<Value: Sendable>(as type: Value.Type = Value.self) async throws -> Value
+    {
         // A call that may wait costs more than one that does not.
         if !isAnswered { await wait() } else if CallerTurn.isOver(lookingOneIn: 8) { await Task.yield() }
         return try outcome()
@@ -150,7 +151,7 @@ final class PendingReply: @unchecked Sendable {
 
     /// The outcome, which must be there.
     @inlinable
-    func outcome<Value: Sendable>(as type: Value.Type = Value.self) throws -> Value {
+    package func outcome<Value: Sendable>(as type: Value.Type = Value.self) throws -> Value {
         precondition(isAnswered, "a reply must be answered before its outcome is taken")
         if let error { throw identified(error) }
         guard result.holds(type) else { throw PendingReply.isNo(type) }

@@ -1,15 +1,30 @@
 import CLockstep
 
-// The time, the timers and the random numbers of this process. A simulation has its own: see ``SimulatedProcess``.
+/// A replacement for the timers, the threads and the random numbers of this process, which a simulation provides.
+package protocol Surroundings: AnyObject, Sendable {
+    func sleep(for duration: Duration) async throws
+
+    /// Runs work that may block on a thread of its own.
+    func run(_ body: @escaping @Sendable () -> Void)
+
+    func nextRandom() -> UInt64
+}
+
+/// The surroundings of the simulated process whose code runs on this thread; nil outside a simulation.
+var simulatedSurroundings: (any Surroundings)? {
+    lockstep_simulated_process().flatMap {
+        Unmanaged<AnyObject>.fromOpaque($0).takeUnretainedValue() as? any Surroundings
+    }
+}
 
 /// The monotonic clock, in nanoseconds.
-func now() -> Int64 { lockstep_monotonic_ns() }
+package func now() -> Int64 { lockstep_monotonic_ns() }
 
 /// Suspends the task for `duration`, by the monotonic clock.
 ///
 /// - Throws: `CancellationError` as soon as the task is cancelled.
 package func sleep(for duration: Duration) async throws {
-    guard let process = SimulatedProcess.current else {
+    guard let process = simulatedSurroundings else {
         // Swift's clock traps on a time that it cannot represent.
         return try await Task.sleep(for: min(duration, .seconds(1 << 32)))
     }
@@ -17,7 +32,7 @@ package func sleep(for duration: Duration) async throws {
 }
 
 /// A number from the system, or from the seed of a simulation.
-package func randomNumber() -> UInt64 { SimulatedProcess.current?.nextRandom() ?? .random(in: .min ... .max) }
+package func randomNumber() -> UInt64 { simulatedSurroundings?.nextRandom() ?? .random(in: .min ... .max) }
 
 extension Duration {
     /// The duration in whole nanoseconds; `Int64.max` if that overflows.
@@ -29,7 +44,7 @@ extension Duration {
     }
 
     /// The time on the monotonic clock at which a wait of this length that begins now ends.
-    var deadline: Int64 { now().deadline(after: nanoseconds) }
+    package var deadline: Int64 { now().deadline(after: nanoseconds) }
 }
 
 extension Int64 {

@@ -1,3 +1,4 @@
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench
@@ -33,17 +34,17 @@ struct CallsReportTests {
     @Test("The calls report prints its figures as JSON")
     func jsonHasEveryFigure() throws {
         let expected = """
-            {"members":2,"callers":1,"mode":"awaited","caller":"task","pollers":1,"fabric":"shared-memory",\
+            "members":2,"callers":1,"mode":"awaited","caller":"task","pollers":1,"fabric":"shared-memory",\
             "seconds":5.000,"messages":2500,\
             "messagesPerSecond":500000.0,"cpuNanosecondsPerMessage":2000.00,\
             "latencyNanoseconds":{"p50":15,"p99":25,"p999":35,"max":45},"latencyMessages":9,"rawSize":100,\
             "rawMessagesPerSecond":1000000.0,"rawRatio":0.5000,"rawAwaitedNanoseconds":10,"rawAwaitedRatio":1.5000,\
             "roundTripNanoseconds":null,"roundTripRatio":null,\
             "roundMessagesPerSecond":[500000.0,500000.0,500000.0,500000.0,500000.0],\
-            "roundRawMessagesPerSecond":[1000000.0,1000000.0,1000000.0,1000000.0,1000000.0],"viewChanges":4,"rdma":null,"debugBuild":
+            "roundRawMessagesPerSecond":[1000000.0,1000000.0,1000000.0,1000000.0,1000000.0],"viewChanges":4,"rdma":null
             """
-        let line = try CallsReport(setup, reports()).json.line
-        #expect(line.hasPrefix(expected), "\(line)")
+        let line = try CallsReport(setup, reports()).json.line()
+        #expect(line.hasMembers(expected), "\(line)")
     }
 
     @Test("The calls report prints its figures as a table")
@@ -60,7 +61,7 @@ struct CallsReportTests {
     func theRoundTripIsCompared() throws {
         let report = try CallsReport(setup, reports(roundTrip: Percentiles(count: 9, p50: 12)))
         #expect(report.text.contains("plain round trip   p50 12 ns   a call takes 1.25 times as long\n"))
-        #expect(report.json.line.contains(#""roundTripNanoseconds":12,"roundTripRatio":1.2500,"#))
+        #expect(try report.json.line().hasMembers(#""roundTripNanoseconds":12,"roundTripRatio":1.2500"#))
     }
 
     /// Returns the error text for a report in which one member's figures are changed.

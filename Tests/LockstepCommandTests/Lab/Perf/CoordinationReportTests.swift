@@ -1,3 +1,4 @@
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench
@@ -25,12 +26,12 @@ struct CoordinationReportTests {
     }
 
     @Test("The handover rate counts the turns of all members")
-    func turnsOfAllMembersCountTogether() {
+    func turnsOfAllMembersCountTogether() throws {
         let trials = [0, 1].map { _ in [figures(rank: 0, turns: 100), figures(rank: 1, turns: 300)] }
         let report = CoordinationReport(.handover, trials)
         #expect(report.turnsPerSecond == 200)
-        let start = #"{"primitive":"handover","caller":"poller","figures":{"handoversPerSecond":200.0},"debugBuild""#
-        #expect(report.json.line.hasPrefix(start), "\(report.json.line)")
+        let members = #""primitive":"handover","caller":"poller","figures":{"handoversPerSecond":200.0}"#
+        #expect(try report.json.line().hasMembers(members))
         #expect(CoordinationReport(.handover, [[]]).turnsPerSecond == 0)
     }
 
@@ -44,10 +45,10 @@ struct CoordinationReportTests {
     }
 
     @Test("Every coordination primitive has a table and a JSON report", arguments: Primitive.allCases)
-    func everyPrimitiveHasATable(primitive: Primitive) {
+    func everyPrimitiveHasATable(primitive: Primitive) throws {
         let report = CoordinationReport(
             primitive, [[figures(rank: 0, turns: 10, killed: 1), figures(rank: 1, elected: 3)]])
         #expect(report.text.split(separator: "\n").count >= 3)
-        #expect(report.json.line.contains(#""primitive":"\#(primitive.rawValue)""#))
+        #expect(try report.json.line().hasMembers(#""primitive":"\#(primitive.rawValue)""#))
     }
 }

@@ -1,3 +1,4 @@
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench
@@ -38,15 +39,15 @@ struct FabricReportTests {
 
     @Test("The fabric report prints its figures as JSON")
     func jsonHasEveryFigure() throws {
-        let line = try FabricReport(setup(), [[.writes(writer)], [.writes(reader)]]).json.line
-        #expect(line.hasPrefix(#"{"fabric":"tcp","size":64,"bulkSize":1000,"pollers":1,"seconds":3.000,"#), "\(line)")
+        let line = try FabricReport(setup(), [[.writes(writer)], [.writes(reader)]]).json.line()
+        #expect(line.hasMembers(#""fabric":"tcp","size":64,"bulkSize":1000,"pollers":1,"seconds":3.000"#), "\(line)")
         for part in [
             #""latencyNanoseconds":{"p50":1,"p99":2,"p999":3,"max":4},"latencyWrites":9"#,
             #""sleepingLatencyNanoseconds":{"p50":5,"p99":6,"p999":7,"max":8},"sleepingLatencyWrites":8"#,
             #""bytesPerSecond":2000000000.0,"peakBytesPerSecond":3000000000.0,"writes":2000"#,
             #""requestsPerWrite":null,"doorbellsPerWrite":null"#,
         ] {
-            #expect(line.contains(part + ","), "\(part) in \(line)")
+            #expect(line.hasMembers(part), "\(part) in \(line)")
         }
     }
 

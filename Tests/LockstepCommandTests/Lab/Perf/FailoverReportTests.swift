@@ -1,3 +1,4 @@
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench
@@ -25,15 +26,15 @@ struct FailoverReportTests {
     }
 
     @Test("The failover report prints its figures as JSON")
-    func jsonHasEveryFigure() {
+    func jsonHasEveryFigure() throws {
         let expected = """
-            {"kind":"leader","members":3,"stateBytes":4096,"trials":3,\
+            "kind":"leader","members":3,"stateBytes":4096,"trials":3,\
             "pauseMilliseconds":{"p50":2.000,"p99":3.000,"max":3.000},\
             "quietMilliseconds":{"p50":0.400,"p99":0.400,"max":0.400},"acknowledged":7,"lost":0,"duplicated":0,\
-            "equal":true,"trialMilliseconds":[3.000,2.000,1.000],"quietTrialMilliseconds":[0.400],"debugBuild":
+            "equal":true,"trialMilliseconds":[3.000,2.000,1.000],"quietTrialMilliseconds":[0.400]
             """
-        let line = report(3, state: 4096).json.line
-        #expect(line.hasPrefix(expected), "\(line)")
+        let line = try report(3, state: 4096).json.line()
+        #expect(line.hasMembers(expected), "\(line)")
     }
 
     @Test("The failover report prints its figures as a table")

@@ -19,7 +19,7 @@ struct PerfHostTests {
     func oneMemberPrintsTheMulticastReport() async throws {
         let members = try start(["multicast", "--members", "3", "--fabric", "tcp", "--seconds", "0.3", "--json"])
         let reports = try await finish(members)
-        let first = try #require(reports.firstIndex { $0.last?.hasPrefix(#"{"members":3,"senders":3,"#) == true })
+        let first = try #require(reports.firstIndex { $0.last?.hasMembers(#""members":3,"senders":3"#) == true })
         let report = try #require(reports[first].last)
         #expect(report.contains(#""fabric":"tcp""#) && !report.contains(#""streamLimitRatio":null"#), "\(report)")
         for (name, lines) in zip(names, reports) where name != names[first] {
@@ -32,7 +32,7 @@ struct PerfHostTests {
         let members = try start(
             ["calls", "--members", "2", "--fabric", "tcp", "--seconds", "0.3", "--caller", "task", "--json"], count: 2)
         let lines = try await finish(members).flatMap { $0 }
-        #expect(lines.count { $0.hasPrefix(#"{"members":2,"callers":2,"#) } == 1, "\(lines)")
+        #expect(lines.count { $0.hasMembers(#""members":2,"callers":2"#) } == 1, "\(lines)")
         #expect(!lines.joined().contains(#""roundTripRatio":null"#), "\(lines)")
     }
 
@@ -78,7 +78,7 @@ struct PerfHostTests {
                 ["--credentials", "\(credentials.folder)/\(names[number])"]
             }
             let lines = try await finish(members).flatMap { $0 }
-            #expect(lines.count { $0.hasPrefix(#"{"fabric":"tls","size":64,"#) } == 1, "\(lines)")
+            #expect(lines.count { $0.hasMembers(#""fabric":"tls","size":64"#) } == 1, "\(lines)")
         }
 
         @Test("A member without credentials says where it looked for them")

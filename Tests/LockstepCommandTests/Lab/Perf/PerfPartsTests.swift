@@ -1,3 +1,4 @@
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench
@@ -106,13 +107,10 @@ struct ProcessMemoryTests {
 }
 
 @Suite("JSON output")
-struct JSONTextTests {
-    @Test("A JSON value is printed on one line, with escapes and with null for NaN")
-    func writesEveryKindOfValue() {
-        let value = JSONText.object([
-            "a": .integer(1), "b": .number(2.5, digits: 2), "c": .text("say \"no\"\n"),
-            "d": .list([.flag(true), .null]), "e": .number(.nan, digits: 1), "f": .object([:]),
-        ])
-        #expect(value.line == #"{"a":1,"b":2.50,"c":"say \"no\"\n","d":[true,null],"e":null,"f":{}}"#)
+struct JSONObjectTests {
+    @Test("A JSON value is printed on one line, with escapes and sorted keys")
+    func writesEveryKindOfValue() throws {
+        let value: JSONObject = ["c": "say \"no\"\n", "a": 1, "b": 2.5, "d": [true, nil], "e": Double.nan]
+        #expect(try value.line() == #"{"a":1,"b":2.5,"c":"say \"no\"\n","d":[true,null],"e":"nan"}"#)
     }
 }

@@ -89,8 +89,8 @@ struct PerfProcessTests {
     func oneMemberHasNoLimits() async throws {
         let json = try await measure(["multicast", "--members", "1", "--seconds", "0.3", "--json"])
         #expect(try #require(number("messages", in: json)) > 0)
-        #expect(json.contains(#""ringLimitRatio":null"#))
-        #expect(json.contains(#""wakeLimitNanoseconds":null"#))
+        #expect(json.hasMembers(#""ringLimitRatio":null"#))
+        #expect(json.hasMembers(#""wakeLimitNanoseconds":null"#))
     }
 
     @Test("`perf multicast` prints a table by default")
@@ -115,7 +115,7 @@ struct PerfProcessTests {
     func aNewcomerGetsTheState(shape: String) async throws {
         let json = try await measure(
             ["transfer", "--shape", shape, "--state", "100000", "--trials", "2", "--json"])
-        #expect(json.hasPrefix(#"{"shape":"\#(shape)","stateBytes":100000,"trials":2,"#), "\(json)")
+        #expect(json.hasMembers(#""shape":"\#(shape)","stateBytes":100000,"trials":2"#), "\(json)")
         for key in ["milliseconds", "bytesPerSecond"] {
             #expect(try #require(number(key, in: json), "\(key) in \(json)") > 0, "\(key)")
         }
@@ -126,8 +126,8 @@ struct PerfProcessTests {
         arguments: ["kill", "leader", "stop", "leave", "join"])
     func theOthersGoOnWithEveryUpdate(kind: String) async throws {
         let json = try await measure(["failover", "--kind", kind, "--trials", "2", "--state", "100000", "--json"])
-        #expect(json.hasPrefix(#"{"kind":"\#(kind)","members":3,"stateBytes":100000,"trials":2,"#), "\(json)")
-        #expect(json.contains(#""lost":0,"duplicated":0,"equal":true"#), "\(json)")
+        #expect(json.hasMembers(#""kind":"\#(kind)","members":3,"stateBytes":100000,"trials":2"#), "\(json)")
+        #expect(json.hasMembers(#""lost":0,"duplicated":0,"equal":true"#), "\(json)")
         for key in ["p50", "p99", "max", "acknowledged"] {
             #expect(try #require(number(key, in: json), "\(key) in \(json)") > 0, "\(key)")
         }
@@ -169,7 +169,7 @@ struct PerfProcessTests {
 
     private func number(_ key: String, in json: String) -> Double? {
         guard let range = json.firstRange(of: "\"\(key)\":") else { return nil }
-        return Double(json[range.upperBound...].prefix { $0.isNumber || $0 == "." || $0 == "-" })
+        return Double(json[range.upperBound...].prefix { $0.isNumber || ".-+e".contains($0) })
     }
 
     /// The children of a command, once it has started them all.

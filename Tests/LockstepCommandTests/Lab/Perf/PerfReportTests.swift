@@ -1,3 +1,4 @@
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench
@@ -53,16 +54,16 @@ struct MulticastReportTests {
 
     @Test("The multicast report prints its figures as one line of JSON")
     func jsonHasEveryFigure() throws {
-        let line = try MulticastReport(setup(), reports()).json.line
-        let beginning = #"{"members":2,"senders":2,"size":100,"groups":1,"order":"total","ringBytes":1048576,"#
-        #expect(line.hasPrefix(beginning), "\(line)")
+        let line = try MulticastReport(setup(), reports()).json.line()
+        let members = #""members":2,"senders":2,"size":100,"groups":1,"order":"total","ringBytes":1048576"#
+        #expect(line.hasMembers(members), "\(line)")
         for part in [
             #""pollers":1,"seconds":5.000"#, #""messages":5000"#, #""messagesPerSecond":500000.0"#,
             #""bytesPerSecond":50000000.0"#, #""cpuNanosecondsPerMessage":1000.00"#,
             #""ringLimitMessagesPerSecond":4000000.0"#, #""ringLimitRatio":0.1250"#, #""wakeLimitNanoseconds":1"#,
             #""latencyNanoseconds":{"p50":1,"p99":2,"p999":3,"max":4}"#,
         ] {
-            #expect(line.contains(part + ","), "\(part) in \(line)")
+            #expect(line.hasMembers(part), "\(part) in \(line)")
         }
         #expect(!line.contains("\n"))
     }
@@ -71,7 +72,7 @@ struct MulticastReportTests {
     func aSingleMemberHasNoLimits() throws {
         let report = try MulticastReport(setup(members: 1), reports(members: 1))
         for key in ["ringLimitMessagesPerSecond", "ringLimitRatio", "wakeLimitNanoseconds"] {
-            #expect(report.json.line.contains(#""\#(key)":null"#))
+            #expect(try report.json.line().hasMembers(#""\#(key)":null"#))
         }
         #expect(report.text.hasPrefix("One member: messages of 100 bytes"), "\(report.text)")
         #expect(!report.text.contains("bare"))
@@ -134,12 +135,12 @@ struct IdleReportTests {
     )
 
     @Test("The idle report prints its figures as JSON")
-    func jsonHasTheMostOfAllNodes() {
+    func jsonHasTheMostOfAllNodes() throws {
         let expected = """
-            {"members":2,"groups":2,"seconds":10.000,"cpuPercentPerNode":0.0200,"residentMegabytesPerNode":9.00,\
-            "ownMegabytesPerNode":2.50,"cpuPercent":[0.0100,0.0200]}
+            "members":2,"groups":2,"seconds":10.000,"cpuPercentPerNode":0.0200,"residentMegabytesPerNode":9.00,\
+            "ownMegabytesPerNode":2.50,"cpuPercent":[0.0100,0.0200]
             """
-        #expect(report.json.line == expected)
+        #expect(try report.json.line().hasMembers(expected))
     }
 
     @Test("The idle report's table shows the highest use of any node")

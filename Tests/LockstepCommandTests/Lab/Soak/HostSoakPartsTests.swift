@@ -1,4 +1,5 @@
 import Glibc
+import LockstepConsole
 import Testing
 
 @testable import LockstepBench
@@ -137,14 +138,17 @@ struct HostCheckTests {
     }
 
     @Test("The report has the median and the worst time to the first answer, and a missed goal is no violation")
-    func reportHasGoals() {
+    func reportHasGoals() throws {
         let report = HostSoakReport(HostSoakReport.Setup(hosts: 5), seed: 1)
         for time in [2_000_000_000, nil, 100_000_000, 400_000_000] as [UInt64?] {
             report.addWave(firstAnswer: time, allAnswered: 0)
         }
-        let line = report.json.line
-        #expect(line.contains(#"{"name":"median time to the first answer","value":0.400,"bound":1.5,"met":true}"#))
-        #expect(line.contains(#"{"name":"worst time to the first answer","value":2.000,"bound":1.5,"met":false}"#))
+        let line = try report.json.line()
+        let goals = """
+            "goals":[{"name":"median time to the first answer","value":0.4,"bound":1.5,"met":true},\
+            {"name":"worst time to the first answer","value":2,"bound":1.5,"met":false}]
+            """
+        #expect(line.hasMembers(goals), "\(line)")
         #expect(report.violation == nil)
     }
 }

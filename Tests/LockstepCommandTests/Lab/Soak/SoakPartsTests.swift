@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepTesting
 import Testing
 
@@ -90,16 +91,16 @@ struct SoakReportTests {
     }
 
     @Test("The soak report sums the counts of its clusters")
-    func addsUpClusters() {
+    func addsUpClusters() throws {
         var report = SoakReport(members: 5, seed: 9)
         report.add(counts, story: [], verdict())
         report.add(counts, story: [], verdict())
         report.seconds = 40
         let expected = """
-            {"seconds":40.0,"members":5,"seed":9,"clusters":2,"kills":8,"stops":6,"leaves":4,"joins":2,"cuts":0,"falseSuspicions":0,\
-            "acknowledged":140,"lost":0,"duplicated":0,"wrong":0,"checked":0,"violation":null,"failedSeed":null}
+            "seconds":40.0,"members":5,"seed":9,"clusters":2,"kills":8,"stops":6,"leaves":4,"joins":2,"cuts":0,"falseSuspicions":0,\
+            "acknowledged":140,"lost":0,"duplicated":0,"wrong":0,"checked":0,"violation":null,"failedSeed":null
             """
-        #expect(report.json.line == expected)
+        #expect(try report.json.line().hasMembers(expected))
         #expect(
             report.text == """
                 Two clusters in 40 s, with 8 kills, 6 stops, 4 leaves and 2 joins.
@@ -117,12 +118,12 @@ struct SoakReportTests {
     }
 
     @Test("A failed soak report gives the seed, the events and the command to repeat it")
-    func failedReportGivesSeedAndCommand() {
+    func failedReportGivesSeedAndCommand() throws {
         var report = SoakReport(members: 5, seed: 9, options: " --tcp")
         report.add(counts, story: [], verdict())
         report.add(counts, story: ["m1 is killed"], verdict(lost: 2))
         #expect(report.violation != nil)
-        #expect(report.json.line.contains(#""lost":2,"#) && report.json.line.hasSuffix(#""failedSeed":10}"#))
+        #expect(try report.json.line().hasMembers(#""lost":2,"failedSeed":10"#))
         let lines = report.text.split(separator: "\n")
         #expect(lines[1].hasPrefix("The cluster with the seed 10 went wrong. 72 updates were acknowledged: 2 of them"))
         #expect(lines.contains("m1 is killed"))

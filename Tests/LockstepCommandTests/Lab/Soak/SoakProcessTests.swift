@@ -15,8 +15,8 @@ struct SoakProcessTests {
         let run = try await CommandRun(["soak", "--minutes", "0.05", "--members", "4", "--json"] + arguments)
         #expect(run.status == .code(0), "\(run.text)")
         try #require(run.lines.count == 1, "\(run.text)")
-        #expect(run.lines[0].contains(#""lost":0,"duplicated":0,"wrong":0,"#), "\(run.text)")
-        #expect(run.lines[0].contains(#""violation":null,"#), "\(run.text)")
+        #expect(run.lines[0].hasMembers(#""lost":0,"duplicated":0,"wrong":0"#), "\(run.text)")
+        #expect(run.lines[0].hasMembers(#""violation":null"#), "\(run.text)")
         #expect(!run.lines[0].contains("\"\(count)\":0,"), "\(run.text)")
     }
 

@@ -305,7 +305,7 @@ struct RelayedCallTests {
     private func withShop(
         whereFirst obstacle: Obstacle, _ body: ([Node], Till.Handle, Books.Handle) async throws -> Void
     ) async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         // The books begin on "b" and "c" before "a" joins.
         async let b = cluster.join("b")
         async let c = cluster.join("c")

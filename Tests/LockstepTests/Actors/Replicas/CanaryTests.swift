@@ -14,8 +14,8 @@ enum CanarySetting: CaseIterable, Codable {
         return options
     }
 
-    var cluster: TestCluster {
-        TestCluster(size: 3, seeds: self == .betweenHosts ? NodeAddress.free(3) : [], failureTimeout: .seconds(2))
+    var cluster: ClusterFixture {
+        ClusterFixture(size: 3, seeds: self == .betweenHosts ? NodeAddress.free(3) : [], failureTimeout: .seconds(2))
     }
 }
 

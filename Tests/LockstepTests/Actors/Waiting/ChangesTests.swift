@@ -79,7 +79,7 @@ struct ChangesTests {
 
     @Test("Members and clients keep at most 16 MiB of changes for a slow reader", arguments: [false, true])
     func areBoundedInBytesForASlowReader(isClient: Bool) async throws {
-        let cluster = TestCluster(size: 1)
+        let cluster = ClusterFixture(size: 1)
         let nodes = try await cluster.found()
         var megaphone = try await nodes[0].host("megaphone") { Megaphone(actorSystem: $0) }
         let client = try await cluster.connect()
@@ -110,7 +110,7 @@ struct ChangesTests {
 
     @Test("A view change handler can publish changes")
     func ofAViewAreAmongThem() async throws {
-        let nodes = try await TestCluster(size: 2).found()
+        let nodes = try await ClusterFixture(size: 2).found()
         let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
         let changes = beacons[0].group.changes
         await nodes[1].leave()
@@ -120,7 +120,7 @@ struct ChangesTests {
 
     @Test("A new member reports changes from before its join as missed")
     func beforeANewcomerAreMissedThere() async throws {
-        let cluster = TestCluster(size: 1)
+        let cluster = ClusterFixture(size: 1)
         var nodes = try await cluster.found()
         let first = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
         for level in 1...3 { _ = try await first.light(level) }
@@ -140,7 +140,7 @@ struct ChangesTests {
 
     @Test("A stream of changes throws `notMember` after its node has left")
     func endWithTheNode() async throws {
-        let nodes = try await TestCluster(size: 1).found()
+        let nodes = try await ClusterFixture(size: 1).found()
         let beacon = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
         let changes = beacon.group.changes
         _ = try await beacon.light(1)

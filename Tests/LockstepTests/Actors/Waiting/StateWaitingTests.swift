@@ -53,7 +53,7 @@ struct StateWaitingTests {
 
     @Test("A view change can end a wait for a state")
     func hearsOfViews() async throws {
-        let nodes = try await TestCluster(size: 2).found()
+        let nodes = try await ClusterFixture(size: 2).found()
         let beacons = try await hostEverywhere("beacon", on: nodes) { Beacon(actorSystem: $0) }
         async let waiting: Void = beacons[0].group.wait { $0.audience == 1 }
         await nodes[1].membership.leave()
@@ -63,7 +63,7 @@ struct StateWaitingTests {
 
     @Test("A new member checks a wait's condition only after it has the state")
     func waitsForTheStateOfOthersFirst() async throws {
-        let cluster = TestCluster(size: 1)
+        let cluster = ClusterFixture(size: 1)
         var nodes = try await cluster.found()
         let first = try await nodes[0].host("beacon") { Beacon(actorSystem: $0) }
         _ = try await first.light(7)

@@ -22,7 +22,7 @@ struct PlacementTests {
 
     @Test("A spare refuses calls until it takes over with the state")
     func aSpareRefusesCallsAndTakesOverWithTheState() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let ledgers = try await host(.replicas(2), on: nodes)
         for amount in 1...10 { _ = try await ledgers[0].deposit(amount, to: "x") }
         let failure = await #expect(throws: LockstepError.self) { try await ledgers[2].deposit(1, to: "x") }
@@ -45,7 +45,7 @@ struct PlacementTests {
 
     @Test("The only replica hands over its state before it leaves")
     func theOnlyReplicaHandsOverBeforeItLeaves() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let ledgers = try await host(.replicas(1), on: nodes)
         for amount in 1...10 { _ = try await ledgers[0].deposit(amount, to: "x") }
         await nodes[0].leave()
@@ -58,7 +58,7 @@ struct PlacementTests {
 
     @Test("An update waits while a group has too few replicas")
     func tooFewReplicasSuspendIt() async throws {
-        let cluster = TestCluster(size: 3)
+        let cluster = ClusterFixture(size: 3)
         let nodes = try await cluster.found()
         let ledgers = try await host(.replicas(3, atLeast: 3), on: nodes)
         #expect(try await ledgers[0].deposit(5, to: "x") == 5)
@@ -90,7 +90,7 @@ struct PlacementTests {
 
     @Test("A custom placement chooses the replicas as members join and leave")
     func aCustomPlacementDecides() async throws {
-        let cluster = TestCluster(size: 3)
+        let cluster = ClusterFixture(size: 3)
         let nodes = try await cluster.found()
         let placement = ReplicaPlacement.custom("the last two") { request in [Array(request.members.suffix(2))] }
         let ledgers = try await host(placement, on: nodes)
@@ -136,7 +136,7 @@ struct PlacementTests {
 
     @Test("A member with another placement is rejected, and the group continues")
     func anotherPlacementIsRefusedAndTheClusterGoesOn() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await host(.replicas(2), on: nodes)
         let late = try await cluster.join("late")
@@ -162,7 +162,7 @@ struct PlacementTests {
     @Test("A single replica among four nodes keeps answering through a view change")
     func aGroupOnFewNodesGoesOnThroughViews() async throws {
         // A single replica among four nodes needs a lease to acknowledge an update: see `mayDeliver`.
-        let cluster = TestCluster(size: 4)
+        let cluster = ClusterFixture(size: 4)
         let nodes = try await cluster.found()
         let ledgers = try await host(.replicas(1), on: nodes)
         for amount in 1...500 {
@@ -175,7 +175,7 @@ struct PlacementTests {
 
 @Suite("Node roles", .timeLimit(.minutes(2)))
 struct NodeRoleTests {
-    private func join(_ cluster: TestCluster, _ name: String, _ role: NodeRole) async throws -> Node {
+    private func join(_ cluster: ClusterFixture, _ name: String, _ role: NodeRole) async throws -> Node {
         var configuration = cluster.configuration(name)
         configuration.failureTimeout = .seconds(2)
         configuration.role = role
@@ -185,7 +185,7 @@ struct NodeRoleTests {
 
     /// Founds a cluster. Votes count only over TCP: with shared memory, the kernel reports which nodes have ended.
     private func found(_ roles: [NodeRole], overTCP: Bool = false) async throws -> [Node] {
-        let cluster = TestCluster(size: roles.count, seeds: overTCP ? NodeAddress.free(roles.count) : [])
+        let cluster = ClusterFixture(size: roles.count, seeds: overTCP ? NodeAddress.free(roles.count) : [])
         return try await withThrowingTaskGroup(of: Node.self) { group in
             for (letter, role) in zip("abcdefg", roles) {
                 group.addTask { try await join(cluster, String(letter), role) }

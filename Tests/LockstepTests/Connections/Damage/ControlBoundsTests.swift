@@ -3,6 +3,7 @@ import LockstepProtocol
 import Testing
 
 @testable import Lockstep
+@testable import LockstepSimulation
 
 @Suite("The bounds of control messages")
 struct ControlBoundsTests {

@@ -127,6 +127,5 @@ struct HandshakeDocumentTests {
         }
     }
 
-    private static let document = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-        .appending(path: "../../../docs/internals/handshake.md")
+    private static let document = packageFolder.appending(path: "docs/internals/handshake.md")
 }

@@ -37,20 +37,17 @@ struct RenewalTests {
         #expect(credentials.current.validUntil == 22)
     }
 
-    @Test("The expiry of a certificate is a metric, and a problem in its last two weeks", arguments: [13, 15])
+    @Test("The expiry of a certificate is a problem in its last two weeks", arguments: [13, 15])
     func reportsExpiry(days: Int) {
         var report = NodeReport(cluster: "shop", node: "a")
         report.certificateExpiry = Int(report.time / 1_000_000_000) + days * 86_400
-        #expect(
-            String(decoding: report.prometheusText, as: UTF8.self).contains(
-                "\nlockstep_certificate_expiry_timestamp_seconds 1"))
         #expect(Diagnosis(report, since: nil).problems.count == (days < 14 ? 1 : 0))
     }
 
     #if TLS
         @Test("A running node takes the files of another authority, and admits a node of that authority")
         func changesTheAuthority() async throws {
-            var cluster = TestCluster(size: 1, seeds: NodeAddress.free(1))
+            var cluster = ClusterFixture(size: 1, seeds: NodeAddress.free(1))
             let (former, later) = (try TestCertificates(of: cluster.name), try TestCertificates(of: cluster.name))
             let (used, renewed) = (try former.files("a"), try later.files("a", until: 5))
             let own = NodeCertificate.files(certificate: used.certificate, key: used.key, authority: used.authority)
@@ -61,7 +58,7 @@ struct RenewalTests {
             ]
             for (source, target) in moves { #expect(rename(source, target) == 0) }
             let expiry = TestCertificates.now + 5 * TestCertificates.day
-            while await first.lifecycle.monitor.report().certificateExpiry ?? 0 < expiry - TestCertificates.day {
+            while await first.report().certificateExpiry ?? 0 < expiry - TestCertificates.day {
                 try await Task.sleep(for: .milliseconds(50))
             }
             let second = try await cluster.join("b")

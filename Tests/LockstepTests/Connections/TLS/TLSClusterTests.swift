@@ -5,11 +5,11 @@
 
     @Suite("A cluster over TLS", .timeLimit(.minutes(2)))
     struct TLSClusterTests {
-        private let cluster: TestCluster
+        private let cluster: ClusterFixture
         private let certificates: TestCertificates
 
         init() throws {
-            var cluster = TestCluster(size: 3, seeds: NodeAddress.free(2))
+            var cluster = ClusterFixture(size: 3, seeds: NodeAddress.free(2))
             let certificates = try TestCertificates(of: cluster.name)
             cluster.security = certificates.security
             self.cluster = cluster
@@ -71,7 +71,7 @@
 
         /// A node's join fails, and the cluster goes on.
         private func expectToTurnAway(
-            _ stranger: TestCluster, by cluster: TestCluster? = nil, telling told: String, logging logged: String
+            _ stranger: ClusterFixture, by cluster: ClusterFixture? = nil, telling told: String, logging logged: String
         ) async throws {
             let cluster = cluster ?? self.cluster
             let nodes = try await cluster.found()

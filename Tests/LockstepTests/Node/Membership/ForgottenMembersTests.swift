@@ -6,8 +6,8 @@ import Testing
 @Suite("Forgotten members", .timeLimit(.minutes(2)))
 struct ForgottenMembersTests {
     /// Nodes that know each other by TCP alone, so that the kernel does not report their deaths.
-    private func cluster(of size: Int) -> TestCluster {
-        TestCluster(size: size, seeds: NodeAddress.free(1), failureTimeout: .seconds(3))
+    private func cluster(of size: Int) -> ClusterFixture {
+        ClusterFixture(size: size, seeds: NodeAddress.free(1), failureTimeout: .seconds(3))
     }
 
     /// Asks again until the silence of the members has lasted for long enough.

@@ -176,7 +176,7 @@ struct FoundingTests {
 
     @Test("A seed with another key fails to join, and the other seeds found the cluster without it")
     func seedWithAnotherKey() async throws {
-        let cluster = TestCluster(size: 2, seeds: seeds)
+        let cluster = ClusterFixture(size: 2, seeds: seeds)
         var stranger = cluster.configuration("a")
         stranger.key = .secret(Array(repeating: 9, count: 32))
         async let refusal = code { [stranger] in _ = try await Node.join(stranger) }
@@ -189,7 +189,7 @@ struct FoundingTests {
 
     @Test("A node that rejoins again and again releases its former incarnations, and its references keep working")
     func formerIncarnationsAreReleased() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let diaries = try await hostEverywhere("diary", on: nodes) { Diary(actorSystem: $0) }
         func rejoin(thenAdd number: Int) async throws {
@@ -214,7 +214,7 @@ struct FoundingTests {
 
     @Test("A member releases the memory of a former member whose place a newcomer takes")
     func displacedMemoryIsReleased() async throws {
-        let cluster = TestCluster(size: 1)
+        let cluster = ClusterFixture(size: 1)
         let node = try await cluster.join("a")
         let visitor = try await cluster.join("b")
         let former = try #require(await node.membership.places.values.first)

@@ -7,7 +7,7 @@ import Testing
 struct LastNodeTests {
     @Test("The last living node of a host continues with the state", arguments: 2...4)
     func goesOnAloneWithTheState(size: Int) async throws {
-        let nodes = try await TestCluster(size: size).found()
+        let nodes = try await ClusterFixture(size: size).found()
         let ledgers = try await hostLedger(on: nodes)
         for ledger in ledgers { _ = try await ledger.deposit(1, to: "x") }
         async let ends: Void = withTaskGroup(of: Void.self) { group in
@@ -25,7 +25,7 @@ struct LastNodeTests {
     /// A node that is about to end fails its groups first, and may still have its say in the next view.
     @Test("A node keeps its groups when another node's groups have failed")
     func keepsItsGroupsIfThoseOfAnotherHaveFailed() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let ledgers = try await hostLedger(on: nodes)
         _ = try await ledgers[0].deposit(5, to: "x")
         let failed = PendingReply()
@@ -43,7 +43,7 @@ struct LastNodeTests {
 
     @Test("The last living node accepts new members")
     func takesInOthersAgain() async throws {
-        let cluster = TestCluster(size: 3)
+        let cluster = ClusterFixture(size: 3)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         _ = try await ledgers[0].deposit(5, to: "x")

@@ -24,7 +24,7 @@ struct LeavingTests {
 
     @Test("A node that cannot hand over its state stops at the deadline with an error that names `leaveTimeout`")
     func stopsAtTheDeadline() async throws {
-        let cluster = TestCluster(size: 1)
+        let cluster = ClusterFixture(size: 1)
         let a = try await cluster.join("a")
         _ = try await hostLedger(on: [a])[0].deposit(1, to: "x")
         // The only replica waits for this member to host the group.

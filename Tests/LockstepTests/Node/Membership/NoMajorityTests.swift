@@ -7,7 +7,7 @@ import Testing
 @Suite("A node without a majority", .timeLimit(.minutes(2)))
 struct NoMajorityTests {
     private let cluster = {
-        var cluster = TestCluster(size: 3, seeds: NodeAddress.free(3))
+        var cluster = ClusterFixture(size: 3, seeds: NodeAddress.free(3))
         cluster.failureTimeout = .milliseconds(300)
         cluster.callTimeout = .seconds(1)
         return cluster
@@ -66,21 +66,20 @@ struct NoMajorityTests {
     @Test("A node without a majority names the silent members, and gives the safe advice first")
     func tellsTheTruth() async throws {
         // Of three members, the last two could form a view before the second of them ends.
-        let cluster = TestCluster(size: 2, seeds: NodeAddress.free(2), failureTimeout: .milliseconds(300))
+        let cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(2), failureTimeout: .milliseconds(300))
         let nodes = try await cluster.found()
         _ = try await hostLedger(on: nodes)
         await nodes[1].membership.leave(isAbrupt: true)
         try await cluster.log.wait(for: "less than a majority", OutageAdvice.text)
-        var report = await nodes[0].lifecycle.monitor.report()
+        var report = await nodes[0].report()
         while report.silent.isEmpty || report.hearsMajority {
             try await Task.sleep(for: .milliseconds(20))
-            report = await nodes[0].lifecycle.monitor.report()
+            report = await nodes[0].report()
         }
         #expect(
             report.problems.first?.text.hasPrefix("This node does not hear \"b\", so it has no majority") == true
         )
         #expect(report.problems.first?.advice.hasPrefix("Start the missing nodes or repair the network") == true)
-        #expect(report.json.contains(#""isHeard":false"#))
         let status = try await nodes[0].status
         #expect(status.members.map(\.isHeard) == [true, false])
         #expect(status.tolerance?.failures == 0)

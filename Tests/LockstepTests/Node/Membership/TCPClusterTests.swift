@@ -9,9 +9,9 @@ import Testing
 
 @Suite("A cluster over TCP", .timeLimit(.minutes(2)))
 struct TCPClusterTests {
-    private let cluster: TestCluster
+    private let cluster: ClusterFixture
 
-    init() { cluster = TestCluster(size: 3, seeds: NodeAddress.free(2)) }
+    init() { cluster = ClusterFixture(size: 3, seeds: NodeAddress.free(2)) }
 
     @Test("Every member runs every update over TCP")
     func everyMemberRunsEveryUpdate() async throws {
@@ -20,7 +20,7 @@ struct TCPClusterTests {
 
     @Test("A child process inherits neither the port of a node nor its connections")
     func socketsCloseOnExec() async throws {
-        let cluster = TestCluster(size: 2, seeds: NodeAddress.free(2))
+        let cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(2))
         let nodes = try await cluster.found()
         let flags = (0..<Int32(4096)).filter { descriptor in
             [getsockname, getpeername].contains { name in
@@ -39,7 +39,7 @@ struct TCPClusterTests {
         for (sharesMemory, link, reason) in [
             (false, .tcp, "it is asked for by name"), (true, .sharedMemory, "they are on one host"),
         ] as [(Bool, NodeStatus.Link, String)] {
-            var cluster = TestCluster(size: 2, seeds: NodeAddress.free(1))
+            var cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(1))
             cluster.sharesMemory = sharesMemory
             let nodes = try await cluster.found()
             let ledgers = try await hostLedger(on: nodes)
@@ -82,10 +82,10 @@ struct TCPClusterTests {
 
     @Test("The error for an address in use names the address")
     func anAddressThatIsTakenIsSaid() async throws {
-        let alone = TestCluster(size: 1, seeds: NodeAddress.free(1))
+        let alone = ClusterFixture(size: 1, seeds: NodeAddress.free(1))
         let node = try await alone.join("a")
         let error = await #expect(throws: LockstepError.self) {
-            _ = try await TestCluster(size: 1, seeds: alone.seeds).join("a")
+            _ = try await ClusterFixture(size: 1, seeds: alone.seeds).join("a")
         }
         #expect(error?.description.contains("cannot listen at \(alone.seeds[0])") == true)
         await node.leave()
@@ -94,7 +94,7 @@ struct TCPClusterTests {
     @Test("A node whose own name does not resolve waits until its deadline, and the error has the name")
     func unresolvedName() async throws {
         // An empty label fails without a question to a name server.
-        var configuration = TestCluster(size: 1, seeds: ["a..invalid:7400"]).configuration("a")
+        var configuration = ClusterFixture(size: 1, seeds: ["a..invalid:7400"]).configuration("a")
         configuration.joinTimeout = .milliseconds(100)
         let error = await #expect(throws: LockstepError.self) { _ = try await Node.join(configuration) }
         #expect(error?.code == .joinTimedOut)
@@ -158,7 +158,7 @@ struct TCPClusterTests {
 
     @Test("A cluster forms only with more than half of its seeds")
     func noClusterBeginsWithoutMoreThanHalfOfTheSeeds() async throws {
-        let few = TestCluster(size: 2, seeds: NodeAddress.free(3))
+        let few = ClusterFixture(size: 2, seeds: NodeAddress.free(3))
         async let first = few.join("a")
         async let other = few.join("x")
         try await few.log.wait(for: "waiting for nodes", #"["a", "x"]"#)
@@ -183,7 +183,7 @@ struct TCPClusterTests {
 
     @Test("A seed that accepts connections and never answers does not keep the other nodes from starting")
     func silentSeed() async throws {
-        let cluster = TestCluster(size: 2, seeds: NodeAddress.free(3))
+        let cluster = ClusterFixture(size: 2, seeds: NodeAddress.free(3))
         let port = try await ServerBootstrap(group: .singletonMultiThreadedEventLoopGroup)
             .bind(host: cluster.seeds[2].host, port: cluster.seeds[2].port).get()
         defer { port.close(promise: nil) }

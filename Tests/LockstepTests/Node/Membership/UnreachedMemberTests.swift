@@ -10,7 +10,7 @@ struct UnreachedMemberTests {
     /// View 2 takes in a node that this one cannot reach, and ends at once for that reason. Its end must find it begun.
     @Test("A view with an unreachable member is installed before it is wedged")
     func viewBeginsBeforeItEnds() async throws {
-        var configuration = TestCluster(size: 1).configuration("a")
+        var configuration = ClusterFixture(size: 1).configuration("a")
         configuration.failureTimeout = .milliseconds(100)
         let (own, other) = (try NodeResources(configuration), try NodeResources(configuration))
         let size = configuration.regionBytes

@@ -71,7 +71,7 @@ struct ViewAwareTests {
 
     @Test("An actor learns of a view before any update of that view", arguments: [GroupOptions(), onDedicatedThread()])
     func hearOfItBeforeAnyUpdateOfTheView(options: GroupOptions) async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let locks = try await locks(on: nodes, options: options)
         #expect(try await locks[2].take("runway"))
         #expect(try await locks[0].take("runway") == false)
@@ -87,7 +87,7 @@ struct ViewAwareTests {
 
     @Test("An actor learns which members died")
     func actorLearnsOfDeadMembers() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let locks = try await locks(on: nodes)
         await nodes[1].membership.leave(isAbrupt: true)
         _ = try await nodes[0].view { $0.number == 2 }
@@ -99,7 +99,7 @@ struct ViewAwareTests {
     /// A new member receives a state that already records its joining.
     @Test("A new replica has the same view history as the others")
     func areEqualOnNewcomers() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         var locks = try await locks(on: nodes)
         let late = try await cluster.join("late")
@@ -118,7 +118,7 @@ struct ViewAwareTests {
 
     @Test("All replicas see the same time for a view change")
     func goByATimeThatTheMembersAgreeOn() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let locks = try await locks(on: nodes)
         await nodes[2].leave()
         let time = try #require(try await nodes[1].view { $0.number == 2 }.change?.time)
@@ -131,7 +131,7 @@ struct ViewAwareTests {
 
     @Test("A view change handler can request effects and timers")
     func handlerCanRequestEffectsAndTimers() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let (freed, continuation) = AsyncStream.makeStream(of: (MemberLocks.Effect, EffectID).self)
         let locks = try await locks(on: nodes) { continuation.yield(($0, $1)) }
         _ = try await locks[2].take("x")

@@ -15,7 +15,7 @@ struct ViewChangeReportTests {
 
     @Test("A view change report names the member that left")
     func reportNamesTheDepartedMember() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         await nodes[2].leave()
         for node in nodes.prefix(2) {
             let report = await report(of: node)
@@ -30,7 +30,7 @@ struct ViewChangeReportTests {
 
     @Test("A view change report names the member that joined")
     func reportNamesTheJoinedMember() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let late = try await cluster.join("late")
         let report = await report(of: nodes[0])
@@ -40,7 +40,7 @@ struct ViewChangeReportTests {
 
     @Test("A view change report names the member that died")
     func reportNamesTheDeadMember() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         // The node leaves without notice, like a process that exits.
         await nodes[2].membership.leave(isAbrupt: true)
         for (node, name) in zip(nodes.prefix(2), ["a", "b"]) {
@@ -56,7 +56,7 @@ struct ViewChangeReportTests {
 
     @Test("A view change report lists the phases in order")
     func hasThePhasesInTheirOrder() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         await nodes[1].leave()
         let leader = await report(of: nodes[0])
         #expect(leader.steps.map(\.phase) == ViewChangeReport.Phase.allCases)
@@ -67,7 +67,7 @@ struct ViewChangeReportTests {
 
     @Test("A node keeps the last 16 view change reports")
     func isForgottenAfterSixteenOthers() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         for _ in 0..<9 { await (try await cluster.join("late")).leave() }
         let changes = await nodes[0].membership.changes

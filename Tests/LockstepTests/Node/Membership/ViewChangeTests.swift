@@ -5,7 +5,7 @@ import Testing
 struct ViewChangeTests {
     @Test("The cluster continues after a member leaves")
     func theOthersGoOnWithoutAMemberThatLeaves() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let ledgers = try await hostLedger(on: nodes)
         #expect(try await ledgers[2].deposit(5, to: "x") == 5)
         await nodes[2].leave()
@@ -22,7 +22,7 @@ struct ViewChangeTests {
 
     @Test("A call on a member that has left throws `notMember`")
     func aCallOfAMemberThatHasLeftIsRefused() async throws {
-        let nodes = try await TestCluster(size: 2).found()
+        let nodes = try await ClusterFixture(size: 2).found()
         let ledgers = try await hostLedger(on: nodes)
         await nodes[1].leave()
         let failure = await #expect(throws: LockstepError.self) { try await ledgers[1].deposit(1, to: "x") }
@@ -33,7 +33,7 @@ struct ViewChangeTests {
 
     @Test("A member that joins later gets the state")
     func lateMemberGetsTheState() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         for amount in 1...100 { _ = try await ledgers[0].deposit(amount, to: "x") }
@@ -51,7 +51,7 @@ struct ViewChangeTests {
 
     @Test("A node rejoins under its name as a new incarnation")
     func aNodeOfAKnownNameComesBack() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         _ = try await ledgers[0].deposit(5, to: "x")
@@ -66,7 +66,7 @@ struct ViewChangeTests {
 
     @Test("Several nodes can join at once")
     func severalComeAtOnce() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         async let c = cluster.join("c")
         async let d = cluster.join("d")
@@ -80,7 +80,7 @@ struct ViewChangeTests {
 
     @Test("Calls made during view changes run exactly once")
     func callsDuringViewChangesRunOnce() async throws {
-        let cluster = TestCluster(size: 3)
+        let cluster = ClusterFixture(size: 3)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let calls = 300
@@ -114,14 +114,14 @@ struct ViewChangeTests {
 
     @Test("The last member can leave")
     func theLastOneCanLeaveToo() async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         for node in nodes { await node.leave() }
         #expect(nodes[2].membership.view.members.map(\.name) == ["c"])
     }
 
     @Test("All members see the same views")
     func membersSeeTheSameViews() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let recorders = nodes.map { node in
             Task {

@@ -7,7 +7,7 @@ import Testing
 struct WaitingTests {
     @Test("A wait for members returns the view that has enough of them")
     func endsWithTheViewThatHasThem() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         #expect(try await nodes[0].wait(forMembers: 2).number == 1)
         async let view = nodes[0].wait(forMembers: 3)
@@ -18,7 +18,7 @@ struct WaitingTests {
 
     @Test("A group's wait for members ends when enough of them have its state")
     func ofAGroupEndsWhenTheyHaveItsState() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         try await ledgers[0].group.wait(forMembers: 2)

@@ -8,7 +8,7 @@ import Testing
 @Suite("A wedged view", .timeLimit(.minutes(2)))
 struct WedgedViewTests {
     /// Blocked members must not look dead; a departing member is noticed without the timeout.
-    private let cluster = TestCluster(size: 3, failureTimeout: .seconds(60))
+    private let cluster = ClusterFixture(size: 3, failureTimeout: .seconds(60))
 
     @Test("A group that becomes complete in a wedged view starts in the next view")
     func aGroupThatIsCompleteNowBeginsInTheNextView() async throws {

@@ -82,7 +82,7 @@ struct WrongClockTests {
         "A wrong clock moves no group's time by updates, timers or views, and its member is named",
         arguments: [day, -day])
     func isIgnored(error: Int64) async throws {
-        let cluster = TestCluster(size: 3, failureTimeout: .seconds(1))
+        let cluster = ClusterFixture(size: 3, failureTimeout: .seconds(1))
         let nodes = try await cluster.found()
         let alarms = try await hostEverywhere("alarm", on: nodes) { Alarm(actorSystem: $0) }
         // The first member fires the timers and leads the view changes.
@@ -91,7 +91,7 @@ struct WrongClockTests {
         for node in nodes {
             let text =
                 "The clock of the member \"a\" is 86400 s \(error > 0 ? "ahead of" : "behind") the cluster's time."
-            while await !node.lifecycle.monitor.report().problems.map(\.text).contains(text) {
+            while await !node.report().problems.map(\.text).contains(text) {
                 try await Task.sleep(for: .milliseconds(20))
             }
         }

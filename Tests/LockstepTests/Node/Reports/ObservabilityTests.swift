@@ -1,4 +1,5 @@
 import Instrumentation
+import LockstepMonitoring
 import LockstepTesting
 import Metrics
 import MetricsTestKit

@@ -93,7 +93,7 @@ struct BadInputTests {
 
     @Test("A late node with another schema is rejected, and the group continues")
     func aLateNodeWithAnotherSchemaIsRefusedAndTheGroupGoesOn() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let ledgers = try await hostLedger(on: nodes)
         let late = try await cluster.join("late")

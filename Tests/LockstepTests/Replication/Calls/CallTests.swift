@@ -46,7 +46,7 @@ struct CallTests {
     func isUnknownToAReplicaThatHadNoStateWhenItRan() async throws {
         let latch = Latch.named(#function)
         defer { latch.open() }
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         var nodes = try await cluster.found()
         let slow = try await hostEverywhere("slow", on: nodes, options: onDedicatedThread()) { Slow(actorSystem: $0) }
         // No replica gives its state while this runs.

@@ -49,7 +49,7 @@ private enum Second {
 
 @Suite("A group whose members run several releases", .timeLimit(.minutes(2)))
 struct LevelTests {
-    private let cluster = TestCluster(size: 2)
+    private let cluster = ClusterFixture(size: 2)
 
     private func hostFirst(on nodes: [Node]) async throws -> [First.Shop.Handle] {
         try await hostEverywhere("shop", on: nodes) { First.Shop(actorSystem: $0) }

@@ -157,7 +157,7 @@ struct DedicatedThreadGroupTests {
     private func withSpare(
         _ latch: String, callTimeout: Duration, _ body: (Node, _ running: Call<Int>) async throws -> Void
     ) async throws {
-        let cluster = TestCluster(size: 2, callTimeout: callTimeout)
+        let cluster = ClusterFixture(size: 2, callTimeout: callTimeout)
         let nodes = try await cluster.found()
         let placement = ReplicaPlacement.custom("the last two") { [Array($0.members.suffix(2))] }
         let make: @Sendable (Node) async throws -> Slow.Handle = {

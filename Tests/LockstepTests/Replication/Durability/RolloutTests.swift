@@ -44,7 +44,7 @@ extension Node {
 
     /// Waits until the reason why the node is not ready meets a condition.
     fileprivate func waitForReadiness(_ isAwaited: (String?) -> Bool = { $0 == nil }) async throws {
-        while !isAwaited(await lifecycle.monitor.report().notReady) { try await Task.sleep(for: .milliseconds(50)) }
+        while !isAwaited(await report().notReady) { try await Task.sleep(for: .milliseconds(50)) }
     }
 }
 
@@ -107,7 +107,7 @@ struct RolloutTests {
             await cluster.crash("c")
             let node = try await cluster.start("c")[0]
             #expect(try await node.hostDiary("diary").add(2) == 2)
-            #expect(await node.lifecycle.monitor.report().notReady?.contains("\"second\"") == true)
+            #expect(await node.report().notReady?.contains("\"second\"") == true)
             _ = try await node.hostDiary("second")
             try await node.waitForReadiness()
         }
@@ -164,7 +164,7 @@ struct RolloutTests {
 struct DeletionTests {
     @Test("A deleted group frees its replicas and rings, fails its calls, and can be hosted anew")
     func inMemory() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let client = try await cluster.connect()
         var usedBytes: Set<Int> = []
@@ -216,7 +216,7 @@ struct DeletionTests {
 
     @Test("A member that rejoins does not host a group again that was deleted meanwhile")
     func rejoiningMember() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         var configuration = cluster.configuration("c")
         configuration.rejoin = .automatically

@@ -67,7 +67,7 @@ struct ConsistencyTests {
 
     @Test("Queries continue through a view change", arguments: all)
     func surviveAViewChange(consistency: Consistency) async throws {
-        let nodes = try await TestCluster(size: 3).found()
+        let nodes = try await ClusterFixture(size: 3).found()
         let ledgers = try await hostLedger(on: nodes)
         _ = try await ledgers[0].deposit(5, to: "x")
         async let isGone: Void = nodes[2].leave()
@@ -80,7 +80,7 @@ struct ConsistencyTests {
 
     @Test("A query throws `notMember` after its node has left", arguments: all)
     func failAfterTheEnd(consistency: Consistency) async throws {
-        let nodes = try await TestCluster(size: 2).found()
+        let nodes = try await ClusterFixture(size: 2).found()
         let ledgers = try await hostLedger(on: nodes)
         await nodes[1].leave()
         let failure = await #expect(throws: LockstepError.self) {

@@ -183,8 +183,7 @@ struct StateStreamTests {
         let sent = Mutex<[UInt8]>([])
         try writer.finish().write(to: OutgoingState(bytes: 0) { chunk in sent.withLock { $0 += chunk.bytes } })
         let text = sent.withLock(\.self).map { String(format: "%02X", $0) }.joined(separator: " ")
-        let document = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../../docs/internals/state-transfer.md")
+        let document = packageFolder.appending(path: "docs/internals/state-transfer.md")
         #expect(try String(contentsOf: document, encoding: .utf8).contains("\n\(text)\n"))
     }
 

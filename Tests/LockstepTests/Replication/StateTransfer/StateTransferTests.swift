@@ -105,7 +105,7 @@ struct StateTransferTests {
     @Test("A group keeps running during a state transfer, even across view changes")
     func groupRunsDuringATransfer() async throws {
         let latch = "transfer-\(UInt64.random(in: .min ... .max))"
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         async let other = host(on: nodes[1])
         var depots = [try await host(on: nodes[0]), try await other]
@@ -136,7 +136,7 @@ struct StateTransferTests {
 
     @Test("A new member gets the state although the first source leaves")
     func comesFromTheNext() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         async let other = host(on: nodes[1])
         let depots = [try await host(on: nodes[0]), try await other]
@@ -153,7 +153,7 @@ struct StateTransferTests {
     @Test("A transfer restarts from another member when its source leaves midway")
     func comesFromTheNextInTheMiddle() async throws {
         let latch = "quarry-\(UInt64.random(in: .min ... .max))"
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let quarries = try await hostQuietly("quarry", on: nodes) { Quarry(actorSystem: $0) }
         try await quarries[0].fill(4_000_000, latch: latch)
@@ -181,7 +181,7 @@ struct StateTransferTests {
 
     @Test("A new member is told why no member can encode the state")
     func cannotBeGiven() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let quarries = try await hostQuietly("quarry", on: nodes) { Quarry(actorSystem: $0) }
         try await quarries[0].fill(100_000, latch: nil)
@@ -238,7 +238,7 @@ struct StateTransferTests {
 
     @Test("A node that cannot restore the catalogue leaves the cluster")
     func aNodeWithoutTheCatalogueLeaves() async throws {
-        let cluster = TestCluster(size: 3)
+        let cluster = ClusterFixture(size: 3)
         let nodes = try await cluster.found()
         nodes[2].membership.giveUp(LockstepError.notRestored("lockstep.catalogue", CancellationError()))
         let error = await #expect(throws: LockstepError.self) { try await nodes[2].run() }
@@ -250,7 +250,7 @@ struct StateTransferTests {
 
     @Test("A failed restore affects only that group on the new member")
     func cannotBeTaken() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         let archives = try await hostEverywhere("archive", on: nodes) { Archive(actorSystem: $0) }
         try await archives[0].fill(3)

@@ -8,9 +8,9 @@ extension EncodingTests {
     struct Document {
         private let lines: [Substring]
 
-        init(_ file: String = #filePath) throws {
-            let folder = URL(fileURLWithPath: file).deletingLastPathComponent()
-            let text = try String(contentsOf: folder.appending(path: "../../../docs/internals/encoding.md"), encoding: .utf8)
+        init() throws {
+            let text = try String(
+                contentsOf: packageFolder.appending(path: "docs/internals/encoding.md"), encoding: .utf8)
             lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         }
 

@@ -3,12 +3,13 @@ import Foundation
 /// The error messages of the libraries, read from their source. This file and `LiteralScanner` compile on their own.
 struct ErrorPage {
     private static let targets = [
-        "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepNetwork", "LockstepProtocol",
+        "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepMonitoring", "LockstepNetwork",
+        "LockstepProcesses", "LockstepProtocol",
         "LockstepServiceLifecycle", "LockstepSettings", "LockstepTesting",
     ]
 
     /// The files whose sentences are help texts.
-    private static let helpFiles = ["Lockstep/Monitoring/MetricFamily.swift", "LockstepSettings/Setting.swift"]
+    private static let helpFiles = ["LockstepMonitoring/Metrics/MetricFamily.swift", "LockstepSettings/Setting.swift"]
 
     /// The heading for literals whose enclosing code contains a marker. The first match wins.
     private static let headings: KeyValuePairs = [
@@ -28,6 +29,7 @@ struct ErrorPage {
         "DeterminismError": "DeterminismError",
         "LinearizabilityError": "LinearizabilityError",
         "ProcessError": "ProcessError",
+        "TestClusterError": "TestClusterError",
     ]
 
     /// The heading for the remaining sentences, by a part of their file's path. The first match wins.

@@ -5,9 +5,8 @@ import Testing
 struct ErrorPageTests {
     @Test("The page of errors lists every message, and a message for every code")
     func pageIsCurrent() throws {
-        let root = (0..<4).reduce(URL(filePath: #filePath)) { url, _ in url.deletingLastPathComponent() }
-        let page = try ErrorPage(sources: root.appending(path: "Sources"))
-        let file = root.appending(path: "docs/operating/errors.md")
+        let page = try ErrorPage(sources: packageFolder.appending(path: "Sources"))
+        let file = packageFolder.appending(path: "docs/operating/errors.md")
         if ProcessInfo.processInfo.environment["LOCKSTEP_RECORD"] == "1" {
             try page.markdown.write(to: file, atomically: true, encoding: .utf8)
         }

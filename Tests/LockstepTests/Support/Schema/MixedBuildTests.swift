@@ -89,7 +89,7 @@ struct MixedBuildTests {
 
     @Test("A client is told which member cannot decode its update")
     func ofAClient() async throws {
-        let cluster = TestCluster(size: 2)
+        let cluster = ClusterFixture(size: 2)
         let nodes = try await cluster.found()
         _ = try await nodes[0].host("shop") { New.Shop(actorSystem: $0) }
         let old = try await nodes[1].host("shop") { Old.Shop(actorSystem: $0) }
@@ -111,7 +111,7 @@ struct MixedBuildTests {
     func undecodableTimer(noteBytes: Int) async throws {
         var options = GroupOptions()
         options.ringBytes = 1 << 16
-        let nodes = try await TestCluster(size: 2).found()
+        let nodes = try await ClusterFixture(size: 2).found()
         let shop = try await nodes[0].host("shop", options: options) { New.Shop(actorSystem: $0) }
         let old = try await nodes[1].host("shop", options: options) { Old.Shop(actorSystem: $0) }
         try await shop.addLater(11, noteBytes: noteBytes)

@@ -11,8 +11,8 @@ struct PollersTests {
     private static let groups = (0..<PollerPartition.count).map { GroupID("group \($0)") }
 
     /// Three nodes, over shared memory or the loopback network, with so many pollers each.
-    private static func cluster(_ pollers: [Int], isAbroad: Bool = false) -> TestCluster {
-        var cluster = TestCluster(size: pollers.count, seeds: isAbroad ? NodeAddress.free(2) : [])
+    private static func cluster(_ pollers: [Int], isAbroad: Bool = false) -> ClusterFixture {
+        var cluster = ClusterFixture(size: pollers.count, seeds: isAbroad ? NodeAddress.free(2) : [])
         let plans = Dictionary(uniqueKeysWithValues: zip(["a", "b", "c"], pollers.map { PollerPlan.count($0) }))
         cluster.pollers = { plans[$0] ?? .count(2) }
         return cluster

@@ -1,5 +1,6 @@
 import CLockstep
 import Lockstep
+import LockstepConsole
 import LockstepCoordination
 import LockstepFleet
 

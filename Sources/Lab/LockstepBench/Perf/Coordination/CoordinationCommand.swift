@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 
 /// Measures the coordination primitives: locks, barriers and elections.
@@ -51,7 +52,7 @@ struct CoordinationCommand: ParsableCommand {
         }
         progress.clear()
         let report = CoordinationReport(primitive, from: caller, clients: clients, figures)
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
     }
 
     private func measure() throws -> [CoordinationFigures] {

@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The results of measuring a coordination primitive.
@@ -38,29 +39,29 @@ struct CoordinationReport {
 
 extension CoordinationReport {
     /// All measurements as one JSON object.
-    var json: JSONText {
-        .object([
-            "primitive": .text(primitive.rawValue), "caller": .text(caller.rawValue), "figures": figures,
-            "debugBuild": .flag(MulticastReport.isDebugBuild),
-        ])
+    var json: JSONObject {
+        [
+            "primitive": primitive.rawValue, "caller": caller.rawValue, "figures": figures,
+            "debugBuild": MulticastReport.isDebugBuild,
+        ]
     }
 
-    private var figures: JSONText {
+    private var figures: JSONObject {
         switch primitive {
         case .lock:
-            .object([
+            [
                 "acquireNanoseconds": MulticastReport.json(first.turn),
                 "acquireReleaseNanoseconds": MulticastReport.json(first.wholeTurn),
                 "crowdedAcquireNanoseconds": MulticastReport.json(first.crowded),
-                "clients": .integer(UInt64(clients)),
-            ])
-        case .handover: .object(["handoversPerSecond": .number(turnsPerSecond, digits: 1)])
-        case .barrier: .object(["barrierNanoseconds": MulticastReport.json(first.turn)])
+                "clients": clients,
+            ]
+        case .handover: ["handoversPerSecond": turnsPerSecond]
+        case .barrier: ["barrierNanoseconds": MulticastReport.json(first.turn)]
         case .election:
-            .object([
-                "resignNanoseconds": .number(1e9 / max(1, turnsPerSecond), digits: 0),
-                "killNanoseconds": .list(failovers.map { .integer($0) }),
-            ])
+            [
+                "resignNanoseconds": 1e9 / max(1, turnsPerSecond),
+                "killNanoseconds": failovers,
+            ]
         }
     }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 
 /// Measures a durable group beside its disk, a group in memory, etcd and ZooKeeper.
@@ -46,7 +47,7 @@ struct DurableCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let report = try measure()
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
     }
 
     private func measure() throws -> DurableReport {

@@ -2,6 +2,7 @@ import ArgumentParser
 import DequeModule
 import Foundation
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 import LockstepLog
 import Logging

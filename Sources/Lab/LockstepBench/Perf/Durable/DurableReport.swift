@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The figures of `lockstep-lab perf durable`. Rates are updates a second, and times are nanoseconds.
@@ -61,24 +62,24 @@ struct DurableReport {
         "  \(name.rightPadded(to: 22))\(value.leftPadded(to: 13))\(remark.map { "   \($0)" } ?? "")"
     }
 
-    var json: JSONText {
+    var json: JSONObject {
         let peers = peers.map { peer in
-            JSONText.object([
-                "name": .text(peer.name), "updatesPerSecond": .integer(peer.rate), "p50Nanoseconds": .integer(peer.p50),
-            ])
+            [
+                "name": peer.name, "updatesPerSecond": peer.rate, "p50Nanoseconds": peer.p50,
+            ] as JSONObject
         }
-        return .object([
-            "updatesPerSecond": .integer(rate), "inMemoryPerSecond": .integer(memoryRate),
-            "ratioToMemory": .number(toMemory, digits: 3),
-            "ratioToBestPeer": toBestPeer.map { .number($0, digits: 1) } ?? .null,
-            "p50Nanoseconds": .integer(p50), "p99Nanoseconds": .integer(p99), "writeNanoseconds": .integer(write),
-            "ratioToWrite": .number(toWrite, digits: 2), "missed": .integer(missed),
-            "transferred": .integer(transferred), "catchUpNanoseconds": .integer(catchUp),
-            "replayedPerSecond": .integer(replayRate), "propertyBytes": .integer(megabytes << 20),
-            "duringSnapshotNanoseconds": .integer(duringSnapshot),
-            "duringAnySnapshotNanoseconds": .integer(duringAnySnapshot),
-            "withoutSnapshotNanoseconds": .integer(withoutSnapshot), "copyNanoseconds": .integer(copy),
-            "ratioToCopy": .number(toCopy, digits: 2), "peers": .list(peers), "notes": .list(notes.map(JSONText.text)),
-        ])
+        return [
+            "updatesPerSecond": rate, "inMemoryPerSecond": memoryRate,
+            "ratioToMemory": toMemory,
+            "ratioToBestPeer": toBestPeer,
+            "p50Nanoseconds": p50, "p99Nanoseconds": p99, "writeNanoseconds": write,
+            "ratioToWrite": toWrite, "missed": missed,
+            "transferred": transferred, "catchUpNanoseconds": catchUp,
+            "replayedPerSecond": replayRate, "propertyBytes": megabytes << 20,
+            "duringSnapshotNanoseconds": duringSnapshot,
+            "duringAnySnapshotNanoseconds": duringAnySnapshot,
+            "withoutSnapshotNanoseconds": withoutSnapshot, "copyNanoseconds": copy,
+            "ratioToCopy": toCopy, "peers": peers, "notes": notes,
+        ]
     }
 }

@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// etcd, whose updates are `Put` calls of gRPC, each on its own stream of HTTP/2 (RFC 9113).

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepConsole
 import LockstepFleet
 
 /// A connection to one server of a peer, with many updates on their way.

@@ -1,4 +1,5 @@
 import Foundation
+import LockstepConsole
 import LockstepFleet
 
 /// ZooKeeper, whose updates are `setData` requests for the root node.

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Lockstep
+import LockstepConsole
 import Logging
 
 /// The options of a member that is started by hand on its own host.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepConsole
 import LockstepFleet
 
 /// Measures the fabric alone, without the protocols above it.
@@ -54,7 +55,7 @@ struct FabricCommand: AsyncParsableCommand {
         let setup = setup
         guard let found = try await measure(setup) else { return }
         let report = try FabricReport(setup, found.messages)
-        Terminal.write(json ? report.json.line + "\n" : report.text)
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
     }
 
     private var setup: WriteSetup {

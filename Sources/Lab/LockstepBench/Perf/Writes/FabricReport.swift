@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The results of measuring writes between two members.
@@ -51,24 +52,24 @@ struct FabricReport {
     // MARK: - Output
 
     /// All measurements as one JSON object.
-    var json: JSONText {
-        .object([
-            "fabric": .text(setup.fabric.rawValue),
-            "size": .integer(UInt64(setup.size)),
-            "bulkSize": .integer(UInt64(setup.bulkSize)),
-            "pollers": .integer(UInt64(setup.pollers)),
-            "seconds": .number(setup.seconds, digits: 3),
+    var json: JSONObject {
+        [
+            "fabric": setup.fabric.rawValue,
+            "size": setup.size,
+            "bulkSize": setup.bulkSize,
+            "pollers": setup.pollers,
+            "seconds": setup.seconds,
             "latencyNanoseconds": MulticastReport.json(looking),
-            "latencyWrites": .integer(looking.count),
+            "latencyWrites": looking.count,
             "sleepingLatencyNanoseconds": MulticastReport.json(sleeping),
-            "sleepingLatencyWrites": .integer(sleeping.count),
-            "bytesPerSecond": .number(bytesPerSecond, digits: 1),
-            "peakBytesPerSecond": .number(peakBytesPerSecond, digits: 1),
-            "writes": .integer(writer.writes.messages),
-            "requestsPerWrite": requestsPerWrite.map { .number($0, digits: 4) } ?? .null,
-            "doorbellsPerWrite": doorbellsPerWrite.map { .number($0, digits: 4) } ?? .null,
-            "debugBuild": .flag(MulticastReport.isDebugBuild),
-        ])
+            "sleepingLatencyWrites": sleeping.count,
+            "bytesPerSecond": bytesPerSecond,
+            "peakBytesPerSecond": peakBytesPerSecond,
+            "writes": writer.writes.messages,
+            "requestsPerWrite": requestsPerWrite,
+            "doorbellsPerWrite": doorbellsPerWrite,
+            "debugBuild": MulticastReport.isDebugBuild,
+        ]
     }
 
     /// The report as a readable table.

@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The events and the verdicts of all clusters of a durable soak.
@@ -45,15 +46,15 @@ final class DurableSoakReport {
         return lines.map { $0 + "\n" }.joined()
     }
 
-    var json: JSONText {
-        .object([
-            "seed": .integer(seed), "seconds": .number(seconds, digits: 1), "restarts": .integer(restarts),
-            "partialKills": .integer(partialKills), "recoveryKills": .integer(recoveryKills),
-            "damages": .integer(damages), "fullDisks": .integer(fullDisks),
-            "mountFailure": mountFailure.map(JSONText.text) ?? .null, "exclusions": .integer(exclusions),
-            "acknowledged": .integer(answered), "lost": .integer(lost), "duplicated": .integer(duplicated),
-            "wrong": .integer(wrong), "violation": violation.map(JSONText.text) ?? .null,
-            "story": .list(violation == nil ? [] : story.map(JSONText.text)),
-        ])
+    var json: JSONObject {
+        [
+            "seed": seed, "seconds": seconds, "restarts": restarts,
+            "partialKills": partialKills, "recoveryKills": recoveryKills,
+            "damages": damages, "fullDisks": fullDisks,
+            "mountFailure": mountFailure, "exclusions": exclusions,
+            "acknowledged": answered, "lost": lost, "duplicated": duplicated,
+            "wrong": wrong, "violation": violation,
+            "story": violation == nil ? [] : story,
+        ]
     }
 }

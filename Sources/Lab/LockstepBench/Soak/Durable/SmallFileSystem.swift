@@ -1,4 +1,5 @@
 import Foundation
+import LockstepConsole
 import LockstepFleet
 import LockstepLog
 import LockstepTesting

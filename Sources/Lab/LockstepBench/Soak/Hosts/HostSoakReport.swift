@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The results of all clusters of `lockstep-lab soak --hosts`.
@@ -98,27 +99,27 @@ final class HostSoakReport {
         ]
     }
 
-    var json: JSONText {
+    var json: JSONObject {
         let goals = goals.map { name, value in
-            JSONText.object([
-                "name": .text(name), "value": .number(value, digits: 3), "bound": .number(Self.bound, digits: 1),
-                "met": .flag(value < Self.bound),
-            ])
+            [
+                "name": name, "value": value, "bound": Self.bound,
+                "met": value < Self.bound,
+            ] as JSONObject
         }
         let growth = growth.map { growth in
-            JSONText.object([
-                "descriptors": .integer(UInt64(growth.descriptors)), "mappings": .integer(UInt64(growth.mappings)),
-                "mebibytes": .integer(UInt64(growth.mebibytes)),
-            ])
+            [
+                "descriptors": growth.descriptors, "mappings": growth.mappings,
+                "mebibytes": growth.mebibytes,
+            ] as JSONObject
         }
-        return .object([
-            "seed": .integer(seed), "seconds": .number(seconds, digits: 1), "hosts": .integer(UInt64(setup.hosts)),
-            "clusters": .integer(clusters), "faults": .integer(UInt64(faults.count)), "waves": .integer(UInt64(waves)),
-            "outages": .integer(UInt64(firstAnswers.count)), "acknowledged": .integer(UInt64(acknowledged)),
-            "allAnsweredSeconds": .number(Double(allAnswered) / 1e9, digits: 3), "growth": growth ?? .null,
-            "goals": .list(goals), "stuck": .flag(isStuck), "violation": violation.map(JSONText.text) ?? .null,
-            "failedSeed": violation == nil ? .null : .integer(failedSeed),
-            "folder": folder.map(JSONText.text) ?? .null, "story": .list(details.map(JSONText.text)),
-        ])
+        return [
+            "seed": seed, "seconds": seconds, "hosts": setup.hosts,
+            "clusters": clusters, "faults": faults.count, "waves": waves,
+            "outages": firstAnswers.count, "acknowledged": acknowledged,
+            "allAnsweredSeconds": Double(allAnswered) / 1e9, "growth": growth,
+            "goals": goals, "stuck": isStuck, "violation": violation,
+            "failedSeed": violation == nil ? nil : failedSeed,
+            "folder": folder, "story": details,
+        ]
     }
 }

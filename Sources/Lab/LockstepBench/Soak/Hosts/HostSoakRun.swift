@@ -1,5 +1,6 @@
 import CLockstep
 import Foundation
+import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 

@@ -1,3 +1,4 @@
+import LockstepConsole
 import LockstepFleet
 
 /// The answers that the members and clients of one cluster have got, and the checks of those answers.

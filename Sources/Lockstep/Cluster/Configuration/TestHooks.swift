@@ -1,0 +1,14 @@
+/// The clock and the network that a test cluster of `LockstepTesting` gives to one of its nodes.
+package final class TestHooks: Sendable, Hashable {
+    /// Returns the nanoseconds by which the time of the node's groups is ahead of the wall clock.
+    let clockAdvance: @Sendable () -> Int64
+    let connectionFilter: ConnectionFilter
+
+    package init(clockAdvance: @escaping @Sendable () -> Int64, connectionFilter: @escaping ConnectionFilter) {
+        (self.clockAdvance, self.connectionFilter) = (clockAdvance, connectionFilter)
+    }
+
+    package static func == (one: TestHooks, other: TestHooks) -> Bool { one === other }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+}

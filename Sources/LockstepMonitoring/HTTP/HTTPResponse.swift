@@ -1,0 +1,16 @@
+import NIOHTTP1
+
+/// The answer to a request at the monitoring port.
+struct HTTPResponse: Sendable {
+    let status: HTTPResponseStatus
+    /// The media type of the body, without the character set.
+    let type: String
+    let body: String
+
+    init(_ status: HTTPResponseStatus, type: String = "text/plain", _ body: String) {
+        (self.status, self.type, self.body) = (status, type, body)
+    }
+}
+
+/// Answers a request for a path. `isLocal` is true if the request came over the loopback network, and names a loopback host.
+typealias HTTPResponder = @Sendable (_ path: String, _ isLocal: Bool) async -> HTTPResponse

@@ -1,0 +1,138 @@
+import Lockstep
+
+/// A metric with its values, for the Prometheus format and for swift-metrics.
+struct MetricFamily {
+    enum Kind: String { case gauge, counter, histogram }
+
+    enum Value {
+        case number(Double)
+        indirect case durations(DurationCounts)
+    }
+
+    /// The label that tells the values of a family apart. Several families share one.
+    typealias Label = (name: String, values: [String])
+
+    let name: String
+    let kind: Kind
+    let help: String
+    /// Nil if the family has a single value.
+    var label: Label?
+    /// One entry for each value of the label; nil where the metric has none, such as the log of a group in memory.
+    let values: [Value?]
+}
+
+extension NodeReport {
+    /// The limit of groups with a histogram of their own in the metrics. Each histogram is 20 time series in Prometheus.
+    static let histogramsMax = 100
+
+    var metrics: [MetricFamily] {
+        let group = groupLabel
+        return polledMetrics(by: group) + recordedMetrics(by: group)
+    }
+
+    /// The metrics that are known only from a report.
+    var polledMetrics: [MetricFamily] { polledMetrics(by: groupLabel) }
+
+    private var groupLabel: MetricFamily.Label { ("group", groups.map(\.name)) }
+
+    private func polledMetrics(by group: MetricFamily.Label) -> [MetricFamily] {
+        let lags = Dictionary(grouping: groups.flatMap { $0.delayedBy }, by: \.name)
+        let topics = NodeProblem.Topic.allCases
+        let topic: MetricFamily.Label = ("topic", topics.map(\.rawValue))
+        let poller: MetricFamily.Label = ("poller", pollers.indices.map { "\($0)" })
+        let member: MetricFamily.Label = ("member", members.map(\.name))
+        let resource: MetricFamily.Label = ("resource", resources.map(\.kind.rawValue))
+        return [
+            single("lockstep_ready", "1 if the node is in a view and its groups are active.", notReady == nil ? 1 : 0),
+            single("lockstep_view", "The number of the view.", view.map { Double($0) }),
+            single("lockstep_members", "The members of the view.", Double(members.count)),
+            single("lockstep_expected_members", "The members that the configuration expects.", Double(expected)),
+            single(
+                "lockstep_clock_step_seconds", "A step of the wall clock in the last ten minutes.", clockStepSeconds),
+            single(
+                "lockstep_lock_waiters", "The tasks that wait for locks.", Double(locks.reduce(0) { $0 + $1.waiting })),
+            single("lockstep_throttled_seconds_total", "The time lost to a processor quota.", throttledSeconds),
+            single(
+                "lockstep_log_written_bytes_total", "The bytes written to the log.",
+                disk.map { Double($0.writtenBytes) }),
+            single(
+                "lockstep_certificate_expiry_timestamp_seconds", "The time at which the node's certificate expires.",
+                certificateExpiry.map { Double($0) }),
+            family("lockstep_problems", "The problems that the node reports.", by: topic) { index in
+                Double(problems.count { $0.topic == topics[index] })
+            },
+            family("lockstep_poller_busy_seconds", "The time that a poller has not answered.", by: poller) {
+                pollers[$0].busySeconds
+            },
+            family("lockstep_member_delay_seconds", "The longest that a member is delaying a group.", by: member) {
+                (lags[member.values[$0]]?.map(\.duration).max() ?? .zero) / .seconds(1)
+            },
+            family("lockstep_member_delayed_groups", "The groups that wait for a member.", by: member) {
+                Double(lags[member.values[$0]]?.count ?? 0)
+            },
+            family("lockstep_resource_used", "The fill of a resource, in its fullest group.", by: resource) {
+                Double(resources[$0].used)
+            },
+            family("lockstep_resource_limit", "The limit of a resource.", by: resource) { Double(resources[$0].limit) },
+            family("lockstep_group_ready", "1 if the group is active, or the node its spare.", by: group) {
+                groups[$0].state.isReady ? 1 : 0
+            },
+            family("lockstep_waiting_senders", "The tasks that wait for room in the ring.", by: group) {
+                Double(groups[$0].waitingSenders)
+            },
+            family("lockstep_log_bytes", "The size of the kept snapshots and entries.", by: group) { index in
+                groups[index].log.map { Double($0.bytes) }
+            },
+        ]
+    }
+
+    /// Returns the metrics that replicas and histograms pass to swift-metrics themselves.
+    private func recordedMetrics(by group: MetricFamily.Label) -> [MetricFamily] {
+        [
+            family("lockstep_updates_total", "The updates that the replica contains.", by: group) {
+                Double(groups[$0].replica.updates)
+            },
+            family("lockstep_queries_total", "The queries that the replica has answered.", by: group) {
+                Double(groups[$0].replica.queries)
+            },
+            family("lockstep_slow_updates_total", "The calls that ran for over 5 ms.", by: group) {
+                Double(groups[$0].replica.slowUpdates)
+            },
+            family("lockstep_divergences_total", "1 once replicas differ.", by: group) {
+                groups[$0].replica.divergence == nil ? 0 : 1
+            },
+            updateDurations,
+            MetricFamily(
+                name: "lockstep_log_write_duration_seconds", kind: .histogram,
+                help: "The time to make one batch durable.",
+                values: [disk.map { .durations($0.writes) }]),
+        ]
+    }
+
+    /// The histograms of the first groups, and the sum of all others under an empty name.
+    private var updateDurations: MetricFamily {
+        let first = groups.prefix(Self.histogramsMax)
+        var others: DurationCounts?
+        for counts in groups.dropFirst(first.count).compactMap(\.latency) {
+            if others == nil { others = counts } else { others?.add(counts) }
+        }
+        return MetricFamily(
+            name: "lockstep_update_duration_seconds", kind: .histogram,
+            help: "The time from the ring to the result, for a sample of this node's updates.",
+            label: ("group", first.map(\.name) + [""]),
+            values: (first.map(\.latency) + [others]).map { $0.map { .durations($0) } })
+    }
+
+    private func single(_ name: String, _ help: String, _ value: Double?) -> MetricFamily {
+        family(name, help, by: nil) { _ in value }
+    }
+
+    /// Returns a gauge or a counter. `value` takes an index of the label's values, so that no group is copied for it.
+    private func family(
+        _ name: String, _ help: String, by label: MetricFamily.Label?, _ value: (Int) -> Double?
+    ) -> MetricFamily {
+        MetricFamily(
+            name: name, kind: name.hasSuffix("_total") ? .counter : .gauge, help: help, label: label,
+            values: (0..<(label?.values.count ?? 1)).map { value($0).map { .number($0) } })
+    }
+}

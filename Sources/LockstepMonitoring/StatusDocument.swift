@@ -1,0 +1,135 @@
+import FoundationEssentials
+import Lockstep
+
+/// The answer to `/status.json`, which the live page shows. Times are in seconds, and points in time in seconds since 1970.
+struct StatusDocument: Encodable {
+    private let cluster, node, state: String
+    private let time: Double
+    private let ready, hearsMajority: Bool
+    private let notReady: String?
+    private let view: UInt64?
+    private let clients: Int
+    private let problems: [NodeProblem]
+    private let tolerance: Tolerance?
+    private let members: [Member]
+    private let views: [ViewChange]
+    private let pollers: [Poller]
+    private let bucketSeconds = DurationCounts.bounds
+    private let groups: [Group]
+    private let disk: Disk?
+    private let locks: [LockStatus]
+    private let resources: [Resource]
+
+    init(_ report: NodeReport) {
+        (cluster, node, state) = (report.cluster, report.node, report.state.rawValue)
+        time = Double(report.time) / 1e9
+        (ready, notReady, hearsMajority) = (report.notReady == nil, report.notReady, report.hearsMajority)
+        (view, problems, locks) = (report.view, report.problems, report.locks)
+        clients = report.resources.first { $0.kind == .clientConnections }?.used ?? 0
+        tolerance = report.tolerance.map { Tolerance(failures: $0.failures, limitingGroup: $0.limitingGroup?.name) }
+        members = report.members.map { member in
+            Member(
+                name: member.name, role: member.role.rawValue, processID: member.processID,
+                address: member.address?.description, labels: member.labels.values,
+                link: report.links[member.incarnation]?.rawValue, isHeard: !report.silent.contains(member.incarnation))
+        }
+        views = report.changes.map { change in
+            ViewChange(
+                view: change.view, time: Double(change.began.nanoseconds) / 1e9, reason: change.summary,
+                seconds: (change.steps.last?.after ?? .zero) / .seconds(1))
+        }
+        pollers = report.pollers.map { Poller(mode: $0.mode.rawValue) }
+        groups = report.groups.map(Group.init)
+        disk = report.disk.map { Disk(path: $0.path, writtenBytes: $0.writtenBytes, writes: Histogram($0.writes)) }
+        resources = report.resources.map {
+            Resource(resource: $0.kind.rawValue, group: $0.group, used: $0.used, limit: $0.limit)
+        }
+    }
+
+    /// Returns the document as one line of JSON.
+    func encoded() throws -> String {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return String(decoding: try encoder.encode(self), as: UTF8.self) + "\n"
+    }
+
+    private struct Tolerance: Encodable {
+        let failures: Int
+        let limitingGroup: String?
+    }
+
+    private struct Member: Encodable {
+        let name, role: String
+        let processID: Int32
+        let address: String?
+        let labels: [String: String]
+        let link: String?
+        let isHeard: Bool
+    }
+
+    private struct ViewChange: Encodable {
+        let view: UInt64
+        let time: Double
+        let reason: String
+        let seconds: Double
+    }
+
+    private struct Poller: Encodable {
+        let mode: String
+    }
+
+    private struct Group: Encodable {
+        let name, state: String
+        let reason, divergence: String?
+        let poller, queries, slowUpdates: Int
+        let updates: UInt64
+        let shards: [Shard]
+        let latency: Histogram?
+        let delayedBy: [Delay]
+        let log: GroupReport.Log?
+
+        init(_ group: GroupReport) {
+            (name, reason, poller, log) = (group.name, group.reason, group.poller, group.log)
+            state = (group.busySeconds > 0 ? .busy : group.state).rawValue
+            (updates, queries, slowUpdates) = (group.replica.updates, group.replica.queries, group.replica.slowUpdates)
+            divergence = group.replica.divergence?.description
+            // `Node.host` accepts placements of one shard only.
+            shards = [Shard(replicas: group.replicas.map(\.name))]
+            latency = group.latency.map(Histogram.init)
+            delayedBy = group.delayedBy.map {
+                Delay(name: $0.name, positions: $0.positions, seconds: $0.duration / .seconds(1))
+            }
+        }
+    }
+
+    private struct Shard: Encodable {
+        let replicas: [String]
+    }
+
+    private struct Delay: Encodable {
+        let name: String
+        let positions: UInt64
+        let seconds: Double
+    }
+
+    private struct Histogram: Encodable {
+        let counts: [Int]
+        let sumSeconds: Double
+
+        init(_ durations: DurationCounts) {
+            (counts, sumSeconds) = (durations.buckets.indices.map { durations.buckets[$0] }, durations.seconds)
+        }
+    }
+
+    private struct Disk: Encodable {
+        let path: String
+        let writtenBytes: Int
+        let writes: Histogram
+    }
+
+    private struct Resource: Encodable {
+        let resource: String
+        let group: String?
+        let used, limit: Int
+    }
+}

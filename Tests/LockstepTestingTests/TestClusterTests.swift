@@ -1,0 +1,127 @@
+import Lockstep
+import LockstepTesting
+import Testing
+
+/// Counts, by calls and by timers.
+@Replicated
+distributed actor Meter {
+    private var count = 0
+
+    @discardableResult
+    distributed func add() -> Int {
+        count += 1
+        return count
+    }
+
+    distributed func add(inSeconds seconds: Int) throws { _ = try after(.seconds(seconds)).add() }
+
+    distributed func addEveryMinute() throws {
+        count += 1
+        _ = try after(.seconds(60)).addEveryMinute()
+    }
+
+    distributed func time() -> Timestamp { context.now }
+
+    @Query distributed func value() -> Int { count }
+}
+
+@Suite("A test cluster", .timeLimit(.minutes(1)))
+struct TestClusterTests {
+    @MainActor
+    @Test("A test on the main actor uses its own variables inside a cluster")
+    func mainActor() async throws {
+        final class Model { var sums: [Int] = [] }
+        let model = Model()
+        try await withCluster(of: 2) { nodes in
+            MainActor.assertIsolated()
+            model.sums.append(try await hostEverywhere("meter", on: nodes) { Meter(actorSystem: $0) }[0].add())
+        }
+        try await withTestCluster(of: 2) { cluster in
+            model.sums.append(try await cluster.host("meter") { Meter(actorSystem: $0) }["b"].add())
+        }
+        try await checkDeterminism(of: { Meter(actorSystem: $0) }) { model.sums.append(try await $0.add()) }
+        #expect(model.sums == [1, 1, 1])
+    }
+
+    @Test("A durable group keeps its state through a restart of all nodes, and a group in memory begins anew")
+    func restart() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let kept = try await cluster.host("kept") { Meter(actorSystem: $0) }
+            let lost = try await cluster.host("lost", options: GroupOptions()) { Meter(actorSystem: $0) }
+            for group in [kept, lost] { try await group["a"].add() }
+            try await cluster.restart()
+            #expect(try await [kept["c"].add(), lost["c"].add()] == [2, 1])
+        }
+    }
+
+    @Test("A node that was crashed and started has the updates that it missed", arguments: [false, true])
+    func crash(durable: Bool) async throws {
+        try await withTestCluster(of: 3, durable: durable) { cluster in
+            let meter = try await cluster.host("meter") { Meter(actorSystem: $0) }
+            try await meter["a"].add()
+            try await cluster.crash(["a"])
+            #expect(throws: TestClusterError.self) { try cluster["a"] }
+            #expect(try await meter["b"].add() == 2)
+            try await cluster.start(["a"])
+            #expect(try await meter["a"].value() == 2)
+        }
+    }
+
+    @Test(
+        "Only the majority of a partition takes updates, and all nodes agree after the repair",
+        arguments: [false, true])
+    func partition(durable: Bool) async throws {
+        try await withTestCluster(of: 3, durable: durable) { cluster in
+            let meter = try await cluster.host("meter") { Meter(actorSystem: $0) }
+            try await meter["a"].add()
+            try cluster.partition(["a"])
+            await #expect(throws: LockstepError.self) { try await meter["a"].add() }
+            #expect(try await meter["b"].add() == 2)
+            try await meter["b"].add(inSeconds: 600)
+            try await cluster.advanceClock(by: .seconds(600))
+            try await cluster.heal()
+            #expect(try await meter["a"].add() == 4)
+        }
+    }
+
+    @Test(
+        "An hour passes at once, and every timer runs at its time",
+        arguments: [GroupOptions.Execution.dedicatedThread, nil])
+    func clock(execution: GroupOptions.Execution?) async throws {
+        try await withTestCluster(of: 3) { cluster in
+            var options = GroupOptions()
+            if let execution { options.execution = execution }
+            let meter = try await cluster.host("meter", options: options) { Meter(actorSystem: $0) }
+            let start = try await meter["b"].time()
+            try await meter["b"].addEveryMinute()
+            try await meter["b"].add(inSeconds: 7200)
+            try await cluster.advanceClock(by: .seconds(3600))
+            #expect(try await meter["c"].value() == 61)
+            #expect(try await meter["c"].time() - start >= .seconds(3600))
+        }
+    }
+
+    @Test("A timer of a durable group keeps its time through an advance of the clock and a restart")
+    func clockAndRestart() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let meter = try await cluster.host("meter") { Meter(actorSystem: $0) }
+            try await meter["a"].add(inSeconds: 3600)
+            try await cluster.advanceClock(by: .seconds(3000))
+            try await cluster.restart()
+            #expect(try await meter["b"].value() == 0)
+            try await cluster.advanceClock(by: .seconds(600))
+            #expect(try await meter["b"].value() == 1)
+        }
+    }
+
+    @Test("A wrong name, a node in the wrong state and a clock that would go back are errors")
+    func badInput() async throws {
+        try await withTestCluster(of: 1) { cluster in
+            #expect(throws: TestClusterError.self) { try cluster.partition(["x"]) }
+            await #expect(throws: TestClusterError.self) { try await cluster.start(["a"]) }
+            await #expect(throws: TestClusterError.self) { try await cluster.advanceClock(by: .seconds(-1)) }
+            await #expect(throws: TestClusterError.self) { try await cluster.advanceClock(by: .seconds(Int64.max)) }
+        }
+        await #expect(throws: TestClusterError.self) { try await withTestCluster(of: 0) { _ in } }
+    }
+}
