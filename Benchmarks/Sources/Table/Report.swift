@@ -19,7 +19,7 @@ struct Report {
     private var preface: String {
         let perf = Runner.arguments(members: "N", senders: "one|all", size: "BYTES", seconds: runner.seconds)
         let mpi = MessagePassing.launch + ["-np", "N", "broadcast", "BYTES", runner.seconds.short]
-        let lines = [command, "    lockstep " + perf.joined(separator: " ")]
+        let lines = [command, "    lockstep-lab " + perf.joined(separator: " ")]
         let mpiLines = runner.mpi.version == nil ? [] : ["    " + mpi.joined(separator: " ")]
         let version = runner.mpi.version.map { " \($0)." } ?? ""
         return """

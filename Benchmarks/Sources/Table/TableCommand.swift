@@ -41,7 +41,7 @@ struct TableCommand: ParsableCommand {
     func run() throws {
         let folder = URL(fileURLWithPath: benchmarks, isDirectory: true)
         let runner = Runner(
-            lockstep: lockstep ?? folder.appending(path: "../.build-release/release/lockstep").path,
+            lockstep: lockstep ?? folder.appending(path: "../.build-release/release/lockstep-lab").path,
             mpi: MessagePassing(program: folder.appending(path: ".build/broadcast")),
             seconds: duration
         )
