@@ -1,6 +1,7 @@
-import LockstepSimulation
 import LockstepTesting
 import Testing
+
+@testable import LockstepSimulation
 
 @Suite("Coordination in simulation")
 struct CoordinationSimulationTests {
@@ -12,23 +13,27 @@ struct CoordinationSimulationTests {
         }
     }
 
-    /// Each flaw, a seed that shows it, and the guarantee that it breaks.
-    static let flaws: [(flaw: CoordinationFlaw, seed: UInt64, property: Violation.Property)] = [
-        (.twoHolders, 1, .holders), (.sameToken, 1, .tokens), (.newNumber, 3, .progress),
-        (.partOfAll, 1, .generations), (.kept, 4, .progress), (.untold, 104, .holders),
-        (.noGrace, 9, .holders), (.earlyFinish, 1, .items), (.missedNews, 12, .progress),
-        (.silentMinority, 19, .following),
+    /// Each flaw, and the guarantee that it breaks.
+    static let flaws: [CoordinationFlaw: Violation.Property] = [
+        .twoHolders: .holders, .sameToken: .tokens, .newNumber: .progress, .partOfAll: .generations, .kept: .progress,
+        .untold: .holders, .noGrace: .holders, .earlyFinish: .items, .missedNews: .progress,
+        .silentMinority: .following,
     ]
 
-    @Test("The coordination simulation detects each injected flaw", arguments: flaws)
-    func everyFlawIsFound(flaw: CoordinationFlaw, seed: UInt64, property: Violation.Property) {
-        #expect(CoordinationSimulation(seed: seed, flaw: flaw).run().violation?.property == property)
-        #expect(CoordinationSimulation(seed: seed).run().violation == nil)
-    }
-
-    @Test("Every coordination flaw has a seed that exposes it")
-    func everyFlawHasItsSeed() {
-        #expect(Set(Self.flaws.map(\.flaw)) == Set(CoordinationFlaw.allCases))
+    @Test("The coordination simulation detects each injected flaw", arguments: CoordinationFlaw.allCases)
+    func everyFlawIsFound(flaw: CoordinationFlaw) throws {
+        let property = try #require(Self.flaws[flaw])
+        // Only a holder that is cut off shows the flaw `untold`.
+        let faults: ClusterFaults = flaw == .untold ? .partition : .all
+        let found = firstSeed { seed in
+            var random = SeededRandom(seed: seed)
+            let isSuited =
+                flaw != .untold || ClusterScenario.drawForCoordination(&random, faults: faults).isolatesAMember
+            return isSuited
+                && CoordinationSimulation(seed: seed, faults: faults, flaw: flaw).run().violation?.property == property
+        }
+        let seed = try #require(found)
+        #expect(CoordinationSimulation(seed: seed, faults: faults).run().violation == nil, "seed \(seed)")
     }
 
     /// 36: the membership of a node went on while its poller was stopped, and the simulation read the poller's state.

@@ -21,9 +21,7 @@ struct SimulationTests {
     @Test("The multicast simulation finds a violation when any rule is disabled", arguments: Rules.multicast.names)
     func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
-        // Few scenarios leave an old header just behind the last record. `docs/internals/proof.md` names this seed.
-        let seeds: ClosedRange<UInt64> = name == "end-marker" ? 61...61 : 1...50
-        let seed = seeds.first { Simulation(seed: $0, rules: rules).run().violation != nil }
+        let seed = firstSeed { Simulation(seed: $0, rules: rules).run().violation != nil }
         #expect(seed != nil, "no checker notices that the rule '\(name)' is gone")
     }
 

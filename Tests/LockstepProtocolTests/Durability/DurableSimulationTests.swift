@@ -14,13 +14,10 @@ struct DurableSimulationTests {
 
     @Test(
         "The durable simulation finds a violation when a rule is disabled",
-        arguments: [
-            ("write-ahead", 1), ("persisted-before-published", 8), ("torn-or-damaged", 85), ("void-beyond-trim", 12),
-            ("floor", 4), ("mark", 4), ("keep-marked", 1), ("directories", 2),
-        ] as [(String, UInt64)])
-    func everyRuleIsNeeded(name: String, seed: UInt64) throws {
+        arguments: Rules.durability.names)
+    func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
-        #expect(DurableSimulation(seed: seed, rules: rules).run().violation != nil)
+        let seed = try #require(firstSeed { DurableSimulation(seed: $0, rules: rules).run().violation != nil })
         #expect(DurableSimulation(seed: seed).run().violation == nil, "seed \(seed)")
     }
 

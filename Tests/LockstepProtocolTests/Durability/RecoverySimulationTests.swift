@@ -12,13 +12,12 @@ struct RecoverySimulationTests {
         }
     }
 
-    /// The seeds are searched, so that an unrelated change of the protocol does not move them.
     @Test(
         "The recovery simulation finds a violation when a rule is disabled", arguments: ["listen", "give-way", "merge"])
     func everyRuleIsNeeded(name: String) throws {
         let rules = try #require(Rules.without(name))
         let seed = try #require(
-            (1...300 as ClosedRange<UInt64>).first { RecoverySimulation(seed: $0, rules: rules).run().violation != nil }
+            firstSeed { RecoverySimulation(seed: $0, rules: rules).run().violation != nil }
         )
         #expect(RecoverySimulation(seed: seed).run().violation == nil, "seed \(seed)")
     }

@@ -24,27 +24,31 @@ struct ClusterSimulationTests {
         }
     }
 
-    /// The seeds that `docs/internals/membership.md` names.
-    static let brokenRules: [(name: String, seed: UInt64)] = [
-        ("hearing", 1959), ("stop", 11), ("majority", 1), ("wedge", 1), ("promise", 1053), ("quorum", 19), ("trim", 1),
-        ("same-ballot", 319), ("drop", 2), ("slots", 1), ("transfer", 1), ("channel", 372), ("grant", 2129),
-        ("query", 7),
-        ("votes", 85), ("state", 370), ("canary", 25), ("clear", 53), ("announce", 27), ("screen", 2),
-    ]
-
-    @Test("The cluster simulation finds a violation when a rule is disabled", arguments: brokenRules)
-    func everyRuleIsNeeded(name: String, seed: UInt64) throws {
-        let rules = try #require(Rules.without(name))
-        #expect(ClusterSimulation(seed: seed, rules: rules).run().violation != nil)
-        #expect(ClusterSimulation(seed: seed).run().violation == nil)
+    /// The membership's rules, apart from those that have tests with hand-written rows.
+    static let simulatedRules = Rules.membership.names.filter {
+        !(DeadMembersTests.rules + AnnouncementTests.rules).contains($0)
     }
 
-    /// With all faults, fewer than one seed in a thousand stops a member for so long at the right moment.
-    @Test("The cluster simulation finds a violation when a stopped member reads memory that a later view uses")
-    func placeIsNeeded() throws {
-        let (rules, faults) = (try #require(Rules.without("place")), [.pause, .leave] as ClusterFaults)
-        #expect(ClusterSimulation(seed: 336, faults: faults, rules: rules).run().violation != nil)
-        #expect(ClusterSimulation(seed: 336, faults: faults).run().violation == nil)
+    /// Returns the kind of simulation in which the lack of a rule shows soonest.
+    private func simulation(testing rule: String, seed: UInt64, rules: Rules) -> ClusterSimulation {
+        switch rule {
+        case "promise", "same-ballot": ClusterSimulation(.rivalLeaders(seed: seed), seed: seed, rules: rules)
+        case "grant": ClusterSimulation(.staleLease(seed: seed), seed: seed, rules: rules)
+        case "place": ClusterSimulation(.reusedMemory(seed: seed), seed: seed, rules: rules)
+        case "votes": ClusterSimulation(.readersInAMinority, seed: seed, rules: rules)
+        case "hearing": ClusterSimulation(seed: seed, faults: .oneWay, rules: rules)
+        case "channel": ClusterSimulation(seed: seed, faults: .reset, rules: rules)
+        case "state": ClusterSimulation(seed: seed, faults: [.pause, .join], rules: rules)
+        default: ClusterSimulation(seed: seed, rules: rules)
+        }
+    }
+
+    @Test("The cluster simulation finds a violation when a rule is disabled", arguments: simulatedRules)
+    func everyRuleIsNeeded(name: String) throws {
+        let rules = try #require(Rules.without(name))
+        let seed = try #require(
+            firstSeed(upTo: 3_000) { simulation(testing: name, seed: $0, rules: rules).run().violation != nil })
+        #expect(simulation(testing: name, seed: seed, rules: .all).run().violation == nil, "seed \(seed)")
     }
 
     /// 199: a silent member was left out that alone had the state. 399: a group had just begun, with one replica that was left out
@@ -69,15 +73,11 @@ struct ClusterSimulationTests {
     @Test("Overwritten raw messages are delivered when the 'place' rule is disabled")
     func overwrittenMessages() throws {
         let rules = try #require(Rules.without("place"))
-        #expect(ClusterSimulation(rawSeed: 4533, rules: rules).run().violation?.property == .integrity)
-        #expect(ClusterSimulation(rawSeed: 4533).run().violation == nil)
-    }
-
-    @Test("Every membership rule has a seed or a test of its own")
-    func everyRuleHasItsSeed() {
-        #expect(
-            Set(Self.brokenRules.map(\.name) + ["place"] + DeadMembersTests.rules + AnnouncementTests.rules)
-                == Set(Rules.membership.names))
+        func violation(_ seed: UInt64, _ rules: Rules) -> Violation? {
+            ClusterSimulation(raw: .reusedMemory(seed: seed), seed: seed, rules: rules).run().violation
+        }
+        let seed = try #require(firstSeed { violation($0, rules)?.property == .integrity })
+        #expect(violation(seed, .all) == nil, "seed \(seed)")
     }
 
     @Test("A cluster without faults stays in its first view")

@@ -152,9 +152,10 @@ extension ClusterScenario {
 
     private mutating func drawFaults(_ faults: ClusterFaults, _ random: inout SeededRandom) {
         for node in founderCount..<nodeCount { add(.start(node: node), &random) }
-        for _ in 0..<random.pick([0, 1, 1, 2, 3, 5]) {
-            let drawn = random.pick(ClusterFaults.named.map(\.fault))
-            if faults.contains(drawn) { drawFault(drawn, faults, &random) }
+        // The fewer kinds of faults there are, the more often each kind occurs.
+        let kinds = ClusterFaults.named.map(\.fault).filter(faults.contains)
+        for _ in 0..<random.pick([0, 1, 1, 2, 3, 5]) where !kinds.isEmpty {
+            drawFault(random.pick(kinds), faults, &random)
         }
     }
 

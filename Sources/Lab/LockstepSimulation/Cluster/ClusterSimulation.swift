@@ -42,6 +42,15 @@ package struct ClusterSimulation: Sendable {
         }
     }
 
+    /// Runs a given scenario with raw groups.
+    package init(raw scenario: ClusterScenario, seed: UInt64, rules: Rules = .all) {
+        self.init(seed: seed, rules: rules, isTraced: false) { _ in
+            scenario
+        } workload: {
+            RawWorkload($0)
+        }
+    }
+
     init(
         seed: UInt64, rules: Rules, isTraced: Bool,
         draw: @escaping @Sendable (inout SeededRandom) -> ClusterScenario,
