@@ -22,7 +22,7 @@ struct MembersCommand: ParsableCommand {
             let width = status.members.map(\.name.count).max() ?? 0
             Terminal.writeLine("\(status.cluster), view \(status.view)")
             for (rank, member) in status.members.enumerated() {
-                let link = rank == status.rank ? "asked" : member.link?.rawValue ?? "not connected"
+                let link = rank == status.rank ? "the node that answered" : member.link?.rawValue ?? "not connected"
                 Terminal.writeLine(
                     "  \(member.name.rightPadded(to: width))  \(member.role), process \(member.processID), \(link)")
             }

@@ -26,6 +26,7 @@ struct MonitoringPortTests {
         try await withNode { _, address async throws in
             for (request, code) in [
                 ("GET /metrics?x=1 HTTP/1.1\r\nHost: localhost:1\r\n\r\n", 200),
+                ("GET http://localhost/metrics HTTP/1.1\r\n\r\n", 200),
                 ("GET /health/ready HTTP/1.0\r\n\r\n", 503),
                 ("GET /metrics HTTP/1.1\r\nHost: 127.example.com\r\n\r\n", 403), ("GET /.. HTTP/1.1\r\n\r\n", 404),
                 ("POST / HTTP/1.1\r\n\r\n", 405), ("hello\r\n\r\n", 400),

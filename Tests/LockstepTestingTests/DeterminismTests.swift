@@ -25,9 +25,13 @@ distributed actor Memory {
     // The macro rejects these dependencies only where it sees them, and it does not see into helpers.
     distributed func noteDay() { draws = today() }
     distributed func noteHash() { draws = hashed("seed") }
+    distributed func reset() { draws = 0 }
+    distributed func refuse() throws { throw Refusal(names: Set(values.keys)) }
     distributed func names() -> [String] { keys(of: values) }
     distributed func failInTheFuture(of day: Int) { precondition(today() <= day + 1, "the licence has ended") }
 }
+
+struct Refusal: Error { let names: Set<String> }
 
 private func today() -> Int { Int(Date().timeIntervalSince1970) / 86_400 }
 private func hashed(_ text: String) -> Int { text.hashValue }
@@ -38,7 +42,8 @@ struct DeterminismTests {
     @Test("The determinism check accepts an actor that depends only on its state")
     func deterministicActorIsAccepted() async throws {
         try await checkDeterminism(of: { Memory(actorSystem: $0) }) { memory in
-            for value in 0..<100 { _ = try await memory.add(value, to: "name \(value % 5)") }
+            for value in 0..<100 { _ = try await memory.add(value, to: "name \(value % 50)") }
+            await #expect(throws: Refusal.self) { try await memory.refuse() }
         }
     }
 
@@ -74,6 +79,18 @@ struct DeterminismTests {
             }
         }
         #expect(error?.description.contains("differs in the result.") == true, "\(String(describing: error))")
+    }
+
+    @Test("The determinism check detects a difference that later updates of a pipeline overwrite")
+    func passingDifference() async throws {
+        let error = await #expect(throws: DeterminismError.self) {
+            try await checkDeterminism(of: { Memory(actorSystem: $0) }) { memory in
+                _ = try await memory.pipeline.noteDay()
+                for _ in 0..<200 { _ = try await memory.pipeline.reset() }
+                try await memory.reset()
+            }
+        }
+        #expect(error?.description.contains("\"draws\"") == true, "\(String(describing: error))")
     }
 
     @Test("The determinism check reports an update that ends only the second process")

@@ -1,3 +1,4 @@
+import Foundation
 import Lockstep
 import LockstepTesting
 import Testing
@@ -18,6 +19,12 @@ distributed actor Meter {
     distributed func addEveryMinute() throws {
         count += 1
         _ = try after(.seconds(60)).addEveryMinute()
+    }
+
+    distributed func relay(inSeconds seconds: Int) throws { _ = try after(.seconds(seconds)).callOther(seconds) }
+
+    distributed func callOther(_ seconds: Int) throws {
+        _ = try call(GroupReference<Meter>("other")).add(inSeconds: seconds)
     }
 
     distributed func time() -> Timestamp { context.now }
@@ -111,6 +118,79 @@ struct TestClusterTests {
             #expect(try await meter["b"].value() == 0)
             try await cluster.advanceClock(by: .seconds(600))
             #expect(try await meter["b"].value() == 1)
+        }
+    }
+
+    @Test("A timer that became due while all nodes were down has run when the clock has advanced")
+    func clockRightAfterAStart() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let meter = try await cluster.host("meter") { Meter(actorSystem: $0) }
+            try await meter["a"].addEveryMinute()
+            try await cluster.restart()
+            try await cluster.advanceClock(by: .seconds(600))
+            #expect(try await meter["b"].value() == 11)
+        }
+    }
+
+    @Test("The clock waits for a call between groups, and passes over a node that has left and a suspended group")
+    func clockAndOtherGroups() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            let other = try await cluster.host("other") { Meter(actorSystem: $0) }
+            let meter = try await cluster.host("meter") { Meter(actorSystem: $0) }
+            let frail = try await cluster.host("frail", placement: .replicas(3)) { Meter(actorSystem: $0) }
+            try await frail["a"].add(inSeconds: 60)
+            try await cluster["c"].leave()
+            for _ in 0..<10 { try await meter["a"].relay(inSeconds: 600) }
+            try await cluster.advanceClock(by: .seconds(1201))
+            #expect(try await other["b"].value() == 10)
+        }
+    }
+
+    @Test("Any two nodes serve a durable group that all three have hosted")
+    func anyMajority() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let meter = try await cluster.host("meter") { Meter(actorSystem: $0) }
+            try await cluster.crash(["c"])
+            try await meter["a"].add()
+            try await cluster.crash(["a"])
+            try await cluster.start(["c"])
+            #expect(try await meter["c"].value() == 1)
+        }
+    }
+
+    @Test("Requests that could only time out are refused at once")
+    func hopeless() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            try cluster.partition(["a"])
+            await #expect(throws: TestClusterError.self) { try await cluster.host("meter") { Meter(actorSystem: $0) } }
+            try await cluster.restart()
+            try await cluster.crash(["b", "c"])
+            await #expect(throws: TestClusterError.self) { try await cluster.start(["b", "c"]) }
+            try await cluster.crash(["a"])
+            await #expect(throws: TestClusterError.self) { try await cluster.start(["a"]) }
+        }
+    }
+
+    @Test("A cluster that has ended holds no descriptors")
+    func releasesDescriptors() async {
+        // An exit test blocks its thread.
+        await withTaskExecutorPreference(OwnThreads()) {
+            _ = await #expect(processExitsWith: .success) {
+                func descriptors() throws -> Int {
+                    try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count
+                }
+                var counts: [Int] = []
+                for _ in 0..<3 {
+                    try await withTestCluster(of: 3) { cluster in
+                        try await cluster.host("meter") { Meter(actorSystem: $0) }["a"].add()
+                        try await cluster.restart()
+                    }
+                    counts.append(try descriptors())
+                }
+                // Threads and connections end a little later.
+                for _ in 0..<200 where try descriptors() > counts[0] { try await Task.sleep(for: .milliseconds(50)) }
+                #expect(try descriptors() <= counts[0], "\(counts)")
+            }
         }
     }
 

@@ -50,7 +50,7 @@ enum FabricTrial: String, CaseIterable {
             var configuration = NodeConfiguration(cluster: cluster, name: name, expecting: 2)
             // Long timeouts, so that a slow host is not mistaken for a broken fabric. RDMA locks the region in memory.
             (configuration.failureTimeout, configuration.joinTimeout) = (.seconds(10), .seconds(20))
-            (configuration.key, configuration.ringBytes, configuration.regionBytes) = (key, 1 << 16, 1 << 20)
+            (configuration.key, configuration.ringBytes, configuration.regionBytes) = (key, 1 << 16, 4 << 20)
             guard self != .sharedMemory else { return configuration }
             (configuration.listen, configuration.seeds) = (number == 0 ? seed : NodeAddress(seed.host, port: 0), [seed])
             configuration.fabric = .tcp(.plaintext)

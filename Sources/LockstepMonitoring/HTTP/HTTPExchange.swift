@@ -34,12 +34,15 @@ final class HTTPExchange: ChannelInboundHandler {
         guard head.method == .GET || head.method == .HEAD else {
             return channel.finish(HTTPResponse(.methodNotAllowed, "Use GET or HEAD.\n"))
         }
+        // A proxy sends the whole URL, whose host then counts.
+        let url = head.uri.hasPrefix("http://") ? head.uri.dropFirst("http://".count) : nil
+        let path = String((url?.drop { $0 != "/" } ?? head.uri[...]).prefix { $0 != "?" })
         // A page in a browser on this host could otherwise point its own name at the loopback network.
-        let host = head.headers.first(name: "Host")?.lowercased()
+        let host = url?.prefix { $0 != "/" }.lowercased() ?? head.headers.first(name: "Host")?.lowercased()
         let name = host.map { (NodeAddress($0) ?? NodeAddress($0 + ":80"))?.host ?? "" } ?? "localhost"
         let isLocal = Self.isLoopback(channel.remoteAddress?.ipAddress ?? "") && Self.isLoopback(name)
         Task { [respond] in
-            let response = await respond(String(head.uri.prefix { $0 != "?" }), isLocal)
+            let response = await respond(path, isLocal)
             // The body may have megabytes. Only the port's thread copies it, and only for the few open connections.
             channel.eventLoop.execute { if channel.isActive { channel.finish(response, hasBody: head.method == .GET) } }
         }

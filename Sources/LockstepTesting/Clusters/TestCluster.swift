@@ -100,7 +100,42 @@ public final class TestCluster: Sendable {
         }
     }
 
-    private var running: [Node] { state.withLock { state in names.compactMap { state.running[$0] } } }
+    private var running: [Node] {
+        state.withLock { state in names.compactMap { state.running[$0] } }.filter { !$0.hasEnded }
+    }
+
+    /// The running nodes on the side of the network that has a majority of all nodes; none if neither side has.
+    private var majority: [Node] {
+        let sides = Dictionary(grouping: running) { $0.configuration.listen.map(network.isolated.contains) }
+        return sides.values.first { 2 * $0.count > configurations.count } ?? []
+    }
+
+    private var isDurable: Bool { configurations[0].dataDirectory != nil }
+
+    /// Waits until `isDone` returns true. Returns false if it has not done so within `limit`.
+    private func wait(upTo limit: Duration, until isDone: () async throws -> Bool) async throws -> Bool {
+        let deadline = ContinuousClock.now + limit
+        while try await !isDone() {
+            guard .now < deadline else { return false }
+            try await Task.sleep(for: .milliseconds(1))
+        }
+        return true
+    }
+
+    /// Waits until the groups of the majority have their state. A group that stays suspended is given up after `failureTimeout`.
+    private func waitForGroups() async throws {
+        func states() async throws -> [GroupReport.State] {
+            try await concurrentMap(majority) { await $0.groupStates() }.flatMap(\.self)
+        }
+        if try await wait(upTo: configurations[0].failureTimeout, until: { try await states().allSatisfy(\.isReady) }) {
+            return
+        }
+        guard
+            try await wait(
+                upTo: configurations[0].callTimeout,
+                until: { try await !states().contains { $0 == .restoring || $0 == .recovering } })
+        else { throw TestClusterError("A group does not get its state back. Start the nodes that had its replicas.") }
+    }
 
     private func configuration(of name: String) throws -> NodeConfiguration {
         guard let configuration = configurations.first(where: { $0.name == name }) else {
@@ -111,18 +146,22 @@ public final class TestCluster: Sendable {
 
     // MARK: - Groups
 
-    /// Hosts a group on all running nodes, and on each node that starts later.
+    /// Hosts a group on all running nodes, and on each node that starts later. Returns when the group has begun.
     ///
     /// - Parameters:
     ///   - options: By default, those of a durable group in a durable cluster, and of a group in memory otherwise.
     ///   - perform: Performs the external effects that updates request. By default they count as done at once.
+    /// - Throws: ``TestClusterError`` during a partition, or the error of a node.
     public func host<Replica: ReplicatedActor>(
         _ id: GroupID, placement: ReplicaPlacement = .everyone, options: GroupOptions? = nil,
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void = { _, _ in },
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> TestGroup<Replica> {
+        guard network.isolated.isEmpty else {
+            throw TestClusterError("\"\(id)\" cannot be hosted during a partition. Host it before, or call `heal`.")
+        }
         let group = TestGroup<Replica>(id)
-        let options = options ?? GroupOptions(durability: state.withLock(\.folder) == nil ? .inMemory : .everyMember)
+        let options = options ?? GroupOptions(durability: isDurable ? .everyMember : .inMemory)
         let hosting: @Sendable (Node) async throws -> Void = { node in
             guard node.configuration.role != .witness else { return }
             let handle = try await node.host(id, placement: placement, options: options, performing: perform, make)
@@ -130,6 +169,7 @@ public final class TestCluster: Sendable {
         }
         _ = try await concurrentMap(running, hosting)
         state.withLock { $0.hostings.append(hosting) }
+        try await waitForGroups()
         return group
     }
 
@@ -146,63 +186,74 @@ public final class TestCluster: Sendable {
         await Node.crash(nodes)
     }
 
-    /// Starts some nodes at once, and returns when they have joined and host the cluster's groups.
+    /// Starts some nodes at once, and returns when they have joined and have the state of the cluster's groups.
     ///
-    /// - Throws: ``TestClusterError`` if one of the nodes is running, or the error of its join.
+    /// - Throws: ``TestClusterError`` if one of the nodes is running, or if the nodes could not join; or the error of a join.
     public func start(_ names: [String]) async throws {
         if let name = running.map(\.configuration.name).first(where: names.contains) {
             throw TestClusterError("The node \"\(name)\" is running. End it with `crash` first.")
         }
-        let nodes = try await join(Set(names).map(configuration), logger)
+        let (starting, count) = (try Set(names).map(configuration), configurations.count)
+        guard 2 * (running.count + starting.count) > count else {
+            throw TestClusterError(
+                "Only \(running.count + starting.count) of \(count) nodes would run. Start a majority in one call.")
+        }
+        guard isDurable || !majority.isEmpty || starting.count == count else {
+            throw TestClusterError(
+                "A cluster in memory cannot get a lost majority back. Call `restart`, or make it durable.")
+        }
+        let nodes = try await join(starting, logger)
         let hostings = state.withLock { state in
             for node in nodes { state.running[node.configuration.name] = node }
             return state.hostings
         }
         _ = try await concurrentMap(nodes) { node in for hosting in hostings { try await hosting(node) } }
+        try await waitForGroups()
     }
 
-    /// Crashes all running nodes, and starts all nodes. Durable groups keep their state, and groups in memory begin anew.
+    /// Crashes all running nodes, ends any partition, and starts all nodes.
+    ///
+    /// Durable groups keep their state, and groups in memory begin anew.
     public func restart() async throws {
         try await crash(running.map(\.configuration.name))
+        network.isolate([])
         try await start(names)
     }
 
     fileprivate func end() async {
         try? await crash(running.map(\.configuration.name))
-        state.withLock { $0.folder = nil }
+        network.end()
+        state.withLock { $0 = State() }
     }
 
     // MARK: - Partitions
 
     /// Cuts the network between some nodes and all others, in place of any earlier partition. Clients still reach all nodes.
     ///
-    /// The side with a majority goes on after `failureTimeout`. Calls on the other side fail.
+    /// The side with a majority goes on after `failureTimeout`. Calls on the other side fail, at the latest after
+    /// `callTimeout`, which is 30 seconds unless the test configures it.
     ///
     /// - Throws: ``TestClusterError`` if the cluster has no node of one of the names.
     public func partition(_ names: [String]) throws {
         network.isolate(Set(try names.compactMap { try configuration(of: $0).listen }))
     }
 
-    /// Repairs the network, and returns when all running nodes are ready members of one view.
+    /// Repairs the network, and returns when all running nodes are members of one view and have their state.
     ///
     /// - Throws: ``TestClusterError`` if a node is not back within its `joinTimeout`.
     public func heal() async throws {
         network.isolate([])
-        let (nodes, deadline) = (running, ContinuousClock.now + configurations[0].joinTimeout)
-        while true {
-            let reports = try await concurrentMap(nodes) { await $0.report() }
-            let late = reports.first { report in
-                report.state != .member || report.view != reports[0].view || report.members.count != nodes.count
-                    || !report.silent.isEmpty || !report.groups.isEmpty && report.notReady != nil
+        let isWhole = try await wait(upTo: configurations[0].joinTimeout) {
+            let reports = try await concurrentMap(running) { await $0.report() }
+            return reports.allSatisfy {
+                $0.state == .member && $0.view == reports[0].view && $0.members.count == reports.count
+                    && $0.silent.isEmpty
             }
-            guard let late else { return }
-            guard .now < deadline else {
-                throw TestClusterError(
-                    "The node \"\(late.node)\" is not back after the partition. \(late.notReady ?? "Start a majority.")"
-                )
-            }
-            try await Task.sleep(for: .milliseconds(50))
         }
+        guard isWhole else {
+            throw TestClusterError("The nodes do not come back after the partition. Start a majority.")
+        }
+        try await waitForGroups()
     }
 
     // MARK: - Time
@@ -210,8 +261,12 @@ public final class TestCluster: Sendable {
     /// Advances the time of all groups without waiting for it, and returns when the timers that became due have run.
     ///
     /// The clock stops at each timer on its way, so a timer that sets itself again every minute runs 60 times in an hour.
-    /// `context.now` and the leases of locks follow the clock. Timeouts of calls, the detection of failures and the sessions
-    /// of clients stay on real time.
+    /// At each stop, the pending effects and calls to other groups are done first. Real time goes on as well, so a short
+    /// timer may run a few times more. Each stop takes some milliseconds.
+    ///
+    /// `context.now` and timers follow the clock. Timeouts of calls, retries of effects, the detection of failures and the
+    /// sessions of clients stay on real time. A node that is cut off also gives up its locks in real time, so an advance during a
+    /// partition can pass a lock on while its former holder still runs.
     ///
     /// - Throws: ``TestClusterError`` if `duration` is negative, or if a due timer does not run within `callTimeout`.
     public func advanceClock(by duration: Duration) async throws {
@@ -219,28 +274,35 @@ public final class TestCluster: Sendable {
         else {
             throw TestClusterError("The clock cannot advance by \(duration). It moves forward, by 100 years at most.")
         }
-        var rest = duration
-        while rest > .zero {
-            let step = min(try await runDueTimers() ?? rest, rest)
+        try await waitForGroups()
+        var (rest, failingEffects) = (duration, 0)
+        while true {
+            let next = try await finishDueWork(apartFrom: &failingEffects)
+            guard rest > .zero else { return }
+            let step = min(next ?? rest, rest)
             clock.advance.add(Int64(step.attoseconds / 1_000_000_000), ordering: .relaxed)
             rest -= step
         }
-        _ = try await runDueTimers()
     }
 
-    /// Waits until no timer is due on the side of the network that has more nodes. Returns the time until the next timer.
-    private func runDueTimers() async throws -> Duration? {
-        let sides = Dictionary(grouping: running) { $0.configuration.listen.map(network.isolated.contains) }
-        let nodes = sides.values.max { $0.count < $1.count } ?? []
-        let deadline = ContinuousClock.now + configurations[0].callTimeout
-        while true {
-            let next = try await concurrentMap(nodes) { try await $0.followTestClock() }.compactMap(\.self).min()
-            guard let next, next <= .zero else { return next }
-            guard .now < deadline else {
-                throw TestClusterError(
-                    "A timer is due and does not run. Start a majority of the nodes, or call `heal`.")
-            }
-            try await Task.sleep(for: .microseconds(200))
+    /// Waits until the majority has no due timers and no pending effects. Returns the time until the next timer.
+    ///
+    /// - Parameter failingEffects: The number of effects that have stayed for `failureTimeout`, and are not waited for again.
+    private func finishDueWork(apartFrom failingEffects: inout Int) async throws -> Duration? {
+        let patience = ContinuousClock.now + configurations[0].failureTimeout
+        var (next, quietLooks) = (Duration?.none, 0)
+        let isQuiet = try await wait(upTo: configurations[0].callTimeout) {
+            let work = try await concurrentMap(majority) { await $0.followTestClock() }
+            let effects = work.map(\.effects).max() ?? 0
+            failingEffects = .now < patience ? min(failingEffects, effects) : effects
+            next = work.compactMap(\.nextTimer).min()
+            // One look can miss a call that is on its way from one group to another.
+            quietLooks = effects <= failingEffects && next.map { $0 > .zero } ?? true ? quietLooks + 1 : 0
+            return quietLooks == 2
         }
+        guard isQuiet else {
+            throw TestClusterError("A timer is due, and has not run within `callTimeout`. Check the nodes' log.")
+        }
+        return next
     }
 }

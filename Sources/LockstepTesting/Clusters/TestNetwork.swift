@@ -36,6 +36,9 @@ final class TestNetwork: Sendable {
         }
     }
 
+    /// Forgets all connections, which would otherwise keep the memory of their nodes.
+    func end() { state.withLock { $0.connections = [] } }
+
     /// Separates some nodes from the others, in place of any earlier partition.
     func isolate(_ nodes: Set<NodeAddress>) {
         let cut = state.withLock { state in

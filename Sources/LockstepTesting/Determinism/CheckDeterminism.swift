@@ -18,6 +18,8 @@ public struct DeterminismError: Error, CustomStringConvertible {
 /// - The replica `c` runs in a second process of this program, with another seed for hashes and a wall clock that is more
 ///   than a year ahead. It differs if an update depends on `hashValue`, the order of a `Dictionary` or the date.
 ///
+/// The check does not wait for timers. To check the method of a timer, call that method in the history.
+///
 /// ```swift
 /// @Test func inventoryIsDeterministic() async throws {
 ///     try await checkDeterminism(of: { Inventory(actorSystem: $0) }) { inventory in
@@ -74,12 +76,17 @@ extension Node {
 
 /// Throws if the steady replica differs from another replica, or has differed earlier.
 private func compare<Replica: ReplicatedActor>(
-    _ steady: Group<Replica>, with member: String, _ readStatus: () async throws -> GroupStatus
+    _ steady: Group<Replica>, with member: String, _ readStatus: () async throws -> GroupStatus?
 ) async throws {
     let deadline = ContinuousClock.now + .seconds(30)
     var (expected, status) = (try await steady.status(), try await readStatus())
     // Timers and effects may go on meanwhile, and the report that names a difference may still be on its way.
-    while expected.divergence == nil, (status.updates, status.stateHash) != (expected.updates, expected.stateHash) {
+    while expected.divergence == nil, status?.updates != expected.updates || status?.stateHash != expected.stateHash {
+        if expected.updates == 0, status?.updates == 0 {
+            throw DeterminismError(
+                description:
+                    "The replicas \"a\" and \"\(member)\" begin with different states. Check the actor's initializer.")
+        }
         guard .now < deadline else {
             throw DeterminismError(
                 description:

@@ -26,6 +26,13 @@ struct ReplicaProcess {
                     or is part of a shared library. Use only literals and static values in it, or pass `inSecondProcess: false`.
                     """)
         }
+        // The name of a private type contains an address.
+        guard !type.contains("$") else {
+            throw DeterminismError(
+                description:
+                    "A second process cannot find `\(Replica.self)`, because it is private. Make it internal, or pass `inSecondProcess: false`."
+            )
+        }
         let configuration = try Self.configuration(clusterSeed)
         address = StatusAddress(cluster: configuration.cluster, node: configuration.name)
         let order = "\(LOCKSTEP_REPLICA_ORDER)=\(clusterSeed) \(offset) \(type)"
@@ -38,15 +45,16 @@ struct ReplicaProcess {
         try NodeConfiguration.ofTestCluster(count: 3, seed: seed)[2]
     }
 
-    /// Returns the status of the process's replica.
-    func status() async throws -> GroupStatus {
-        guard let status = try? NodeStatus(at: address).groups.first?.status else {
+    /// Returns the status of the process's replica; nil if the process has yet to host it.
+    func status() async throws -> GroupStatus? {
+        guard let node = try? NodeStatus(at: address) else {
+            if child.status == nil { return nil }
             let output = child.newLines().prefix(20).joined(separator: "\n")
             throw DeterminismError(
                 description:
                     "The replica \"c\" has failed in its process, and the other replicas have not. It wrote: \(output)")
         }
-        return status
+        return node.groups.first?.status
     }
 
     func end() { ChildProcess.end([child], grace: .zero) }
@@ -62,6 +70,7 @@ struct ReplicaProcess {
         fflush(nil)
         // The output is not read during the history, so an actor that prints must not fill the pipe.
         dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO)
+        _ = fcntl(STDERR_FILENO, F_SETFL, O_NONBLOCK)
         let node = try await Node.join(configuration(seed))
         func host<Replica: ReplicatedActor>(_: Replica.Type) async throws {
             _ = try await node.hostAudited(PortableClosure<Replica>(at: offset).make)

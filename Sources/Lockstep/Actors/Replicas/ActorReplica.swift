@@ -306,7 +306,10 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         actor.deliver(&delivery)
         switch delivery.answer {
         case .success(let bytes)?: resultsHash = bytes.withUnsafeBytes { StableHash.of($0, seed: resultsHash) }
-        case .failure(let error)?: resultsHash = StableHash.mix(resultsHash, StableHash.of("\(error)"))
+        case .failure(let error)?:
+            // Only the name of the error's type or case counts: the rest of a description may differ between processes.
+            let name = "\(error.cause ?? error)".prefix { $0.isLetter || $0.isNumber }
+            resultsHash = StableHash.mix(resultsHash, StableHash.of(String(name)))
         case nil: break
         }
     }
@@ -428,7 +431,11 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         let began = now()
         if let hash = audit.value.ofLargeState.take() { publish(hash) }
         var hasher = Self.hash(of: actor, isQuick: audit.value.leavesOut)
-        if auditsResults { hasher.combine(resultsHash, named: Divergence.results) }
+        if auditsResults {
+            hasher.combine(resultsHash, named: Divergence.results)
+            // Replicas whose states have differed once never have equal hashes again.
+            resultsHash = hasher.finalize()
+        }
         if !hasher.isFull {
             publish(StateAudit.Hash(hasher: hasher, version: updates, began: began, ended: now()))
         } else {

@@ -1,3 +1,4 @@
+import DequeModule
 import Synchronization
 
 /// Finds out whether the replicas of a group are still equal.
@@ -37,8 +38,8 @@ struct StateAudit {
     /// Reports of other members on versions that this node has still to hash.
     private var early: [String: Report] = [:]
     /// The newest reports of this node, the latest last.
-    private var own: [Report] = []
-    private static let ownMax = 16
+    private var own: Deque<Report> = []
+    private var ownMax: Int { leavesOut ? 16 : 1 << 14 }
     /// The last version at which each other member had the same state.
     private var agreedVersions: [String: UInt64] = [:]
     private(set) var divergence: Divergence?
@@ -73,14 +74,14 @@ struct StateAudit {
         let fields = hasher.fields.map { Report.Field(name: $0.nameHash, hash: $0.hash) }
         let report = Report(version: hash.version, hash: hasher.finalize(), fields: fields)
         own.append(report)
-        if own.count > Self.ownMax { own.removeFirst() }
+        if own.count > ownMax { own.removeFirst() }
         return report
     }
 
     /// Compares another member's report with this node's; true if this finds the first difference.
     mutating func compare(_ report: Report, of member: String) -> Bool {
         guard divergence == nil else { return false }
-        guard let mine = own.first(where: { $0.version == report.version }) else {
+        guard let mine = own.last(where: { $0.version == report.version }) else {
             if report.version > own.last?.version ?? 0 { early[member] = report }
             return false
         }

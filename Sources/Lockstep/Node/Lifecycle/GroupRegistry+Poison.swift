@@ -27,7 +27,7 @@ extension GroupRegistry {
             .poisoned,
             """
             This node crashed in \(poison.method), version \(poison.version) of "\(log.group)", and would run it \
-            again. Start a build that fixes the method. If the update has crashed all members, skip it on each: \
+            again. Start a build that fixes the method. If the update has crashed all members, skip it on one of them: \
             `lockstep log skip \(log.node.store.disk.path) --group \(log.group) --version \(poison.version)`. If other \
             members have run it, start them first. To try again with this build, delete "\(note.path)".
             """)

@@ -9,21 +9,53 @@ extension Node {
         for node in nodes { await node.leave() }
     }
 
+    /// True once the node has left or failed for good.
+    package var hasEnded: Bool { lifecycle.monitor.readiness.state == .out }
+
+    /// Returns the present condition of each group on this node; none unless the node is a member.
+    package func groupStates() async -> [GroupReport.State] {
+        var states: [GroupReport.State] = []
+        for channel in lifecycle.incarnation.registry.hosted {
+            if let state = await channel.state { states.append(state) }
+        }
+        return states
+    }
+
     /// Moves the time of this node's groups to the clock of its ``TestHooks``, and proposes the timers that are due then.
     ///
-    /// - Returns: The time until the next timer of this node's replicas, which is not positive if that timer has still to run.
-    package func followTestClock() async throws -> Duration? {
+    /// - Returns: The work of the active replicas: the time until their next timer, which is not positive if that timer has
+    ///   still to run, and the number of their pending effects.
+    package func followTestClock() async -> (nextTimer: Duration?, effects: Int) {
         let registry = lifecycle.incarnation.registry
-        await membership.compareClocks()
-        var dues: [Timestamp] = []
-        for channel in registry.hosted {
-            guard let due = try await channel.onReplica({ $0.replanTimers() }) else { continue }
+        await membership.followTestClock()
+        var (dues, effects) = ([Timestamp](), 0)
+        for channel in registry.hosted where await channel.state == .active {
+            // A replica that has just ended has no work.
+            guard let work = try? await channel.onReplica({ ($0.replanTimers(), $0.effects.outbox) }) else { continue }
+            effects += work.1
+            guard let due = work.0 else { continue }
             dues.append(due)
-            try await channel.onPoller { loop, shard in
+            channel.queue.poller.run { [shard = channel.shard] loop in
                 loop.shards.value[shard]?.value.driveEffects()
                 loop.shards.value.noteAwaited(shard)
             }
         }
-        return dues.min().map { $0 - Timestamp(nanoseconds: registry.pollers.clock.nanoseconds) }
+        return (dues.min().map { $0 - Timestamp(nanoseconds: registry.pollers.clock.nanoseconds) }, effects)
+    }
+}
+
+extension Membership {
+    fileprivate func followTestClock() { if ending == nil { compareClocks() } }
+}
+
+extension CallChannel {
+    /// The condition of the group on this node; nil if the group has failed or the node has left.
+    fileprivate var state: GroupReport.State? {
+        get async {
+            try? await onPoller { loop, shard in
+                loop.hasFailed(shard: shard)
+                    ? nil : loop.shards.value[shard]?.value.state(in: loop.view, loop.catalogue.state).0
+            }
+        }
     }
 }

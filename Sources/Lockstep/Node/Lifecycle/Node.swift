@@ -51,8 +51,9 @@ public final class Node: Sendable {
         let monitor = NodeMonitor(configuration)
         try await monitor.start()
         do {
-            let incarnation = try await Incarnation.join(configuration, logger: logger) {
-                monitor.note($0)
+            // Weak, because the monitor keeps the incarnation, which keeps this closure.
+            let incarnation = try await Incarnation.join(configuration, logger: logger) { [weak monitor] in
+                monitor?.note($0)
                 progress?($0)
             }
             return Node(NodeLifecycle(configuration, incarnation, monitor, logger: logger))

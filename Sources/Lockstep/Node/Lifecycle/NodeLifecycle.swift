@@ -108,9 +108,10 @@ final class NodeLifecycle: Sendable {
     }
 
     private func acceptRemoval(of incarnation: Incarnation) {
-        incarnation.membership.inbox.onRemoval { [self] in
+        incarnation.membership.inbox.onRemoval { [weak self] in
+            guard let self else { return }
             logger.warning("an operator removes this node")
-            Task { await leave(within: Self.removalTimeout) }
+            Task { await self.leave(within: Self.removalTimeout) }
         }
     }
 
@@ -185,7 +186,8 @@ final class NodeLifecycle: Sendable {
         await incarnation.leave()
         await keeper?.value
         incarnation.membership.feed.end()
-        hostServer.withLock { $0 }?.stop()
+        // The server's services retain this object.
+        hostServer.withLock { $0.take() }?.stop()
         await (logger.handler as? LogRelay)?.flush()
     }
 
@@ -209,7 +211,7 @@ final class NodeLifecycle: Sendable {
             do {
                 return try await Incarnation.join(
                     configuration, feed: incarnation.membership.feed, mayFound: mayFound, logger: logger
-                ) { [monitor] in monitor.note($0) }
+                ) { [weak monitor] in monitor?.note($0) }
             } catch is CancellationError {
                 return nil
             } catch {

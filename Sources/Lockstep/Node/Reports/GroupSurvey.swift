@@ -218,7 +218,7 @@ final class GroupSurvey: Sendable {
 
 extension ShardEngine {
     /// Returns the state of the group, apart from a failure, which its queue knows.
-    fileprivate func state(in view: View, _ catalogue: CatalogueState) -> (GroupReport.State, reason: String?) {
+    func state(in view: View, _ catalogue: CatalogueState) -> (GroupReport.State, reason: String?) {
         if let suspension = catalogue.suspension(of: group) {
             return (.suspended, LockstepError.suspended(group, suspension).message)
         }
