@@ -52,7 +52,7 @@ package final class TCPNetwork: StreamNetwork {
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    guard filter?(address, { channel.close(promise: nil) }) ?? true else { throw ChannelError.eof }
+                    guard filter?(address, { try? await channel.close() }) ?? true else { throw ChannelError.eof }
                     socket.noteAttempt(on: channel)
                     try channel.closeOnExec()
                     try Self.prepare(channel, to: address, node, security, socket)

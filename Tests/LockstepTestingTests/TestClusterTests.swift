@@ -81,7 +81,7 @@ struct TestClusterTests {
         try await withTestCluster(of: 3, durable: durable) { cluster in
             let meter = try await cluster.host("meter") { Meter(actorSystem: $0) }
             try await meter["a"].add()
-            try cluster.partition(["a"])
+            try await cluster.partition(["a"])
             await #expect(throws: LockstepError.self) { try await meter["a"].add() }
             #expect(try await meter["b"].add() == 2)
             try await meter["b"].add(inSeconds: 600)
@@ -161,7 +161,7 @@ struct TestClusterTests {
     @Test("Requests that could only time out are refused at once")
     func hopeless() async throws {
         try await withTestCluster(of: 3) { cluster in
-            try cluster.partition(["a"])
+            try await cluster.partition(["a"])
             await #expect(throws: TestClusterError.self) { try await cluster.host("meter") { Meter(actorSystem: $0) } }
             try await cluster.restart()
             try await cluster.crash(["b", "c"])
@@ -197,7 +197,7 @@ struct TestClusterTests {
     @Test("A wrong name, a node in the wrong state and a clock that would go back are errors")
     func badInput() async throws {
         try await withTestCluster(of: 1) { cluster in
-            #expect(throws: TestClusterError.self) { try cluster.partition(["x"]) }
+            await #expect(throws: TestClusterError.self) { try await cluster.partition(["x"]) }
             await #expect(throws: TestClusterError.self) { try await cluster.start(["a"]) }
             await #expect(throws: TestClusterError.self) { try await cluster.advanceClock(by: .seconds(-1)) }
             await #expect(throws: TestClusterError.self) { try await cluster.advanceClock(by: .seconds(Int64.max)) }

@@ -216,7 +216,7 @@ public final class TestCluster: Sendable {
     /// Durable groups keep their state, and groups in memory begin anew.
     public func restart() async throws {
         try await crash(running.map(\.configuration.name))
-        network.isolate([])
+        await network.isolate([])
         try await start(names)
     }
 
@@ -234,15 +234,15 @@ public final class TestCluster: Sendable {
     /// `callTimeout`, which is 30 seconds unless the test configures it.
     ///
     /// - Throws: ``TestClusterError`` if the cluster has no node of one of the names.
-    public func partition(_ names: [String]) throws {
-        network.isolate(Set(try names.compactMap { try configuration(of: $0).listen }))
+    public func partition(_ names: [String]) async throws {
+        await network.isolate(Set(try names.compactMap { try configuration(of: $0).listen }))
     }
 
     /// Repairs the network, and returns when all running nodes are members of one view and have their state.
     ///
     /// - Throws: ``TestClusterError`` if a node is not back within its `joinTimeout`.
     public func heal() async throws {
-        network.isolate([])
+        await network.isolate([])
         let isWhole = try await wait(upTo: configurations[0].joinTimeout) {
             let reports = try await concurrentMap(running) { await $0.report() }
             return reports.allSatisfy {

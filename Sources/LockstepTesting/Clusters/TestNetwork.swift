@@ -6,7 +6,7 @@ final class TestNetwork: Sendable {
     private struct Connection {
         let caller: NodeAddress
         let callee: NodeAddress
-        let close: @Sendable () -> Void
+        let close: @Sendable () async -> Void
     }
 
     private struct State {
@@ -39,14 +39,14 @@ final class TestNetwork: Sendable {
     /// Forgets all connections, which would otherwise keep the memory of their nodes.
     func end() { state.withLock { $0.connections = [] } }
 
-    /// Separates some nodes from the others, in place of any earlier partition.
-    func isolate(_ nodes: Set<NodeAddress>) {
+    /// Separates some nodes from the others, in place of any earlier partition. Returns when their connections are closed.
+    func isolate(_ nodes: Set<NodeAddress>) async {
         let cut = state.withLock { state in
             state.isolated = nodes
             let all = state.connections
             state.connections = all.filter(state.allows)
             return all.filter { !state.allows($0) }
         }
-        for connection in cut { connection.close() }
+        for connection in cut { await connection.close() }
     }
 }

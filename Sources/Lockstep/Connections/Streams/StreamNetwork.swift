@@ -40,7 +40,7 @@ package protocol StreamNetwork: AnyObject, Sendable {
 }
 
 /// Returns true if a connection to an address may be made. `close` ends that connection at any later time.
-package typealias ConnectionFilter = @Sendable (NodeAddress, _ close: @escaping @Sendable () -> Void) -> Bool
+package typealias ConnectionFilter = @Sendable (NodeAddress, _ close: @escaping @Sendable () async -> Void) -> Bool
 
 /// The certificate and the key of a node, read and checked.
 package protocol StreamCredentials: Sendable {
