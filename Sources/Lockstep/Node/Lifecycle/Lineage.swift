@@ -8,15 +8,17 @@ final class Lineage<Object: AnyObject & Sendable>: Sendable {
         weak var object: Object?
     }
 
-    private let ancestors: Mutex<[Ancestor]>
+    /// The latest object is held strongly: a weak reference would make each retain and release of it slow, and a fifth of the
+    /// rate of calls was lost to that.
+    private let state: Mutex<(latest: Object, ancestors: [Ancestor])>
 
-    init(_ first: Object) { ancestors = Mutex([Ancestor(object: first)]) }
+    init(_ first: Object) { state = Mutex((first, [])) }
 
     /// Adds the object of a new incarnation, and returns the earlier objects.
     func add(_ latest: Object) -> [Object] {
-        ancestors.withLock { ancestors in
-            let earlier = ancestors.compactMap(\.object)
-            ancestors = (earlier + [latest]).map { Ancestor(object: $0) }
+        state.withLock { state in
+            let earlier = state.ancestors.compactMap(\.object) + [state.latest]
+            state = (latest, earlier.map { Ancestor(object: $0) })
             return earlier
         }
     }

@@ -1,12 +1,24 @@
-import Lockstep
 import LockstepServiceLifecycle
 import LockstepTesting
 import Logging
 import ServiceLifecycle
 import Testing
 
+@testable import Lockstep
+
 @Suite("Nodes")
 struct NodeTests {
+    @Test("No object on the path of a call has a weak reference, which would slow down its retains")
+    func hotObjectsHaveNoWeakReferences() async throws {
+        final class Plain {}
+        try await withLedgers { ledgers in
+            let channel = try ledgers[0].group.channel
+            for object in [channel, channel.queue, channel.queue.poller] as [AnyObject] {
+                #expect(_getWeakRetainCount(object) == _getWeakRetainCount(Plain()), "\(type(of: object))")
+            }
+        }
+    }
+
     @Test("A node's stream of views ends when it leaves")
     func showsItsViewsUntilItLeaves() async throws {
         try await withCluster(of: 2) { nodes in
