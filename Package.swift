@@ -97,6 +97,7 @@ let package = Package(
     products: [
         // The second connects hosts. Nothing imports it, so both are compiled at the same time.
         .library(name: "Lockstep", targets: ["Lockstep", "LockstepNetwork"]),
+        .library(name: "LockstepCollections", targets: ["LockstepCollections"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
         .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
@@ -183,9 +184,12 @@ let package = Package(
             dependencies: ["CLockstep", "Lockstep", .product(name: "SwiftASN1", package: "swift-asn1")],
             swiftSettings: swiftSettings
         ),
+        .target(name: "LockstepCollections", dependencies: ["Lockstep"], swiftSettings: swiftSettings),
         .target(
             name: "LockstepCoordination",
-            dependencies: ["Lockstep", .product(name: "DequeModule", package: "swift-collections")],
+            dependencies: [
+                "Lockstep", "LockstepCollections", .product(name: "DequeModule", package: "swift-collections"),
+            ],
             swiftSettings: swiftSettings
         ),
         .target(
@@ -314,6 +318,9 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .testTarget(
+            name: "LockstepCollectionsTests", dependencies: ["Lockstep", "LockstepCollections", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepMonitoringTests",
             dependencies: ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"],
             swiftSettings: swiftSettings
@@ -323,7 +330,7 @@ let package = Package(
             swiftSettings: swiftSettings),
         .testTarget(
             name: "LockstepMacrosTests",
-            dependencies: ["Lockstep", "LockstepCoordination", "LockstepTesting"],
+            dependencies: ["Lockstep", "LockstepCollections", "LockstepCoordination", "LockstepTesting"],
             exclude: ["Fixtures"],
             swiftSettings: swiftSettings
         ),

@@ -130,7 +130,7 @@ extension GroupStatus {
             "transfer": transfer?.json,
             "level": level,
             "updates": updates,
-            "stateHash": stateHash.hexadecimal,
+            "stateHash": stateHash?.hexadecimal,
             "slow": slow.map(\.json),
             "divergence": divergence?.json,
             "storage": storage?.json,

@@ -128,8 +128,8 @@ extension NodeStatus.Group {
                 status.isActive ? "active" : "no replica here"
             }
         let level = status.level.map { ", level \($0)" } ?? ""
-        return
-            "\(schema.type), \(state)\(level), \(status.updates.grouped) updates, state \(status.stateHash.hexadecimal)"
+        let hash = status.stateHash.map { ", state \($0.hexadecimal)" } ?? ""
+        return "\(schema.type), \(state)\(level), \(status.updates.grouped) updates\(hash)"
     }
 
     /// Notes on the group's placement and on any problems.

@@ -21,6 +21,12 @@ struct StatusCommand: ParsableCommand {
     @Flag(help: "Print one line of JSON for each node.")
     var json = false
 
+    @Flag(
+        help:
+            "Also print the hash of each group's state. This can delay updates, if the state has large standard collections."
+    )
+    var hash = false
+
     func run() throws {
         let addresses = try StatusAddress.all(in: cluster)
         var isComplete = true
@@ -31,7 +37,7 @@ struct StatusCommand: ParsableCommand {
                 continue
             }
             do {
-                let status = try NodeStatus(at: address)
+                let status = try NodeStatus(at: address, hashingState: hash)
                 Terminal.writeLine(try json ? status.json.line() : status.text)
             } catch let error as LockstepError {
                 isComplete = false

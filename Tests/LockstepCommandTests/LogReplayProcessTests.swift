@@ -15,7 +15,7 @@ struct LogReplayProcessTests {
             Inventory(actorSystem: $0)
         }
         _ = try await inventory.receive(5, of: "bolt")
-        let hash = try await inventory.group.status().stateHash
+        let hash = try await inventory.group.stateHash()
         _ = try await inventory.ship(2, of: "bolt")
         return hash
     }

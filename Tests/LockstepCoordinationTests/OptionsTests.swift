@@ -20,7 +20,7 @@ struct OptionsTests {
             var hashes: Set<UInt64> = []
             for coordination in shared {
                 _ = try await coordination.coordinator.isIdle()
-                hashes.insert(try await coordination.coordinator.group.status().stateHash)
+                hashes.insert(try await coordination.coordinator.group.stateHash())
             }
             #expect(hashes.count == 1)
         }

@@ -95,7 +95,7 @@ func nothingIsLeft(_ coordinations: [Coordination]) async throws {
     var hashes: Set<UInt64> = []
     for coordination in coordinations {
         try await coordination.coordinator.group.wait { $0.isIdle() }
-        hashes.insert(try await coordination.coordinator.group.status().stateHash)
+        hashes.insert(try await coordination.coordinator.group.stateHash())
     }
     #expect(hashes.count == 1)
 }

@@ -104,8 +104,8 @@ struct DemoLoad {
     }
 
     private func reportResult(of inventory: Inventory.Handle) async throws {
-        let status = try await inventory.group.status()
-        let result = meter.result(updates: status.updates, hash: status.stateHash)
+        let status = try await inventory.group.status(hashingState: true)
+        let result = meter.result(updates: status.updates, hash: status.stateHash ?? 0)
         Terminal.writeLine(DemoMessage.result(result).line)
     }
 }

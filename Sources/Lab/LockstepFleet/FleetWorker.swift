@@ -167,7 +167,7 @@ package struct FleetWorker {
                 Terminal.writeLine(FleetMessage.result(update, result).line)
             }
         }
-        let hash = try await ledger.group.status().stateHash
+        let hash = try await ledger.group.stateHash()
         let end = FleetEnd(hash: hash, repeated: account.repeated, skipped: account.skipped)
         Terminal.writeLine(FleetMessage.end(end).line)
     }

@@ -1,5 +1,6 @@
 import Distributed
 import Lockstep
+import LockstepCollections
 
 /// The replicated values of a cluster: counters, and entries with versions.
 @Replicated
@@ -27,8 +28,8 @@ distributed actor Store {
         let version: UInt64
     }
 
-    private var counters: [String: Int] = [:]
-    private var shelves: [String: [String: Entry]] = [:]
+    private var counters = ReplicatedMap<String, Int>()
+    private var shelves = ReplicatedMap<String, ReplicatedMap<String, Entry>>()
 
     /// Adds to a counter, and returns its new value.
     distributed func add(_ amount: Int, to counter: String) throws -> Int {

@@ -51,7 +51,7 @@ public func checkDeterminism<Replica: ReplicatedActor>(
         if let failure = try await restored.group.restoringFailure() {
             throw DeterminismError(description: "The replica cannot be restored from a snapshot: \(failure)")
         }
-        try await compare(steady.group, with: "b", restored.group.status)
+        try await compare(steady.group, with: "b") { try await restored.group.status(hashingState: true) }
         if let process { try await compare(steady.group, with: "c", process.status) }
     } finally: {
         process?.end()
@@ -79,7 +79,7 @@ private func compare<Replica: ReplicatedActor>(
     _ steady: Group<Replica>, with member: String, _ readStatus: () async throws -> GroupStatus?
 ) async throws {
     let deadline = ContinuousClock.now + .seconds(30)
-    var (expected, status) = (try await steady.status(), try await readStatus())
+    var (expected, status) = (try await steady.status(hashingState: true), try await readStatus())
     // Timers and effects may go on meanwhile, and the report that names a difference may still be on its way.
     while expected.divergence == nil, status?.updates != expected.updates || status?.stateHash != expected.stateHash {
         if expected.updates == 0, status?.updates == 0 {
@@ -93,7 +93,7 @@ private func compare<Replica: ReplicatedActor>(
                     "The replicas \"a\" and \"\(member)\" were never equal after the last update of the history.")
         }
         try await Task.sleep(for: .milliseconds(1))
-        (expected, status) = (try await steady.status(), try await readStatus())
+        (expected, status) = (try await steady.status(hashingState: true), try await readStatus())
     }
     if let divergence = expected.divergence { throw DeterminismError(divergence) }
 }

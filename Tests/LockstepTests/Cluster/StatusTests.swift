@@ -136,14 +136,14 @@ struct StatusTests {
         try await withCluster(of: 2) { nodes in
             let ledgers = try await hostEverywhere("ledger", on: nodes) { Ledger(actorSystem: $0) }
             _ = try await ledgers[0].deposit(1, to: "x")
-            let before = try await ledgers[0].group.status()
+            let before = try await ledgers[0].group.status(hashingState: true)
             // It runs, and changes nothing that is stored.
             await #expect(throws: Overdrawn.self) { try await ledgers[0].withdraw(5, from: "x") }
-            let after = try await ledgers[0].group.status()
+            let after = try await ledgers[0].group.status(hashingState: true)
             #expect(after.updates == before.updates + 1)
             #expect(after.stateHash == before.stateHash)
             _ = try await ledgers[0].deposit(1, to: "x")
-            #expect(try await ledgers[0].group.status().stateHash != before.stateHash)
+            #expect(try await ledgers[0].group.stateHash() != before.stateHash)
         }
     }
 

@@ -31,7 +31,7 @@ func expectEqualCopies(_ ledgers: [Ledger.Handle]) async throws {
     var statuses: [GroupStatus] = []
     for ledger in ledgers {
         _ = try await ledger.balance(of: "")
-        statuses.append(try await ledger.group.status())
+        statuses.append(try await ledger.group.status(hashingState: true))
     }
     #expect(Set(statuses.map(\.stateHash)).count == 1)
     #expect(Set(statuses.map(\.updates)).count == 1)

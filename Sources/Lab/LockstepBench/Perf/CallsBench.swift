@@ -66,7 +66,7 @@ struct CallsBench {
         figures.processorNanoseconds = UInt64(end.processorNanoseconds - start.processorNanoseconds)
         figures.writes = raw.writesSoFar - writes
         figures.received = try await newTally()
-        figures.state = try await counter.group.status().stateHash
+        figures.state = try await counter.group.stateHash()
     }
 
     /// Calls until `deadline`, with the configured number of calls in flight.

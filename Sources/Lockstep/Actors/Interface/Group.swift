@@ -42,11 +42,22 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         if case .client(let client) = way { client.abandon() }
     }
 
-    /// Returns the group's status on this node. The hash and the count belong together: no update runs between them.
+    /// Returns the group's status on this node.
     ///
+    /// - Parameter hashingState: True to compute ``GroupStatus/stateHash``, for exactly the updates that the status counts.
+    ///   That takes as long as encoding the standard collections of the state, and an update copies them meanwhile.
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
-    public func status() async throws -> GroupStatus {
-        try await channel.status()
+    public func status(hashingState: Bool = false) async throws -> GroupStatus {
+        try await channel.status(hashingState: hashingState)
+    }
+
+    /// Returns the hash of this node's state, which is equal on replicas that have run the same updates. It costs as much as
+    /// ``status(hashingState:)`` with `true`.
+    public func stateHash() async throws -> UInt64 {
+        guard let hash = try await status(hashingState: true).stateHash else {
+            preconditionFailure("the hash was requested")
+        }
+        return hash
     }
 
     /// Returns the error that kept this node's replica from being rebuilt from a snapshot, if any.

@@ -78,7 +78,7 @@ public struct RawGroup<Receiver: RawReceiver>: Sendable {
     /// Returns the group's status on this node. ``GroupStatus/updates`` counts the messages received; there is no state
     /// to hash.
     public func status() async throws -> GroupStatus {
-        try await channel.current.status()
+        try await channel.current.status(hashingState: false)
     }
 
     // MARK: - Space in the ring

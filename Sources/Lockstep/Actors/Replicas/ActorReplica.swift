@@ -19,6 +19,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private let auditsResults: Bool
     private var resultsHash: UInt64 = 0
     let watch: ThreadBound<TurnWatch>
+    private let copies = ThreadBound(CopyWatch())
     private let pace = ThreadBound(MethodPace())
     let metrics: GroupMetrics
     let queue: SendQueue
@@ -184,7 +185,11 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     /// Captures the current state, which any thread may then encode.
-    func captureState() -> CapturedState { actor.inIsolation(Self.captureState(of:)) }
+    func captureState() -> CapturedState {
+        var state = actor.inIsolation(Self.captureState(of:))
+        copies.value.watch(&state)
+        return state
+    }
 
     static func captureState(of actor: isolated Actor) -> CapturedState {
         var writer = StateWriter()
@@ -217,7 +222,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     var restoringFailure: (any Error)? { restoring.value.failure }
 
     func captureHash() -> @Sendable () -> StateHasher {
-        let hash = actor.inIsolation { Self.captureHash(of: $0) }
+        nonisolated(unsafe) let replica = self
+        let hash = actor.inIsolation { Self.captureHash(of: $0) { replica.copies.value.watch(&$0) } }
         guard auditsResults else { return hash }
         return { [resultsHash] in
             var hasher = hash()
@@ -227,14 +233,19 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     /// Captures the state, to be hashed on any thread.
-    static func captureHash(of actor: isolated Actor) -> @Sendable () -> StateHasher {
+    ///
+    /// - Parameter prepare: Changes the captured properties before they are kept.
+    static func captureHash(
+        of actor: isolated Actor, _ prepare: (inout CapturedState) -> Void = { _ in }
+    ) -> @Sendable () -> StateHasher {
         var writer = StateWriter()
         actor.writeState(to: &writer)
         var effects = StateHasher(keepingFields: true)
         // The hash of the effects is kept up to date, so this takes no time.
         actor.actorSystem.hashState(into: &effects)
-        let state = writer.finish()
-        return { [effects] in
+        var state = writer.finish()
+        prepare(&state)
+        return { [effects, state] in
             var hasher = effects
             state.hash(into: &hasher)
             return hasher
@@ -406,6 +417,11 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         guard !system.isReplaying else { return }
         metrics.noteSlow()
         guard let duration = watch.value.takeSlow() else { return }
+        if let fix = copies.value.fix(within: duration) {
+            return logger.warning(
+                "an update took long, probably to copy a large standard collection that a snapshot or a hash was reading",
+                metadata: ["fix": "\(fix)", "milliseconds": "\(duration / 1_000_000)"])
+        }
         let who = execution == .dedicatedThread ? "the group" : "the node"
         let what =
             switch Actor.schema.methods.first(where: { $0.number == method })?.kind {
@@ -439,10 +455,20 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         if !hasher.isFull {
             publish(StateAudit.Hash(hasher: hasher, version: updates, began: began, ended: now()))
         } else {
-            audit.value.ofLargeState.begin(version: updates) { Self.captureHash(of: actor) }
+            audit.value.ofLargeState.begin(version: updates) { Self.captureHash(of: actor, leaveOutLargeProperties) }
         }
         audit.value.delay = now() - began
         watch.value.begin()
+    }
+
+    /// Keeps the audit from holding large standard collections, which the next update would copy.
+    private func leaveOutLargeProperties(of state: inout CapturedState) {
+        guard case let fixes = state.largeProperties, !fixes.isEmpty else { return }
+        state = state.withoutLargeProperties
+        guard !exchange(&audit.value.hasLeftOutProperties, with: true) else { return }
+        logger.warning(
+            "the audit no longer compares a large standard collection, and each snapshot will make an update copy it",
+            metadata: ["fix": "\(fixes.joined(separator: "; "))"])
     }
 
     /// Sends a hash to the other members, and compares it with their reports that arrived earlier.

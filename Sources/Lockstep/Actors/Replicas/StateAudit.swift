@@ -46,6 +46,8 @@ struct StateAudit {
     /// The properties' names by their hashes.
     private var names: [UInt64: String] = [:]
     let leavesOut: Bool
+    /// True once the log has said that large properties are not compared.
+    var hasLeftOutProperties = false
 
     init(interval: Int, leavesOut: Bool = true) {
         self.interval = UInt64(interval)

@@ -11,7 +11,7 @@ public struct GroupOptions: Sendable, Hashable {
     public var sends = true
     /// The number of updates between two comparisons of the replicas' states, by hash; 0 for none. While hashing takes
     /// more than a hundredth of the time, some comparisons are skipped. A difference is logged, and is in
-    /// ``GroupStatus/divergence``.
+    /// ``GroupStatus/divergence``. A property that is a standard collection of more than 1 MiB is not compared.
     public var auditInterval = 1024
     /// The number of attempts at an external effect before it fails; nil means no limit. The value applies while this
     /// member runs the effects, as the sender of the lowest rank.

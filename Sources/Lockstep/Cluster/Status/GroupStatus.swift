@@ -17,7 +17,9 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     /// Updates executed here since the group began. Equal at two members that have executed the same.
     public let updates: UInt64
     /// A hash of the stored properties. Equal at two members that have executed the same.
-    public let stateHash: UInt64
+    ///
+    /// It is nil unless the status was requested with `hashingState`.
+    public let stateHash: UInt64?
     /// The number of timers that wait to come due.
     public let timers: Int
     /// The number of pending calls of other groups and external effects.

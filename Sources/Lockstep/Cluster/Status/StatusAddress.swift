@@ -13,6 +13,9 @@ package struct StatusAddress: Hashable {
     /// An abstract address; the names have no `/` in them.
     var text: String { Self.prefix + "\(cluster)/\(node)" }
 
+    /// The address at which the same node serves its status with the hashes of the states.
+    var hashes: String { "lockstep-hashes/\(getuid())/\(cluster)/\(node)" }
+
     /// The address at which the same node takes a ``NodeOrder``.
     var orders: String { "lockstep-orders/\(getuid())/\(cluster)/\(node)" }
 

@@ -28,9 +28,9 @@ enum StatusMessage {
     /// Receives a node's status. It blocks.
     ///
     /// - Throws: ``LockstepError/Code/noAnswer``, also if the node is of another release.
-    static func receive(from address: StatusAddress) throws(LockstepError) -> NodeStatus {
+    static func receive(from address: StatusAddress, hashingState: Bool) throws(LockstepError) -> NodeStatus {
         do {
-            return try WireReader.value(in: ask(at: address.text))
+            return try WireReader.value(in: ask(at: hashingState ? address.hashes : address.text))
         } catch {
             throw noAnswer(of: address, error)
         }
@@ -75,5 +75,7 @@ extension NodeStatus {
     /// Asks a node of this host and user; it blocks until there is an answer.
     ///
     /// - Throws: ``LockstepError/Code/noAnswer``.
-    package init(at address: StatusAddress) throws(LockstepError) { self = try StatusMessage.receive(from: address) }
+    package init(at address: StatusAddress, hashingState: Bool = false) throws(LockstepError) {
+        self = try StatusMessage.receive(from: address, hashingState: hashingState)
+    }
 }

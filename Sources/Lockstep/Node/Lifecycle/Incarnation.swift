@@ -126,9 +126,10 @@ final class Incarnation: Sendable {
         memoryWatch?.stop()
     }
 
-    func status() async throws -> NodeStatus {
+    func status(hashingState: Bool = false) async throws -> NodeStatus {
         var status = try await registry.status(
             ofCluster: cluster, membership.changes, rdma: membership.rdmaCounts, silent: membership.silentMembers,
+            hashingState: hashingState,
             link: { membership.inbox.link(to: $0.incarnation) })
         status.hearsMajority = await membership.asking == nil
         return status

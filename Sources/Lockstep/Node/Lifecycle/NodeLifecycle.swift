@@ -57,10 +57,14 @@ final class NodeLifecycle: Sendable {
     /// Serves the node's status to other processes on this host, and accepts their commands.
     private func serveHost() {
         let address = StatusAddress(cluster: configuration.cluster, node: configuration.name)
-        let status = HostServer.Service(at: address.text) { [self] socket in
-            // Nothing is read, so that no process can harm the node by sending data.
-            guard let bytes = try? WireWriter.bytes(of: await incarnation.status()) else { return }
-            await StatusMessage.send(bytes, to: socket)
+        let statuses = [false, true].map { hashingState in
+            HostServer.Service(at: hashingState ? address.hashes : address.text) { [self] socket in
+                // Nothing is read, so that no process can harm the node by sending data.
+                guard let bytes = try? WireWriter.bytes(of: await incarnation.status(hashingState: hashingState)) else {
+                    return
+                }
+                await StatusMessage.send(bytes, to: socket)
+            }
         }
         let orders = HostServer.Service(at: address.orders) { [self] in await serveOrder(on: $0) }
         let problems = HostServer.Service(at: address.problems) { [monitor] socket in
@@ -68,9 +72,9 @@ final class NodeLifecycle: Sendable {
             await StatusMessage.send(bytes, to: socket)
         }
         do {
-            let server = try HostServer([status, orders, problems])
+            let server = try HostServer(statuses + [orders, problems])
             hostServer.withLock { $0 = server }
-            monitor.follow([status, orders, problems])
+            monitor.follow(statuses + [orders, problems])
         } catch {
             logger.warning("`lockstep status` cannot ask this node", metadata: ["reason": "\(error)"])
         }

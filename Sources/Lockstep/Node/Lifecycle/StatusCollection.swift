@@ -7,6 +7,7 @@ extension GroupRegistry {
     /// - Throws: ``LockstepError/Code/notMember`` after the node has left.
     func status(
         ofCluster cluster: String, _ changes: [ViewChangeReport], rdma: NodeStatus.RDMA?, silent: Set<UInt64>,
+        hashingState: Bool,
         link: (View.Member) -> (NodeStatus.Link, reason: String)?
     ) async throws -> NodeStatus {
         let pollers = try await pollerStatuses()
@@ -24,7 +25,7 @@ extension GroupRegistry {
         }
         return NodeStatus(
             cluster: cluster, began: catalogue?.began, view: view.number, rank: view.rank, members: members,
-            changes: changes, pollers: pollers, rdma: rdma, groups: try await groupStatuses(),
+            changes: changes, pollers: pollers, rdma: rdma, groups: try await groupStatuses(hashingState: hashingState),
             tolerance: catalogue?.tolerance(in: view, without: silent)
         )
     }
@@ -39,11 +40,13 @@ extension GroupRegistry {
     }
 
     /// Asks all groups at once, since each may take its time.
-    private func groupStatuses() async throws -> [NodeStatus.Group] {
+    private func groupStatuses(hashingState: Bool) async throws -> [NodeStatus.Group] {
         try await withThrowingTaskGroup(of: NodeStatus.Group.self) { tasks in
             for channel in hosted {
                 tasks.addTask {
-                    let status = try await within(Self.patience) { try await channel.status() }
+                    let status = try await within(Self.patience) {
+                        try await channel.status(hashingState: hashingState)
+                    }
                     return NodeStatus.Group(id: channel.group, schema: channel.schema, status: status)
                 }
             }

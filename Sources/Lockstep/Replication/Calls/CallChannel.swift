@@ -204,11 +204,12 @@ package final class CallChannel: Sendable {
         }
     }
 
-    func status() async throws -> GroupStatus {
-        let replica = try await onReplica { ReplicaStatus($0) }
-        // Hashing a large state takes long, so it runs on its own thread.
-        let hash = await withUnsafeContinuation { done in
-            BlockingThread.run(named: "lockstep-hash") { done.resume(returning: replica.hashState().finalize()) }
+    func status(hashingState: Bool) async throws -> GroupStatus {
+        let replica = try await onReplica { ReplicaStatus($0, hashingState: hashingState) }
+        let hash: UInt64? = await withUnsafeContinuation { done in
+            guard let hashState = replica.hashState else { return done.resume(returning: nil) }
+            // Hashing a large state takes long, so it runs on its own thread.
+            BlockingThread.run(named: "lockstep-hash") { done.resume(returning: hashState().finalize()) }
         }
         let log = registry.pollers.log?[group]
         return try await onPoller { loop, shard in loop.status(shard: shard, replica, stateHash: hash, log: log) }

@@ -525,7 +525,7 @@ package final class PollerLoop {
     }
 
     /// Returns a shard's status on this node, including its replica's.
-    func status(shard: Int, _ replica: ReplicaStatus, stateHash: UInt64, log: GroupLog?) -> GroupStatus? {
+    func status(shard: Int, _ replica: ReplicaStatus, stateHash: UInt64?, log: GroupLog?) -> GroupStatus? {
         guard let engine = shards.value[shard],
             let placement = catalogue.state.placement(of: engine.value.group, in: view)
         else { return nil }

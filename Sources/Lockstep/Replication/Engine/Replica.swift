@@ -271,14 +271,14 @@ extension ReplicaState {
 /// The status of a replica, taken between two updates.
 struct ReplicaStatus: Sendable {
     let updates: UInt64
-    /// Hashes the state as it was when the status was taken, on any thread.
-    let hashState: @Sendable () -> StateHasher
+    /// Hashes the state as it was when the status was taken, on any thread; nil unless that was asked for.
+    let hashState: (@Sendable () -> StateHasher)?
     let effects: (timers: Int, outbox: Int)
     let divergence: Divergence?
 
-    init(_ replica: any ReplicaState) {
+    init(_ replica: any ReplicaState, hashingState: Bool) {
         updates = replica.updates
-        hashState = replica.captureHash()
+        hashState = hashingState ? replica.captureHash() : nil
         effects = replica.effects
         divergence = replica.divergence
     }

@@ -118,3 +118,34 @@ extension Dictionary: Piecewise where Key: Codable, Value: Codable {
         }
     }
 }
+
+/// A ``StateCollection``, as it is written and read in pieces.
+struct CollectionPieces<Base: StateCollection>: Piecewise {
+    let base: Base
+
+    var weight: Int { base.count * MemoryLayout<Base.Element>.stride }
+
+    var head: PieceHead { PieceHead(tag: Base.shape.tag, count: base.count) }
+
+    init(_ base: Base) { self.base = base }
+
+    func writePieces(to chunks: inout StateChunkWriter) throws {
+        try chunks.write(each: base, weighing: MemoryLayout<Base.Element>.stride) { try Base.write($1, to: &$0) }
+    }
+
+    init?(head: PieceHead, pieces: inout StateChunkReader) throws {
+        guard head.tag == Base.shape.tag else { return nil }
+        var base = Base()
+        try pieces.read(head.count) { try base.addNew(from: &$0) }
+        self.base = base
+    }
+}
+
+extension StateCollection {
+    var pieces: any Piecewise { CollectionPieces(self) }
+
+    /// Reads the contents after a head; nil if that is another kind of collection.
+    static func read(head: PieceHead, pieces: inout StateChunkReader) throws -> Self? {
+        try CollectionPieces<Self>(head: head, pieces: &pieces)?.base
+    }
+}

@@ -53,6 +53,11 @@ struct StateFields {
             {
                 return value
             }
+            if let type = Value.self as? any StateCollection.Type,
+                let value = try type.read(head: head, pieces: &chunks) as? Value
+            {
+                return value
+            }
             return try WireReader.value(in: try chunks.readEncoded(head))
         }
     }

@@ -10,13 +10,13 @@ public struct StateWriter: ~Copyable, Sendable {
 
     /// Adds a property.
     public mutating func write<Value: Codable & Sendable>(_ value: Value, named name: String) {
+        let isDigest = Value.self is any StateCollection.Type
         fields.append(
-            CapturedState.Field(
-                name: name, write: { try $0.write(value) },
+            CapturedState.Field(name: name, isDigest: isDigest, write: { try $0.write(value) }) {
                 // The type is tested first, because casting the value would unwrap an optional.
-                pieces: { Value.self is any Piecewise.Type ? value as? any Piecewise : nil }
-            )
-        )
+                if isDigest { return (value as? any StateCollection)?.pieces }
+                return Value.self is any Piecewise.Type ? value as? any Piecewise : nil
+            })
     }
 
     /// Records the level of the release that writes the snapshot, for levels above 1.
@@ -32,12 +32,35 @@ public struct StateWriter: ~Copyable, Sendable {
 package struct CapturedState: Sendable {
     struct Field: Sendable {
         let name: String
+        /// True if the value is a ``StateCollection``.
+        let isDigest: Bool
         let write: @Sendable (inout WireWriter) throws -> Void
         /// The value, if it can be written in pieces.
         let pieces: @Sendable () -> (any Piecewise)?
+
+        /// The type of `LockstepCollections` that should replace the value, if that is a large standard collection. An update
+        /// copies such a collection whole while it is captured.
+        var replacement: String? {
+            guard !isDigest, let pieces = pieces(), pieces.weight > CapturedState.copiedBytesMax else { return nil }
+            return [.map: "ReplicatedMap", .set: "ReplicatedSet"][pieces.head.tag] ?? "ReplicatedArray"
+        }
     }
 
+    /// The size of a standard collection that is copied within about a millisecond.
+    static let copiedBytesMax = 1 << 20
+
     let fields: [Field]
+    /// Tells a `CopyWatch` when the last copy of this value is released.
+    var token: (any AnyObject & Sendable)?
+
+    /// The large standard collections, each as a sentence that names its replacement.
+    var largeProperties: [String] {
+        fields.compactMap { field in field.replacement.map { "make \"\(field.name)\" a `\($0)` of LockstepCollections" }
+        }
+    }
+
+    /// The state without its large standard collections.
+    var withoutLargeProperties: CapturedState { CapturedState(fields: fields.filter { $0.replacement == nil }) }
 
     /// Encodes the state.
     ///
@@ -51,7 +74,7 @@ package struct CapturedState: Sendable {
     /// Hashes the state: equal states have equal hashes, also in releases of other levels.
     func hash(into hasher: inout StateHasher) {
         for field in fields where field.name != StateReader.levelName {
-            hasher.combine(named: field.name, field.write)
+            hasher.combine(named: field.name, isDigest: field.isDigest, field.write)
         }
     }
 

@@ -35,12 +35,32 @@ public struct StateHasher: Sendable {
     /// A value that throws when it is encoded counts as one fixed value. Replicas on which it throws have
     /// equal hashes, whatever it holds.
     public mutating func combine<T: Codable & Sendable>(_ value: T, named name: String) {
-        combine(named: name) { try $0.write(value) }
+        combine(named: name, isDigest: T.self is any StateCollection.Type) { try $0.write(value) }
+    }
+
+    /// Returns the hash of the values that `write` encodes, which is the same on every machine and in every run. It is no
+    /// protection against an adversary.
+    ///
+    /// - Parameter seed: Another hash, which the result depends on.
+    public static func digest(seed: UInt64 = 0, _ write: (inout WireWriter) throws -> Void) -> UInt64 {
+        withUnsafeTemporaryAllocation(byteCount: scratchSize, alignment: 8) { scratch in
+            var writer = WireWriter(lent: scratch, hashing: .max)
+            do {
+                try write(&writer)
+            } catch {
+                writer.truncate(to: 0)
+                writer.writeByte(failure)
+            }
+            return writer.withBytes { StableHash.of($0, seed: seed) }
+        }
     }
 
     /// Adds a property whose value `write` encodes.
+    ///
+    /// - Parameter isDigest: True for a ``StateCollection``. The audit does not compare its hash with that of a standard
+    ///   collection of the same name, which a member of an earlier release may have.
     @inline(__always)
-    mutating func combine(named name: String, _ write: (inout WireWriter) throws -> Void) {
+    mutating func combine(named name: String, isDigest: Bool = false, _ write: (inout WireWriter) throws -> Void) {
         guard !isFull else { return }
         // A sum does not depend on the order.
         let hash = withUnsafeTemporaryAllocation(byteCount: Self.scratchSize, alignment: 8) { scratch in
@@ -62,7 +82,7 @@ public struct StateHasher: Sendable {
             return isFull ? 0 : writer.withBytes { StableHash.of($0) }
         }
         sum &+= hash
-        if keepsFields { fields.append((name, StableHash.of(name), hash)) }
+        if keepsFields { fields.append((name, StableHash.of(name) ^ (isDigest ? 1 : 0), hash)) }
     }
 
     /// Returns the hash of the combined values.

@@ -34,6 +34,7 @@ struct TreeDecoder: Decoder {
     func initialize<T: Decodable>(_ type: T.Type) throws -> T {
         guard reader.calls < WireLimit.calls else { throw WireError.tooDeep(limit: WireLimit.calls) }
         var reader = reader
+        if let data: T = try reader.readData() { return data }
         reader.calls += 1
         return try T(from: TreeDecoder(reader: reader, codingPath: codingPath))
     }
@@ -62,6 +63,23 @@ struct TreeDecoder: Decoder {
             debugDescription: error.description,
             underlyingError: error
         )
+    }
+}
+
+extension WireReader {
+    /// Reads Foundation's `Data` with one copy, where its own `init(from:)` would ask for each byte. Returns nil for any other
+    /// type. The type is known by its name, because programs need not link Foundation.
+    fileprivate mutating func readData<T>() throws -> T? {
+        guard peekByte() == WireTag.bytes.rawValue, let type = T.self as? any RangeReplaceableCollection.Type,
+            ["Foundation.Data", "FoundationEssentials.Data"].contains(_typeName(T.self, qualified: true)),
+            case .bytes(let count) = try readHead()
+        else { return nil }
+        func make<Bytes: RangeReplaceableCollection>(_: Bytes.Type, from bytes: UnsafeRawBufferPointer) -> T? {
+            (bytes.assumingMemoryBound(to: UInt8.self) as? UnsafeBufferPointer<Bytes.Element>).flatMap {
+                Bytes($0) as? T
+            }
+        }
+        return make(type, from: try readRaw(count))
     }
 }
 

@@ -53,6 +53,11 @@ struct TreeElementEncoder: UnkeyedEncodingContainer {
         encoder.node.append(value)
     }
 
+    /// Appends many bytes at once, as Foundation's `Data` asks for.
+    func encode<Bytes: Sequence>(contentsOf bytes: Bytes) throws where Bytes.Element == UInt8 {
+        encoder.node.append(contentsOf: bytes)
+    }
+
     func encode<T: Encodable>(_ value: T) throws {
         if T.self == UInt8.self { return encode(unsafeBitCast(value, to: UInt8.self)) }
         encoder.node.append(try encoder.slot(for: value, levels: 1, at: TreeIndex(count)))

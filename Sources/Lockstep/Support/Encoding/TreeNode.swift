@@ -89,6 +89,11 @@ extension TreeNode {
         if elements.isEmpty { bytes.append(byte) } else { append(.written(written(byte))) }
     }
 
+    /// Adds elements that are bytes.
+    func append(contentsOf more: some Sequence<UInt8>) {
+        if elements.isEmpty { bytes.append(contentsOf: more) } else { for byte in more { append(byte) } }
+    }
+
     /// Adds a field. The last one of a name counts.
     func append(_ slot: TreeSlot, name: String, inOptional: Bool = false) {
         let isMarked = inOptional && couldBeNil(slot)

@@ -9,8 +9,7 @@ final class TypeDescriber {
     func describe(_ type: Any.Type) -> String {
         let id = ObjectIdentifier(type)
         if let known = names[id] { return known }
-        if let container = type as? any ContainerType.Type {
-            let (name, shape, sample) = container.describe(to: self)
+        if let (name, shape, sample) = describe(container: type) {
             names[id] = name
             note(shape, sample, of: name)
             return name
@@ -28,6 +27,26 @@ final class TypeDescriber {
             if !describeCases(of: decodable, named: name) { record(decodable, named: name) }
         }
         return name
+    }
+
+    /// Describes a type by the types inside it; nil unless it is an optional or a collection.
+    private func describe(container type: Any.Type) -> (name: String, shape: TypeShape, sample: [UInt8])? {
+        if let optional = type as? any OptionalType.Type {
+            let wrapped = describe(optional.wrapped)
+            return ("\(wrapped)?", .optional(wrapped), [WireTag.absent.rawValue])
+        }
+        guard let shape = (type as? any StateCollection.Type)?.shape ?? (type as? any StandardCollection.Type)?.shape
+        else {
+            return nil
+        }
+        let empty = [shape.tag.rawValue, 0]
+        switch shape {
+        case .array(let element): return ("[\(describe(element))]", .array(describe(element)), empty)
+        case .set(let element): return ("Set<\(describe(element))>", .set(describe(element)), empty)
+        case .map(let key, let value):
+            let (key, value) = (describe(key), describe(value))
+            return ("[\(key): \(value)]", .dictionary(key: key, value: value), empty)
+        }
     }
 
     private func note(_ shape: TypeShape?, _ sample: [UInt8]?, of name: String) {
@@ -112,7 +131,7 @@ final class TypeDescriber {
     }
 
     /// An encoded empty array, which a collection type, such as Foundation's `Data`, can read.
-    fileprivate static let emptyArray = [WireTag.array.rawValue, 0]
+    private static let emptyArray = [WireTag.array.rawValue, 0]
 
     private static func reads<T: Decodable>(_ type: T.Type, _ bytes: [UInt8]) -> Bool {
         bytes.withUnsafeBytes { bytes in
@@ -134,35 +153,26 @@ final class TypeDescriber {
 
 // MARK: - Containers
 
-/// A type of the library that is described by the types inside it.
-private protocol ContainerType {
-    static func describe(to describer: TypeDescriber) -> (name: String, shape: TypeShape, sample: [UInt8])
+private protocol OptionalType {
+    static var wrapped: Any.Type { get }
 }
 
-extension Optional: ContainerType {
-    fileprivate static func describe(to describer: TypeDescriber) -> (name: String, shape: TypeShape, sample: [UInt8]) {
-        let wrapped = describer.describe(Wrapped.self)
-        return ("\(wrapped)?", .optional(wrapped), [WireTag.absent.rawValue])
-    }
+extension Optional: OptionalType {
+    fileprivate static var wrapped: Any.Type { Wrapped.self }
 }
 
-extension Array: ContainerType {
-    fileprivate static func describe(to describer: TypeDescriber) -> (name: String, shape: TypeShape, sample: [UInt8]) {
-        let element = describer.describe(Element.self)
-        return ("[\(element)]", .array(element), TypeDescriber.emptyArray)
-    }
+private protocol StandardCollection {
+    static var shape: StateCollectionShape { get }
 }
 
-extension Set: ContainerType {
-    fileprivate static func describe(to describer: TypeDescriber) -> (name: String, shape: TypeShape, sample: [UInt8]) {
-        let element = describer.describe(Element.self)
-        return ("Set<\(element)>", .set(element), [WireTag.set.rawValue, 0])
-    }
+extension Array: StandardCollection {
+    fileprivate static var shape: StateCollectionShape { .array(Element.self) }
 }
 
-extension Dictionary: ContainerType {
-    fileprivate static func describe(to describer: TypeDescriber) -> (name: String, shape: TypeShape, sample: [UInt8]) {
-        let (key, value) = (describer.describe(Key.self), describer.describe(Value.self))
-        return ("[\(key): \(value)]", .dictionary(key: key, value: value), [WireTag.map.rawValue, 0])
-    }
+extension Set: StandardCollection {
+    fileprivate static var shape: StateCollectionShape { .set(Element.self) }
+}
+
+extension Dictionary: StandardCollection {
+    fileprivate static var shape: StateCollectionShape { .map(key: Key.self, value: Value.self) }
 }

@@ -71,7 +71,7 @@ struct ForwardedCallTests {
             for handle in books { #expect(try await handle.posted(atLeast: 100) == Array(0..<100)) }
             for till in tills { try await till.emptyOutbox() }
             var hashes: Set<UInt64> = []
-            for till in tills { hashes.insert(try await till.group.status().stateHash) }
+            for till in tills { hashes.insert(try await till.group.stateHash()) }
             #expect(hashes.count == 1)
             #expect(try await tills[0].group.channel.onPoller { loop, _ in !loop.isAwaited })
         }

@@ -146,7 +146,7 @@ private func expectEqual(_ locks: [Locks.Handle]) async throws {
     var statuses: [GroupStatus] = []
     for handle in locks {
         _ = try await handle.allExpired()
-        statuses.append(try await handle.group.status())
+        statuses.append(try await handle.group.status(hashingState: true))
     }
     #expect(Set(statuses.map(\.stateHash)).count == 1)
 }

@@ -113,7 +113,7 @@ struct EvolutionTests {
             #expect(try await reference.take(1) == 6)
             #expect(try await reference.total == 6)
             #expect(try await old.count() == 6)
-            #expect(try await old.group.status().stateHash == new.group.status().stateHash)
+            #expect(try await old.group.stateHash() == new.group.stateHash())
         }
     }
 

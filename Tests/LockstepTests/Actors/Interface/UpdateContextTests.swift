@@ -44,7 +44,7 @@ struct UpdateContextTests {
             #expect(rolled.prefix(3).map(\.caller) == ["a", "b", "c"])
             #expect(zip(rolled, rolled.dropFirst()).allSatisfy { $0.time <= $1.time })
             #expect(try await dice[1].last() == 60)
-            let hashes = try await [dice[0].group.status().stateHash, dice[2].group.status().stateHash]
+            let hashes = try await [dice[0].group.stateHash(), dice[2].group.stateHash()]
             #expect(hashes[0] == hashes[1])
         }
     }

@@ -35,6 +35,8 @@ distributed actor SlowToHash {
         tail.latch = latch
     }
 
+    distributed func fillBeyondTheAudit() { numbers = Array(repeating: 1, count: 200_000) }
+
     distributed func grow() -> Int {
         numbers.append(1)
         return numbers.count
@@ -48,9 +50,47 @@ struct LargeStateTests {
         try await expectAnUpdateDuringAHash(#function, auditInterval: 1) { _ in }
     }
 
-    @Test("Updates run while `status()` hashes a large state")
+    @Test("Updates run while `stateHash()` hashes a large state")
     func isHashedForAStatusBesideTheReplica() async throws {
-        try await expectAnUpdateDuringAHash(#function, auditInterval: 0) { _ = try await $0.group.status() }
+        try await expectAnUpdateDuringAHash(#function, auditInterval: 0) { _ = try await $0.group.stateHash() }
+    }
+
+    @Test("The status of a group and of a node does not read the state")
+    func statusReadsNoState() async throws {
+        try await withCluster(of: 1) { nodes in
+            // A hash would wait at the latch.
+            let latch = Latch.named(#function)
+            defer { latch.open() }
+            let handle = try await nodes[0].host("large") { SlowToHash(actorSystem: $0) }
+            try await handle.fill(#function)
+            #expect(try await handle.group.status().stateHash == nil)
+            #expect(try await nodes[0].status.groups[0].status?.updates == 1)
+        }
+    }
+
+    @Test("The audit leaves a large standard collection out, and the log names the property and its replacement")
+    func auditNamesTheProperty() async throws {
+        let log = LogLines()
+        try await withCluster(of: 1, logger: log.logger) { nodes in
+            var options = GroupOptions()
+            options.auditInterval = 1
+            try await nodes[0].host("large", options: options) { SlowToHash(actorSystem: $0) }.fillBeyondTheAudit()
+            try await log.wait(for: "the audit no longer compares", "make \"numbers\" a `ReplicatedArray`")
+        }
+    }
+
+    @Test("A slow update is blamed on a large standard collection only while a capture holds it, or has just held it")
+    func copyIsNamed() {
+        var watch = CopyWatch()
+        var writer = StateWriter()
+        writer.write(Set(0..<200_000), named: "seen")
+        writer.write([1: 1], named: "small")
+        var state: CapturedState? = writer.finish()
+        #expect(watch.fix(within: 0) == nil)
+        watch.watch(&state!)
+        #expect(watch.fix(within: 0) == "make \"seen\" a `ReplicatedSet` of LockstepCollections")
+        state = nil
+        #expect(watch.fix(within: 60_000_000_000) != nil && watch.fix(within: -1) == nil)
     }
 
     private func expectAnUpdateDuringAHash(

@@ -39,7 +39,7 @@ struct PlacementTests {
         #expect(try await ledgers[2].balance(of: "x") == 55)
         #expect(try await ledgers[2].deposit(1, to: "x") == 56)
         #expect(try await ledgers[0].balance(of: "x") == 56)
-        #expect(try await ledgers[0].group.status().stateHash == ledgers[2].group.status().stateHash)
+        #expect(try await ledgers[0].group.stateHash() == ledgers[2].group.stateHash())
         await leave(nodes)
     }
 

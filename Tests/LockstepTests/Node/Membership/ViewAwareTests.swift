@@ -64,7 +64,7 @@ struct ViewAwareTests {
         var hashes: Set<UInt64> = []
         for handle in handles {
             _ = try await handle.past()
-            hashes.insert(try await handle.group.status().stateHash)
+            hashes.insert(try await handle.group.stateHash())
         }
         #expect(hashes.count == 1)
     }

@@ -44,7 +44,7 @@ struct ViewChangeTests {
         #expect(try await ledger.balance(of: "x") == 5050)
         #expect(try await ledger.deposit(1, to: "x") == 5051)
         #expect(try await ledgers[1].balance(of: "x") == 5051)
-        let hashes = try await (ledgers[0].group.status().stateHash, ledger.group.status().stateHash)
+        let hashes = try await (ledgers[0].group.stateHash(), ledger.group.stateHash())
         #expect(hashes.0 == hashes.1)
         await leave(nodes + [late])
     }
@@ -107,7 +107,9 @@ struct ViewChangeTests {
         for ledger in ledgers.prefix(2) {
             for caller in 0..<4 { #expect(try await ledger.balance(of: "caller \(caller)") == 2 * calls) }
         }
-        let hashes = try await (ledgers[0].group.status(), ledgers[1].group.status())
+        let hashes = try await (
+            ledgers[0].group.status(hashingState: true), ledgers[1].group.status(hashingState: true)
+        )
         #expect(hashes.0.stateHash == hashes.1.stateHash)
         await leave(nodes)
     }

@@ -133,7 +133,7 @@ struct LevelTests {
         let past = try await shops[0].past
         #expect(Set(past.values) == [1, 2])
         #expect(try await shops[1].past == past)
-        #expect(try await shops[0].group.status().stateHash == shops[1].group.status().stateHash)
+        #expect(try await shops[0].group.stateHash() == shops[1].group.stateHash())
         await leave(new)
     }
 }

@@ -26,7 +26,7 @@ struct LogReplayTests {
             var hashes: [UInt64] = []
             for number in 1...5 {
                 try await diaries[0].add(number)
-                hashes.append(try await diaries[0].group.status().stateHash)
+                hashes.append(try await diaries[0].group.stateHash())
                 if number.isMultiple(of: 2) { try await diaries[1].group.takeSnapshot() }
             }
             await cluster.crash()

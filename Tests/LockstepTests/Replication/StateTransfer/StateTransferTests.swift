@@ -97,7 +97,7 @@ struct StateTransferTests {
         var hashes: Set<UInt64> = []
         for depot in depots {
             _ = try await depot.count()
-            hashes.insert(try await depot.group.status().stateHash)
+            hashes.insert(try await depot.group.stateHash())
         }
         return hashes
     }

@@ -1,0 +1,142 @@
+import Lockstep
+
+/// An array for large replicated state that is cheap at both ends, for logs and queues. Snapshots, audits and state transfers
+/// never make an update copy it whole.
+///
+/// ```swift
+/// private var jobs = ReplicatedArray<String>()
+///
+/// distributed func submit(_ job: String) { jobs.append(job) }
+/// distributed func take() -> String? { jobs.popFirst() }
+/// ```
+///
+/// Reading or changing any element, and adding or removing one at either end, take logarithmic time. An insertion or a removal
+/// elsewhere takes time in proportion to its distance from the nearer end. Elements must be structs or enums.
+public struct ReplicatedArray<Element: Codable & Sendable>: Sendable {
+    @usableFromInline var tree = Tree<Void, Element>()
+    /// The sum of each element's hash times ``base`` to the power of its index, which does not depend on the shape of the tree.
+    @usableFromInline var sum: UInt64 = 0
+
+    /// An odd number, and its inverse modulo 2⁶⁴.
+    @inlinable static var base: UInt64 { 0x9E37_79B9_7F4A_7C15 }
+    @inlinable static var inverseBase: UInt64 { 0xF1DE_83E1_9937_733D }
+
+    /// Creates an empty array.
+    @inlinable public init() {}
+
+    /// Returns the part of ``sum`` that an element contributes at an index.
+    @inlinable
+    static func term(_ element: Element, at index: Int) -> UInt64 {
+        var (term, power, rest) = (LockstepCollections.digest(of: element), base, index)
+        while rest > 0 {
+            if rest & 1 == 1 { term &*= power }
+            (power, rest) = (power &* power, rest >> 1)
+        }
+        return term
+    }
+
+    /// Adds an element at the end.
+    @inlinable
+    public mutating func append(_ element: Element) {
+        sum &+= Self.term(element, at: count)
+        tree.insert(((), element), at: ByRank(count))
+    }
+
+    /// Adds an element at the beginning.
+    @inlinable
+    public mutating func prepend(_ element: Element) {
+        sum = sum &* Self.base &+ Self.term(element, at: 0)
+        tree.insert(((), element), at: ByRank(0))
+    }
+
+    /// Removes and returns the last element; nil if there is none.
+    @inlinable
+    public mutating func popLast() -> Element? {
+        guard !isEmpty else { return nil }
+        let element = tree.remove(at: ByRank(count - 1)).value
+        sum &-= Self.term(element, at: count)
+        return element
+    }
+
+    /// Removes and returns the first element; nil if there is none.
+    @inlinable
+    public mutating func popFirst() -> Element? {
+        guard !isEmpty else { return nil }
+        let element = tree.remove(at: ByRank(0)).value
+        sum = (sum &- Self.term(element, at: 0)) &* Self.inverseBase
+        return element
+    }
+}
+
+extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeReplaceableCollection {
+    @inlinable public var startIndex: Int { 0 }
+
+    @inlinable public var endIndex: Int { tree.count }
+
+    @inlinable
+    public subscript(position: Int) -> Element {
+        get { tree[rank: position].value }
+        _modify {
+            guard position >= 0, let (leaf, index) = tree.findUnique(ByRank(position)) else {
+                preconditionFailure("an index must be in range")
+            }
+            sum &-= Self.term(leaf.values[index], at: position)
+            defer { sum &+= Self.term(leaf.values[index], at: position) }
+            yield &leaf.values[index]
+        }
+    }
+
+    @inlinable
+    public mutating func replaceSubrange(_ range: Range<Int>, with elements: some Collection<Element>) {
+        precondition(range.lowerBound >= 0 && range.upperBound <= count, "a range must be within the array")
+        if range.lowerBound < count - range.upperBound {
+            let front = (0..<range.upperBound).compactMap { _ in popFirst() }
+            for element in (front[..<range.lowerBound] + elements).reversed() { prepend(element) }
+        } else {
+            let back = (range.lowerBound..<count).compactMap { _ in popLast() }
+            for element in Array(elements) + back.reversed().dropFirst(range.count) { append(element) }
+        }
+    }
+
+    @inlinable public func makeIterator() -> Iterator { Iterator(tree) }
+
+    /// Visits the elements that the array had when the iteration began.
+    public struct Iterator: IteratorProtocol {
+        @usableFromInline var base: Tree<Void, Element>.Iterator
+
+        @inlinable init(_ tree: Tree<Void, Element>) { base = Tree.Iterator(tree) }
+
+        @inlinable public mutating func next() -> Element? { base.next().map(\.value) }
+    }
+}
+
+extension ReplicatedArray: ExpressibleByArrayLiteral, CustomStringConvertible {
+    /// Creates an array from a literal.
+    public init(arrayLiteral elements: Element...) { self.init(elements) }
+
+    /// The elements, in the form of an array literal.
+    public var description: String { Array(self).description }
+}
+
+extension ReplicatedArray: Equatable where Element: Equatable {
+    public static func == (one: Self, other: Self) -> Bool { one.count == other.count && one.elementsEqual(other) }
+}
+
+extension ReplicatedArray: StateCollection {
+    public static var shape: StateCollectionShape { .array(Element.self) }
+
+    /// A hash of all elements and their order, which is the same in every process for equal arrays.
+    @inlinable public var digest: UInt64 { sum }
+
+    public static func write(_ element: Element, to writer: inout WireWriter) throws { try writer.write(element) }
+
+    @inlinable
+    public mutating func add(from reader: inout WireReader) throws -> Bool {
+        append(try reader.read(Element.self))
+        return true
+    }
+
+    public func encode(to encoder: any Encoder) throws { try Array(self).encode(to: encoder) }
+
+    public init(from decoder: any Decoder) throws { self.init(try [Element](from: decoder)) }
+}

@@ -1,0 +1,77 @@
+import Lockstep
+
+/// A dictionary for large replicated state. Snapshots, audits and state transfers never make an update copy it whole.
+///
+/// ```swift
+/// private var balances = ReplicatedMap<String, Int>()
+///
+/// distributed func deposit(_ amount: Int, to account: String) { balances[account, default: 0] += amount }
+/// ```
+///
+/// A lookup or a change takes logarithmic time, and a change hashes the entry's value. The entries come in the same order on
+/// every replica, which depends on the keys alone, so an update may iterate over them.
+///
+/// Two keys are the same if their encodings are. Unlike in a `Dictionary`, the two Unicode forms of "é" are different keys.
+/// Keys and values must be structs or enums: the map does not notice a change inside an object.
+public struct ReplicatedMap<Key: Hashable & Codable & Sendable, Value: Codable & Sendable>: ReplicatedMapProtocol {
+    public typealias Element = (key: Key, value: Value)
+
+    @usableFromInline var entries = KeyedTree<HashedKey<Key>, Value>()
+
+    /// Creates an empty map.
+    @inlinable public init() {}
+
+    /// The value of a key; nil if there is none. Assigning nil removes the key.
+    @inlinable
+    public subscript(key: Key) -> Value? {
+        get { entries[HashedKey(key)] }
+        _modify { yield &entries[HashedKey(key)] }
+    }
+
+    /// The value of a key, or `value` if there is none. A change through this subscript adds the key.
+    @inlinable
+    public subscript(key: Key, default value: @autoclosure () -> Value) -> Value {
+        get { self[key] ?? value() }
+        _modify {
+            let (leaf, index) = entries.beginChange(of: HashedKey(key), default: value)
+            defer { entries.endChange(at: index, of: leaf) }
+            yield &leaf.values[index]
+        }
+    }
+
+    /// Removes a key, and returns its value; nil if there was none.
+    @inlinable @discardableResult
+    public mutating func removeValue(forKey key: Key) -> Value? { entries.remove(HashedKey(key))?.value }
+
+    /// A hash of all entries, which is the same in every process for equal maps.
+    @inlinable public var digest: UInt64 { entries.digest }
+
+    @inlinable public var startIndex: ReplicatedIndex { ReplicatedIndex(rank: 0) }
+
+    @inlinable public var endIndex: ReplicatedIndex { ReplicatedIndex(rank: entries.tree.count) }
+
+    @inlinable
+    public subscript(position: ReplicatedIndex) -> Element {
+        let (key, value) = entries.tree[rank: position.rank]
+        return (key.base, value)
+    }
+
+    @inlinable public func makeIterator() -> Iterator { Iterator(entries.tree) }
+
+    /// Visits the entries that the map had when the iteration began.
+    public struct Iterator: IteratorProtocol {
+        @usableFromInline var base: Tree<HashedKey<Key>, Value>.Iterator
+
+        @inlinable init(_ tree: Tree<HashedKey<Key>, Value>) { base = Tree.Iterator(tree) }
+
+        @inlinable public mutating func next() -> (key: Key, value: Value)? {
+            base.next().map { ($0.key.base, $0.value) }
+        }
+    }
+}
+
+extension ReplicatedMap: Equatable where Value: Equatable {
+    public static func == (one: Self, other: Self) -> Bool {
+        one.count == other.count && one.elementsEqual(other, by: ==)
+    }
+}
