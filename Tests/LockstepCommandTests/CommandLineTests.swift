@@ -45,6 +45,7 @@ struct CommandLineTests {
             let isNamed = run.text.contains(word) || word == "RDMA" && run.text.contains("libibverbs")
             #expect(isNamed, "\(run.text)")
         }
+        #expect(!run.text.contains("cannot reach each other over TCP"), "\(run.text)")
         let isBad = run.lines.contains { $0.hasPrefix("bad ") }
         #expect(run.status == .code(isBad ? 1 : 0))
     }

@@ -56,7 +56,7 @@ enum FabricTrial: String, CaseIterable {
             configuration.fabric = .tcp(.plaintext)
             if let folder, let authority {
                 try authority.makeNode(NodeIdentity(cluster: cluster, name: name), in: "\(folder)/\(name)", valid: term)
-                configuration.fabric = .tcp(.tls(.folder(folder)))
+                configuration.fabric = .tcp(.tls(.folder("\(folder)/\(name)")))
             } else if self == .verbs, case let devices = Self.devices, !devices.isEmpty {
                 configuration.fabric = .verbs(device: devices[number % devices.count], .plaintext)
             }
