@@ -69,10 +69,13 @@ public struct ReplicatedArray<Element: Codable & Sendable>: Sendable {
 }
 
 extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeReplaceableCollection {
+    /// The position of the first element.
     @inlinable public var startIndex: Int { 0 }
 
+    /// The position after the last element.
     @inlinable public var endIndex: Int { tree.count }
 
+    /// The element at a position, which must be valid. Finding it takes logarithmic time.
     @inlinable
     public subscript(position: Int) -> Element {
         get { tree[rank: position].value }
@@ -86,6 +89,7 @@ extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeRepla
         }
     }
 
+    /// Replaces the elements in a range. The time grows with the distance of the range from the nearer end.
     @inlinable
     public mutating func replaceSubrange(_ range: Range<Int>, with elements: some Collection<Element>) {
         precondition(range.lowerBound >= 0 && range.upperBound <= count, "a range must be within the array")
@@ -98,6 +102,7 @@ extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeRepla
         }
     }
 
+    /// Returns an iterator, which is faster than a walk by positions.
     @inlinable public func makeIterator() -> Iterator { Iterator(tree) }
 
     /// Visits the elements that the array had when the iteration began.
@@ -106,6 +111,7 @@ extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeRepla
 
         @inlinable init(_ tree: Tree<Void, Element>) { base = Tree.Iterator(tree) }
 
+        /// Returns the next element; nil at the end.
         @inlinable public mutating func next() -> Element? { base.next().map(\.value) }
     }
 }
@@ -119,24 +125,30 @@ extension ReplicatedArray: ExpressibleByArrayLiteral, CustomStringConvertible {
 }
 
 extension ReplicatedArray: Equatable where Element: Equatable {
+    /// Returns whether two arrays have the same elements in the same order.
     public static func == (one: Self, other: Self) -> Bool { one.count == other.count && one.elementsEqual(other) }
 }
 
 extension ReplicatedArray: StateCollection {
+    /// The standard collection whose encoding this array shares.
     public static var shape: StateCollectionShape { .array(Element.self) }
 
     /// A hash of all elements and their order, which is the same in every process for equal arrays.
     @inlinable public var digest: UInt64 { sum }
 
+    /// Writes one element for a snapshot.
     public static func write(_ element: Element, to writer: inout WireWriter) throws { try writer.write(element) }
 
+    /// Reads one element of a snapshot, appends it, and returns true.
     @inlinable
     public mutating func add(from reader: inout WireReader) throws -> Bool {
         append(try reader.read(Element.self))
         return true
     }
 
+    /// Encodes the elements as an array does.
     public func encode(to encoder: any Encoder) throws { try Array(self).encode(to: encoder) }
 
+    /// Decodes the elements from an array.
     public init(from decoder: any Decoder) throws { self.init(try [Element](from: decoder)) }
 }

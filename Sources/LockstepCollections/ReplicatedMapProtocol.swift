@@ -68,13 +68,16 @@ extension ReplicatedMapProtocol {
 
     // MARK: - Encoding
 
+    /// The standard collection whose encoding this map shares.
     public static var shape: StateCollectionShape { .map(key: Key.self, value: Value.self) }
 
+    /// Writes one entry for a snapshot.
     public static func write(_ element: Element, to writer: inout WireWriter) throws {
         try writer.write(element.key)
         try writer.write(element.value)
     }
 
+    /// Reads one entry of a snapshot and adds it. Returns false if it was already present.
     @inlinable
     public mutating func add(from reader: inout WireReader) throws -> Bool {
         let key = try reader.read(Key.self)

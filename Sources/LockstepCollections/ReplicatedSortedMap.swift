@@ -14,6 +14,7 @@ import Lockstep
 public struct ReplicatedSortedMap<Key: Comparable & Codable & Sendable, Value: Codable & Sendable>:
     ReplicatedMapProtocol
 {
+    /// A key and its value.
     public typealias Element = (key: Key, value: Value)
 
     @usableFromInline var entries = KeyedTree<SortedKey<Key>, Value>()
@@ -46,16 +47,20 @@ public struct ReplicatedSortedMap<Key: Comparable & Codable & Sendable, Value: C
     /// A hash of all entries, which is the same in every process for equal maps.
     @inlinable public var digest: UInt64 { entries.digest }
 
+    /// The position of the first entry.
     @inlinable public var startIndex: ReplicatedIndex { ReplicatedIndex(rank: 0) }
 
+    /// The position after the last entry.
     @inlinable public var endIndex: ReplicatedIndex { ReplicatedIndex(rank: entries.tree.count) }
 
+    /// The entry at a position, which must be valid. Finding it takes logarithmic time.
     @inlinable
     public subscript(position: ReplicatedIndex) -> Element {
         let (key, value) = entries.tree[rank: position.rank]
         return (key.base, value)
     }
 
+    /// Returns an iterator, which is faster than a walk by positions.
     @inlinable public func makeIterator() -> Iterator { Iterator(entries.tree) }
 
     /// Visits the entries that the map had when the iteration began.
@@ -64,6 +69,7 @@ public struct ReplicatedSortedMap<Key: Comparable & Codable & Sendable, Value: C
 
         @inlinable init(_ tree: Tree<SortedKey<Key>, Value>) { base = Tree.Iterator(tree) }
 
+        /// Returns the next entry; nil at the end.
         @inlinable public mutating func next() -> (key: Key, value: Value)? {
             base.next().map { ($0.key.base, $0.value) }
         }
@@ -71,6 +77,7 @@ public struct ReplicatedSortedMap<Key: Comparable & Codable & Sendable, Value: C
 }
 
 extension ReplicatedSortedMap: Equatable where Value: Equatable {
+    /// Returns whether two maps have the same entries.
     public static func == (one: Self, other: Self) -> Bool {
         one.count == other.count && one.elementsEqual(other, by: ==)
     }
