@@ -9,8 +9,8 @@ import Lockstep
 /// orders.rank(of: 20)              // 1
 /// ```
 ///
-/// Each operation on one entry takes logarithmic time. The keys' `<` must be a strict order that is the same on every replica,
-/// so NaN is no key. Keys and values must be structs or enums.
+/// Each operation on one entry takes logarithmic time. The keys' `<` must be a strict order that is the same on every replica.
+/// All keys that do not equal themselves, such as NaN, count as one key, which comes last. Keys and values must be structs or enums.
 public struct ReplicatedSortedMap<Key: Comparable & Codable & Sendable, Value: Codable & Sendable>:
     ReplicatedMapProtocol
 {

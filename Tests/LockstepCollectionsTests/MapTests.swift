@@ -82,6 +82,15 @@ struct MapTests {
         }
     }
 
+    @Test("NaN is one key of a sorted map, after all others, and hides no other key")
+    func unorderedKey() {
+        var map = ReplicatedSortedMap<Double, Int>()
+        for key in [2, .nan, 3, .nan, 1, .infinity] { map[key, default: 0] += 1 }
+        #expect(Array(map.keys.dropLast()) == [1, 2, 3, .infinity] && map[3] == 1 && map[.nan] == 2)
+        map[.nan] = nil
+        #expect(map.digest == ReplicatedSortedMap(dictionaryLiteral: (1.0, 1), (2, 1), (3, 1), (.infinity, 1)).digest)
+    }
+
     @Test("A change of a captured map copies one node on each level")
     func copiesOnePath() {
         var map = ReplicatedMap((0..<5000).map { (key: $0, value: $0) })

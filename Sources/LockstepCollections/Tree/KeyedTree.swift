@@ -35,7 +35,7 @@ struct HashedKey<Base: Hashable & Encodable & Sendable>: TreeKey {
     }
 }
 
-/// A key that is ordered by its own `<`.
+/// A key that is ordered by its own `<`. Keys that have no place in that order, such as NaN, are one key after all others.
 @usableFromInline
 struct SortedKey<Base: Comparable & Encodable & Sendable>: TreeKey {
     @usableFromInline let base: Base
@@ -44,9 +44,13 @@ struct SortedKey<Base: Comparable & Encodable & Sendable>: TreeKey {
 
     @inlinable var digest: UInt64 { LockstepCollections.digest(of: base) }
 
-    @inlinable static func == (one: Self, other: Self) -> Bool { one.base == other.base }
+    @inlinable var isUnordered: Bool { base != base }
 
-    @inlinable static func < (one: Self, other: Self) -> Bool { one.base < other.base }
+    @inlinable
+    static func == (one: Self, other: Self) -> Bool { one.base == other.base || one.isUnordered && other.isUnordered }
+
+    @inlinable
+    static func < (one: Self, other: Self) -> Bool { !one.isUnordered && (one.base < other.base || other.isUnordered) }
 }
 
 /// Returns the hash of a value's encoding.
