@@ -22,6 +22,9 @@ extension ReplicatedMapProtocol {
     /// Creates a map from a literal. Of several values for one key, the last counts.
     public init(dictionaryLiteral pairs: (Key, Value)...) { self.init(pairs.map { (key: $0, value: $1) }) }
 
+    /// The position of the first entry.
+    @inlinable public var startIndex: ReplicatedIndex { ReplicatedIndex(rank: 0) }
+
     /// The keys, in the order of the map.
     @inlinable public var keys: LazyMapCollection<Self, Key> { lazy.map(\.key) }
 
@@ -101,5 +104,12 @@ extension ReplicatedMapProtocol {
             let key = try container.decode(Key.self)
             updateValue(try container.decode(Value.self), forKey: key)
         }
+    }
+}
+
+extension ReplicatedMapProtocol where Key: Equatable, Value: Equatable {
+    /// Returns whether two maps have the same entries.
+    public static func == (one: Self, other: Self) -> Bool {
+        one.count == other.count && one.elementsEqual(other, by: ==)
     }
 }

@@ -47,9 +47,6 @@ public struct ReplicatedSortedMap<Key: Comparable & Codable & Sendable, Value: C
     /// A hash of all entries, which is the same in every process for equal maps.
     @inlinable public var digest: UInt64 { entries.digest }
 
-    /// The position of the first entry.
-    @inlinable public var startIndex: ReplicatedIndex { ReplicatedIndex(rank: 0) }
-
     /// The position after the last entry.
     @inlinable public var endIndex: ReplicatedIndex { ReplicatedIndex(rank: entries.tree.count) }
 
@@ -76,12 +73,7 @@ public struct ReplicatedSortedMap<Key: Comparable & Codable & Sendable, Value: C
     }
 }
 
-extension ReplicatedSortedMap: Equatable where Value: Equatable {
-    /// Returns whether two maps have the same entries.
-    public static func == (one: Self, other: Self) -> Bool {
-        one.count == other.count && one.elementsEqual(other, by: ==)
-    }
-}
+extension ReplicatedSortedMap: Equatable where Value: Equatable {}
 
 // MARK: - Ranks and ranges
 
