@@ -228,8 +228,8 @@ let package = Package(
         .target(
             name: "LockstepSimulation",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepLog", "LockstepProtocol",
-                "LockstepTesting",
+                "CLockstep", "Lockstep", "LockstepCollections", "LockstepCoordination", "LockstepFabric", "LockstepLog",
+                "LockstepProtocol", "LockstepTesting",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -239,7 +239,7 @@ let package = Package(
         .target(
             name: "LockstepFleet",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepConsole", "LockstepLog", "LockstepTesting",
+                "CLockstep", "Lockstep", "LockstepCollections", "LockstepConsole", "LockstepLog", "LockstepTesting",
                 .product(name: "Logging", package: "swift-log"),
             ],
             path: "Sources/Lab/LockstepFleet",
@@ -257,9 +257,9 @@ let package = Package(
         .target(
             name: "LockstepBench",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepConsole", "LockstepCoordination",
-                "LockstepFabric", "LockstepFleet", "LockstepLog", "LockstepMonitoring", "LockstepNetwork",
-                "LockstepProtocol", "LockstepTesting", argumentParser,
+                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollections", "LockstepConsole",
+                "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepLog", "LockstepMonitoring",
+                "LockstepNetwork", "LockstepProtocol", "LockstepTesting", argumentParser,
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -318,7 +318,8 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .testTarget(
-            name: "LockstepCollectionsTests", dependencies: ["Lockstep", "LockstepCollections", "LockstepTesting"],
+            name: "LockstepCollectionsTests",
+            dependencies: ["Lockstep", "LockstepCollections", "LockstepLog", "LockstepTesting"],
             swiftSettings: swiftSettings),
         .testTarget(
             name: "LockstepMonitoringTests",

@@ -39,21 +39,21 @@ public struct ReplicatedArray<Element: Codable & Sendable>: Sendable {
     @inlinable
     public mutating func append(_ element: Element) {
         sum &+= Self.term(element, at: count)
-        tree.insert(((), element), at: ByRank(count))
+        tree.insert(element, for: (), at: ByRank(count))
     }
 
     /// Adds an element at the beginning.
     @inlinable
     public mutating func prepend(_ element: Element) {
         sum = sum &* Self.base &+ Self.term(element, at: 0)
-        tree.insert(((), element), at: ByRank(0))
+        tree.insert(element, for: (), at: ByRank(0))
+        tree.revision.front -= 1
     }
 
     /// Removes and returns the last element; nil if there is none.
     @inlinable
     public mutating func popLast() -> Element? {
-        guard !isEmpty else { return nil }
-        let element = tree.remove(at: ByRank(count - 1)).value
+        guard !isEmpty, let element = tree.remove(at: ByRank(count - 1)) else { return nil }
         sum &-= Self.term(element, at: count)
         return element
     }
@@ -61,8 +61,8 @@ public struct ReplicatedArray<Element: Codable & Sendable>: Sendable {
     /// Removes and returns the first element; nil if there is none.
     @inlinable
     public mutating func popFirst() -> Element? {
-        guard !isEmpty else { return nil }
-        let element = tree.remove(at: ByRank(0)).value
+        guard !isEmpty, let element = tree.remove(at: ByRank(0)) else { return nil }
+        tree.revision.front += 1
         sum = (sum &- Self.term(element, at: 0)) &* Self.inverseBase
         return element
     }
@@ -80,12 +80,15 @@ extension ReplicatedArray: RandomAccessCollection, MutableCollection, RangeRepla
     public subscript(position: Int) -> Element {
         get { tree[rank: position].value }
         _modify {
-            guard position >= 0, let (leaf, index) = tree.findUnique(ByRank(position)) else {
+            guard var element = tree.take(at: ByRank(position)).map({ $0.value }) else {
                 preconditionFailure("an index must be in range")
             }
-            sum &-= Self.term(leaf.values[index], at: position)
-            defer { sum &+= Self.term(leaf.values[index], at: position) }
-            yield &leaf.values[index]
+            sum &-= Self.term(element, at: position)
+            defer {
+                sum &+= Self.term(element, at: position)
+                tree.putBack(element, at: ByRank(position))
+            }
+            yield &element
         }
     }
 
@@ -135,6 +138,19 @@ extension ReplicatedArray: StateCollection {
 
     /// A hash of all elements and their order, which is the same in every process for equal arrays.
     @inlinable public var digest: UInt64 { sum }
+
+    /// The present point in the array's history.
+    public var revision: ReplicatedRevision { tree.revision }
+
+    /// Returns the elements that have not changed since a revision; nil if the array does not descend from it.
+    public func unchangedRuns(since earlier: ReplicatedRevision) -> [UnchangedRun]? {
+        tree.unchangedRuns(since: earlier)?.map {
+            UnchangedRun($0, formerOffset: $0.lowerBound + revision.front - earlier.front)
+        }
+    }
+
+    /// Returns the index of an element.
+    public static func key(of element: Element, at offset: Int) -> Int { offset }
 
     /// Writes one element for a snapshot.
     public static func write(_ element: Element, to writer: inout WireWriter) throws { try writer.write(element) }

@@ -33,11 +33,7 @@ public struct ReplicatedMap<Key: Hashable & Codable & Sendable, Value: Codable &
     @inlinable
     public subscript(key: Key, default value: @autoclosure () -> Value) -> Value {
         get { self[key] ?? value() }
-        _modify {
-            let (leaf, index) = entries.beginChange(of: HashedKey(key), default: value)
-            defer { entries.endChange(at: index, of: leaf) }
-            yield &leaf.values[index]
-        }
+        _modify { yield &entries[HashedKey(key), default: value] }
     }
 
     /// Removes a key, and returns its value; nil if there was none.
@@ -46,6 +42,21 @@ public struct ReplicatedMap<Key: Hashable & Codable & Sendable, Value: Codable &
 
     /// A hash of all entries, which is the same in every process for equal maps.
     @inlinable public var digest: UInt64 { entries.digest }
+
+    /// The present point in the map's history.
+    public var revision: ReplicatedRevision { entries.tree.revision }
+
+    /// Returns the entries that have not changed since a revision; nil if the map does not descend from it.
+    public func unchangedRuns(since revision: ReplicatedRevision) -> [UnchangedRun]? {
+        entries.unchangedRuns(since: revision)
+    }
+
+    /// Reads one entry of a snapshot and adds it. Returns false if its key was already present.
+    @inlinable
+    public mutating func add(from reader: inout WireReader) throws -> Bool {
+        let key = try reader.read(Key.self)
+        return entries.insert(try reader.read(Value.self), for: HashedKey(key))
+    }
 
     /// The position after the last entry.
     @inlinable public var endIndex: ReplicatedIndex { ReplicatedIndex(rank: entries.tree.count) }

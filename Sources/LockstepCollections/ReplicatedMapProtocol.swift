@@ -1,8 +1,8 @@
 import Lockstep
 
 /// The operations that ``ReplicatedMap`` and ``ReplicatedSortedMap`` share with `Dictionary`.
-public protocol ReplicatedMapProtocol<Key, Value>: StateCollection, RandomAccessCollection, Sendable,
-    ExpressibleByDictionaryLiteral, CustomStringConvertible
+public protocol ReplicatedMapProtocol<Key, Value>: StateCollection, ExpressibleByDictionaryLiteral,
+    CustomStringConvertible
 where Element == (key: Key, value: Value), Index == ReplicatedIndex, Key: Codable, Value: Codable {
     /// The value of a key; nil if there is none. Assigning nil removes the key.
     subscript(key: Key) -> Value? { get set }
@@ -80,12 +80,8 @@ extension ReplicatedMapProtocol {
         try writer.write(element.value)
     }
 
-    /// Reads one entry of a snapshot and adds it. Returns false if it was already present.
-    @inlinable
-    public mutating func add(from reader: inout WireReader) throws -> Bool {
-        let key = try reader.read(Key.self)
-        return updateValue(try reader.read(Value.self), forKey: key) == nil
-    }
+    /// Returns the key of an entry.
+    public static func key(of element: Element, at offset: Int) -> Key { element.key }
 
     /// Encodes keys and values in turn, for encoders other than Lockstep's.
     public func encode(to encoder: any Encoder) throws {

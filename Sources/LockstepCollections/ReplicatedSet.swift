@@ -40,15 +40,14 @@ extension ReplicatedSet: RandomAccessCollection {
 
 extension ReplicatedSet: SetAlgebra {
     /// Returns whether an element is in the set.
-    @inlinable public func contains(_ element: Element) -> Bool { entries.tree.find(ByKey(HashedKey(element))) != nil }
+    @inlinable public func contains(_ element: Element) -> Bool { entries[HashedKey(element)] != nil }
 
     /// Adds an element unless it is present. Returns whether it was added, and the element that the set now has.
     @inlinable @discardableResult
     public mutating func insert(_ element: Element) -> (inserted: Bool, memberAfterInsert: Element) {
         let key = HashedKey(element)
-        if let (leaf, index) = entries.tree.find(ByKey(key)) { return (false, leaf.keys[index].base) }
-        entries.insertNew(true, for: key)
-        return (true, element)
+        if let present = entries.tree.read(at: ByKey(key), { $0.key }) { return (false, present.base) }
+        return (entries.insert(true, for: key), element)
     }
 
     /// Removes an element, and returns it; nil if it was absent.
@@ -126,13 +125,24 @@ extension ReplicatedSet: StateCollection {
     /// A hash of all elements, which is the same in every process for equal sets.
     @inlinable public var digest: UInt64 { entries.digest }
 
+    /// The present point in the set's history.
+    public var revision: ReplicatedRevision { entries.tree.revision }
+
+    /// Returns the elements that were in the set at a revision too; nil if the set does not descend from it.
+    public func unchangedRuns(since revision: ReplicatedRevision) -> [UnchangedRun]? {
+        entries.unchangedRuns(since: revision)
+    }
+
+    /// Returns an element, which is its own key.
+    public static func key(of element: Element, at offset: Int) -> Element { element }
+
     /// Writes one element for a snapshot.
     public static func write(_ element: Element, to writer: inout WireWriter) throws { try writer.write(element) }
 
     /// Reads one element of a snapshot and adds it. Returns false if it was already present.
     @inlinable
     public mutating func add(from reader: inout WireReader) throws -> Bool {
-        insert(try reader.read(Element.self)).inserted
+        entries.insert(true, for: HashedKey(try reader.read(Element.self)))
     }
 
     /// Encodes the elements as an array does.

@@ -128,6 +128,7 @@ extension GroupStatus {
             "missing": missing,
             "placement": placement.json,
             "transfer": transfer?.json,
+            "load": load?.json,
             "level": level,
             "updates": updates,
             "stateHash": stateHash?.hexadecimal,
@@ -136,6 +137,10 @@ extension GroupStatus {
             "storage": storage?.json,
         ]
     }
+}
+
+extension GroupStatus.Load {
+    fileprivate var json: JSONObject { ["bytes": bytes, "fraction": fraction, "seconds": duration / .seconds(1)] }
 }
 
 extension GroupStatus.Storage {
@@ -209,6 +214,7 @@ extension Divergence {
             "firstUpdate": versions.lowerBound,
             "lastUpdate": versions.upperBound,
             "properties": properties,
+            "keys": keys,
         ]
     }
 }

@@ -149,6 +149,9 @@ extension NodeStatus.Group {
         let head: [String?] = [
             "placement \(placement.name)\(places.isEmpty ? "" : ", \(places)")", status.storage?.text,
             placement.suspension.map { "calls wait: \($0)" },
+            status.load.map {
+                "the state is loaded from the disk: \(Int($0.fraction * 100)) % of \($0.bytes.grouped) bytes, for \(time($0.duration))"
+            },
         ]
         return head.compactMap(\.self)
             + transfers + placement.warnings + slow + (status.divergence.map { ["\($0)"] } ?? [])

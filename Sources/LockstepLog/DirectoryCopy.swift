@@ -35,12 +35,12 @@ package struct DirectoryCopy {
             return history
         }
         let sizes = manifest.groups.values.flatMap { history in
-            history.snapshots.map { ($0.file, $0.bytes) }
-                + history.extents.map { ($0.segment.file, $0.bytes.upperBound) }
+            history.snapshots.flatMap(\.layers).map { ($0.file, $0.bytes) }
+                + history.extents.map { ($0.segment.file, $0.segment.archiveBytes ?? $0.bytes.upperBound) }
         }
         // A running node frees its oldest files first. It deletes snapshots, which stay readable once they are open.
         let files = Dictionary(sizes, uniquingKeysWith: max)
-        let snapshots = manifest.groups.values.flatMap(\.snapshots).map(\.file)
+        let snapshots = Set(manifest.groups.values.flatMap(\.snapshots).flatMap(\.layers).map(\.file)).sorted()
         let segments = manifest.groups.values.flatMap(\.extents).map(\.segment).sorted { $0.number < $1.number }
         var opened: [String: any DiskFile] = [:]
         for name in snapshots.prefix(Self.openFilesMax) {

@@ -31,10 +31,14 @@ package protocol Disk: Sendable {
 
     /// True if other programs can delete or replace the files.
     var isExposed: Bool { get }
+
+    /// The room that is left on the disk; nil if it is unknown.
+    var freeBytes: Int? { get }
 }
 
 extension Disk {
     package var isExposed: Bool { false }
+    package var freeBytes: Int? { nil }
 }
 
 /// An open file, which is closed when it is released.

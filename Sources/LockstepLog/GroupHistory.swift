@@ -10,18 +10,23 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package var isDamaged = false
     /// Bytes that the node keeps with the group.
     package var metadata: [UInt8] = []
-    package internal(set) var signedHead: SignedHead?
+    package var signedHead: SignedHead?
     /// The index of the last mark; nil if there is none, as in all directories of format 1.
     private var mark: UInt64?
 
     /// The batches of a segment that hold consecutive entries of the group.
     package struct Extent: Sendable, Hashable, Codable {
-        package let segment: Segment
-        package fileprivate(set) var bytes: Range<Int>
+        package internal(set) var segment: Segment
+        package internal(set) var bytes: Range<Int>
         /// The index behind the last entry that counts.
-        package fileprivate(set) var end: UInt64
+        package internal(set) var end: UInt64
         /// True if void entries may follow, so that later ones need an extent of their own.
-        fileprivate var isClosed = false
+        var isClosed = false
+        /// Nil in a manifest of format 2 or earlier.
+        var share: Int?
+
+        /// The group's part of ``bytes``, in which other groups have records too.
+        package var ownBytes: Int { share ?? bytes.count }
     }
 
     init(number: UInt64) { self.number = number }
@@ -32,16 +37,21 @@ package struct GroupHistory: Sendable, Hashable, Codable {
     package var marked: UInt64 { mark ?? 0 }
 
     /// The names of the files that the history needs.
-    package var files: [String] { snapshots.map(\.file) + extents.map(\.segment.file) }
+    package var files: [String] { snapshots.flatMap(\.layers).map(\.file) + extents.map(\.segment.file) }
 
-    /// Returns the bytes of a snapshot and of all that follows it. Batches count whole, with the records of other groups.
+    /// Returns the bytes of a snapshot and of all that follows it. A layer that several snapshots share counts once.
     package func bytes(from snapshot: Snapshot) -> Int {
-        snapshots.drop { $0 != snapshot }.reduce(0) { $0 + $1.bytes }
-            + extents.drop { $0.end <= snapshot.position.index }.reduce(0) { $0 + $1.bytes.count }
+        Set(snapshots.drop { $0 != snapshot }.flatMap(\.layers)).reduce(0) { $0 + $1.bytes }
+            + logBytes(after: snapshot.position.index)
     }
 
-    /// Notes a record that a batch has made durable.
-    mutating func append(_ record: LogRecord, in segment: Segment, at bytes: Range<Int>) {
+    /// Returns the approximate bytes of the entries after an index.
+    package func logBytes(after index: UInt64) -> Int {
+        extents.drop { $0.end <= index }.reduce(0) { $0 + $1.ownBytes }
+    }
+
+    /// Notes a record that a batch has made durable, and the record's share of the batch.
+    mutating func append(_ record: LogRecord, in segment: Segment, at bytes: Range<Int>, share: Int) {
         guard !record.isMark else { return mark = max(marked, min(record.end.index, end.index)) }
         if record.end.term != end.term { outline.terms.append(.init(number: record.end.term, start: end.index)) }
         outline.end = record.end
@@ -49,7 +59,20 @@ package struct GroupHistory: Sendable, Hashable, Codable {
             $0.segment.number == segment.number && !$0.isClosed ? extents.popLast() : nil
         }
         extents.append(
-            Extent(segment: segment, bytes: (open?.bytes ?? bytes).lowerBound..<bytes.upperBound, end: end.index))
+            Extent(
+                segment: segment, bytes: (open?.bytes ?? bytes).lowerBound..<bytes.upperBound, end: end.index,
+                share: (open?.ownBytes ?? 0) + share))
+    }
+
+    /// Replaces an extent by its copy in an archive, unless the extent was removed meanwhile. It may have become shorter.
+    mutating func move(_ extent: Extent, to copy: Extent) {
+        let place = extents.firstIndex {
+            ($0.segment, $0.bytes) == (extent.segment, extent.bytes) && $0.end <= extent.end
+        }
+        guard let place else { return }
+        let end = extents[place].end
+        extents[place] = copy
+        extents[place].end = end
     }
 
     /// Adds a snapshot in place of any at the same or a later position.
@@ -86,10 +109,10 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         (extents[last].end, extents[last].isClosed) = (position.index, true)
     }
 
-    /// Begins anew with a snapshot of another log.
-    package mutating func replace(with snapshot: Snapshot, of other: LogOutline) {
-        (snapshots, extents, outline, signedHead) = ([snapshot], [], other, nil)
-        outline.truncate(to: snapshot.position)
+    /// Begins anew with snapshots of another log, and with the archives of the entries between those snapshots.
+    package mutating func replace(with snapshots: [Snapshot], and archives: [Archive] = [], of other: LogOutline) {
+        (self.snapshots, extents, outline, signedHead) = (snapshots, archives.flatMap(\.extents), other, nil)
+        outline.truncate(to: snapshots.last?.position ?? LogPosition())
         mark = mark.map { min($0, end.index) }
     }
 }

@@ -10,8 +10,9 @@ extension HistoryReader {
                 "\(disk.path)/\(history.extents.last?.segment.file ?? "manifest-a")",
                 "entries are missing behind version \(position.version)")
         }
+        var seen: Set<Snapshot.Layer> = []
         for (snapshot, end) in zip(history.snapshots, history.snapshots.dropFirst().map(\.position) + [history.end]) {
-            try check { try verify(snapshot) }
+            for layer in snapshot.layers where seen.insert(layer).inserted { try check { try verify(layer) } }
             try check {
                 var position = snapshot.position
                 try forEachRecord(from: position.index, to: end.index) { position = $0.end }

@@ -3,9 +3,11 @@ package struct HistoryReader: Sendable {
     package var history: GroupHistory
     let disk: any Disk
     let pin: LogStore.Pin
+    /// Nil if the reader reads every record from the disk itself.
+    var cache: SegmentCache?
 
-    package func open(_ snapshot: Snapshot) throws(LogError) -> SnapshotReader {
-        try SnapshotReader(snapshot, on: disk)
+    package func open(_ layer: Snapshot.Layer) throws(LogError) -> SnapshotReader {
+        try SnapshotReader(layer, on: disk)
     }
 
     /// Visits the records between two indices, in order.
@@ -16,10 +18,22 @@ package struct HistoryReader: Sendable {
         var next = first
         var chain = history.snapshots.last { $0.position.index == first }?.position.chain
         for extent in history.extents where next < min(extent.end, last) {
+            let (end, path) = (min(extent.end, last), "\(disk.path)/\(extent.segment.file)")
+            func visit(_ whole: LogRecord) throws {
+                guard !whole.isMark, next < min(whole.end.index, end) else { return }
+                let record = whole.clamped(from: next, to: end)
+                guard record.start.index == next, chain ?? record.start.chain == record.start.chain, record.isChained
+                else { throw LogError.damaged(path, "the chain of entries breaks at index \(next)") }
+                try body(record)
+                (next, chain) = (record.end.index, record.end.chain)
+            }
+            if let records = cache?.records(of: history.number, in: extent, from: next) {
+                try records.forEach(visit)
+                if next >= end { continue }
+            }
             // A small window stays in the cache, and lets the first records run while later ones are read.
             var window = extent.bytes.prefix(1 << 19)
             var scanner = try Segment.Scanner(extent.segment, window, on: disk, into: buffer)
-            let (end, path) = (min(extent.end, last), "\(disk.path)/\(extent.segment.file)")
             while next < end {
                 guard let items = scanner.next(of: history.number) else {
                     guard window.upperBound < extent.bytes.upperBound else {
@@ -30,16 +44,7 @@ package struct HistoryReader: Sendable {
                     scanner = try Segment.Scanner(extent.segment, window, on: disk, into: buffer)
                     continue
                 }
-                for (_, whole) in items where !whole.isMark && next < min(whole.end.index, end) {
-                    let record = whole.clamped(from: next, to: end)
-                    guard record.start.index == next, chain ?? record.start.chain == record.start.chain,
-                        record.isChained
-                    else {
-                        throw LogError.damaged(path, "the chain of entries breaks at index \(next)")
-                    }
-                    try body(record)
-                    (next, chain) = (record.end.index, record.end.chain)
-                }
+                for item in items { try visit(item.record) }
             }
         }
         withExtendedLifetime(pin) {}
@@ -73,9 +78,12 @@ package struct HistoryReader: Sendable {
                 return false
             }
         }
-        while let snapshot = history.snapshots.last, try !isIntact({ try verify(snapshot) }) {
-            history.removeLastSnapshot()
+        var verdicts: [Snapshot.Layer: Bool] = [:]
+        func isSound(_ layer: Snapshot.Layer) throws -> Bool {
+            verdicts[layer] = try verdicts[layer] ?? isIntact { try verify(layer) }
+            return verdicts[layer] == true
         }
+        while try history.snapshots.last?.layers.allSatisfy(isSound) == false { history.removeLastSnapshot() }
         var end = history.snapshots.last?.position ?? LogPosition()
         if !history.snapshots.isEmpty {
             _ = try isIntact {
@@ -92,9 +100,9 @@ package struct HistoryReader: Sendable {
         return damage
     }
 
-    /// Reads all frames of a snapshot.
-    package func verify(_ snapshot: Snapshot) throws(LogError) {
-        var reader = try open(snapshot)
+    /// Reads all frames of a layer.
+    package func verify(_ layer: Snapshot.Layer) throws(LogError) {
+        var reader = try open(layer)
         while try reader.next() != nil {}
     }
 }

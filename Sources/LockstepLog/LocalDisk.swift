@@ -7,6 +7,11 @@ package struct LocalDisk: Disk {
     package var blockBytes: Int { BlockBuffer.alignment }
     package var isExposed: Bool { true }
 
+    package var freeBytes: Int? {
+        var system = statvfs()
+        return statvfs(path, &system) == 0 ? Int(clamping: system.f_bavail &* system.f_frsize) : nil
+    }
+
     /// - Parameter path: Absolute, or relative to the present working directory.
     package init(_ path: String) {
         let working = getcwd(nil, 0)

@@ -10,14 +10,21 @@ package final class LogStore: Sendable {
     /// The copies of the manifest that could not be read.
     package let damagedManifests: [String]
     private let state: Mutex<State>
+    private let cache = SegmentCache.Contents()
     /// Only one thread at a time calls the methods that write.
     private nonisolated(unsafe) var writer: Writer?
 
     private static let (segmentPrefix, snapshotPrefix) = ("segment-", "snapshot-")
+    static let archivePrefix = "archive-"
+    /// The limit of segments that are kept for another use. A disk without room for as many more keeps one.
     private static let sparesMax = 16
 
     private struct State {
         var manifest: Manifest
+        /// The ``Manifest/liveBytes`` of the manifest.
+        var liveBytes: [Segment: Int]
+        /// The segments that cannot be compacted, because they are damaged.
+        var unreadable: Set<Segment> = []
         /// The number of pins on each file.
         var pins: [String: Int] = [:]
         /// The segment files that are free for another use.
@@ -65,7 +72,9 @@ package final class LogStore: Sendable {
         try manifest.readTail(on: disk)
         (self.disk, self.segmentBytes, damagedManifests) = (disk, segmentBytes, manifests.damaged)
         state = Mutex(
-            State(manifest: manifest, lastFile: manifest.files.union(files).compactMap(Self.number).max() ?? 0))
+            State(
+                manifest: manifest, liveBytes: manifest.liveBytes,
+                lastFile: manifest.files.union(files).compactMap(Self.number).max() ?? 0))
         writer = lock.map { Writer($0, manifests, missing: manifest.files.subtracting(files)) }
     }
 
@@ -85,9 +94,11 @@ package final class LogStore: Sendable {
         return found
     }
 
-    /// Returns the number in the name of a segment or a snapshot; nil for any other file.
+    /// Returns the number in the name of a segment, an archive or a snapshot; nil for any other file.
     static func number(of file: String) -> Int? {
-        [segmentPrefix, snapshotPrefix].first(where: file.hasPrefix).flatMap { UInt32(file.dropFirst($0.count)) }.map(
+        [segmentPrefix, archivePrefix, snapshotPrefix].first(where: file.hasPrefix).flatMap {
+            UInt32(file.dropFirst($0.count))
+        }.map(
             Int.init)
     }
 
@@ -97,16 +108,60 @@ package final class LogStore: Sendable {
     package var manifest: Manifest { state.withLock { $0.manifest } }
 
     /// Returns a reader of a group's history, which is empty if the directory has none.
-    package func reader(of group: String) -> HistoryReader {
+    ///
+    /// - Parameter pause: Lets the reader share its reads with other groups, which need the same segments at a start. The reader
+    ///   calls it while another thread reads such a segment.
+    package func reader(of group: String, sharingReads pause: (@Sendable () -> Void)? = nil) -> HistoryReader {
         state.withLock { state in
             let history = state.manifest.groups[group] ?? GroupHistory(number: 0)
-            return HistoryReader(history: history, disk: disk, pin: Pin(history.files, self, &state.pins))
+            return HistoryReader(
+                history: history, disk: disk, pin: Pin(history.files, self, &state.pins),
+                cache: pause.map { SegmentCache(store: self, contents: cache, pause: $0) })
         }
     }
 
-    /// Begins the file of a snapshot. The manifest must have been written first.
-    package func makeSnapshot(at position: LogPosition) throws(LogError) -> SnapshotWriter {
-        try SnapshotWriter(pinNewFile(Self.snapshotPrefix), at: position, on: disk)
+    /// Frees the memory of shared reads, if no reader has used it since the last call.
+    package func forgetIdleReads() { cache.forgetIfIdle() }
+
+    /// Returns the bytes that a group takes on the disk. Groups that share a segment divide its whole size among them.
+    package func bytesOnDisk(of group: String) -> Int {
+        state.withLock { state in
+            guard let history = state.manifest.groups[group] else { return 0 }
+            let layers = Set(history.snapshots.flatMap(\.layers)).reduce(0) { $0 + $1.bytes }
+            return history.extents.reduce(layers) { sum, extent in
+                let live = max(state.liveBytes[extent.segment] ?? 0, 1)
+                return sum + max(size(of: extent.segment), live) * extent.ownBytes / live
+            }
+        }
+    }
+
+    /// The bytes of the segments that belong to no group, and wait for another use.
+    package var spareBytes: Int {
+        state.withLock { state in
+            let isTailEmpty = state.manifest.tail.map { state.liveBytes[$0.segment] ?? 0 == 0 } ?? false
+            return (state.spares.count + (isTailEmpty ? 1 : 0)) * segmentBytes
+        }
+    }
+
+    private func size(of segment: Segment) -> Int { segment.archiveBytes ?? segmentBytes }
+
+    /// Returns the segments that are no longer written and less than a quarter full, and keeps them from being used again.
+    func pinSparseSegments() -> (segments: [Segment], manifest: Manifest, pin: Pin) {
+        state.withLock { state in
+            let sparse = state.liveBytes.filter { $1 < size(of: $0) / 4 }.keys
+                .filter { $0 != state.manifest.tail?.segment && !state.unreadable.contains($0) }
+                .sorted { $0.file < $1.file }
+            return (sparse, state.manifest, Pin(sparse.map(\.file), self, &state.pins))
+        }
+    }
+
+    func noteUnreadable(_ segment: Segment) { state.withLock { _ = $0.unreadable.insert(segment) } }
+
+    /// Begins the top layer of a snapshot. The manifest must have been written first.
+    package func makeSnapshot(at position: LogPosition, over layers: [Snapshot.Layer] = []) throws(LogError)
+        -> SnapshotWriter
+    {
+        try SnapshotWriter(pinNewFile(Self.snapshotPrefix), at: position, over: layers, on: disk)
     }
 
     /// True if the next segment would have to be filled while commits wait.
@@ -126,7 +181,7 @@ package final class LogStore: Sendable {
         withExtendedLifetime((pin, zeros)) {}
     }
 
-    private func pinNewFile(_ prefix: String) -> Pin {
+    func pinNewFile(_ prefix: String) -> Pin {
         state.withLock { state in
             state.lastFile += 1
             return Pin(["\(prefix)\(state.lastFile)"], self, &state.pins)
@@ -170,12 +225,14 @@ package final class LogStore: Sendable {
         // A write to a deleted file succeeds, and is lost with the process.
         guard file.isInPlace else { throw .replaced("\(disk.path)/\(tail.segment.file)") }
         let written = tail.offset..<tail.offset + writer.buffer.count
+        let shares = Segment.shares(of: items, in: written.count)
         state.withLock { state in
-            for (group, record) in records {
+            state.liveBytes[tail.segment, default: 0] += shares.reduce(0, +)
+            for ((group, record), share) in zip(records, shares) {
                 precondition(
                     record.isMark || state.manifest.groups[group]?.end == record.start,
                     "a record must continue its group's history")
-                state.manifest.groups[group]?.append(record, in: tail.segment, at: written)
+                state.manifest.groups[group]?.append(record, in: tail.segment, at: written, share: share)
             }
             state.manifest.tail?.offset = written.upperBound
         }
@@ -251,15 +308,17 @@ package final class LogStore: Sendable {
             manifest.tail?.isSealed = true
         }
         try openWriter.manifests.write(manifest)
-        state.withLock { $0.manifest = manifest }
+        let liveBytes = manifest.liveBytes
+        state.withLock { ($0.manifest, $0.liveBytes) = (manifest, liveBytes) }
     }
 
     private func collect() throws(LogError) {
         // Listed first: a file is pinned before it is created.
         let files = try disk.list()
         let needed = state.withLock { $0.manifest.files.union($0.pins.keys).union($0.spares) }
+        let sparesMax = disk.freeBytes ?? .max < Self.sparesMax * segmentBytes ? 1 : Self.sparesMax
         for name in files where Self.number(of: name) != nil && !needed.contains(name) {
-            if name.hasPrefix(Self.segmentPrefix), state.withLock({ $0.spares.count }) < Self.sparesMax,
+            if name.hasPrefix(Self.segmentPrefix), state.withLock({ $0.spares.count }) < sparesMax,
                 try disk.open(name, forWriting: false, isDirect: true).size() == segmentBytes
             {
                 state.withLock { $0.spares.append(name) }

@@ -20,7 +20,7 @@ package struct DeletedHistory: Sendable, Hashable, Codable {
 /// The table of contents of a data directory. Only the batches behind ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files.
-    package static let format: UInt64 = 2
+    package static let format: UInt64 = 3
 
     package let owner: LogOwner
     /// A random number: a directory that was lost and made anew is another one.
@@ -54,6 +54,11 @@ package struct Manifest: Sendable, Codable {
         Set(groups.values.flatMap(\.files) + [tail?.segment.file, damagedFile].compactMap(\.self))
     }
 
+    /// The bytes of each segment that some group still needs.
+    var liveBytes: [Segment: Int] {
+        Dictionary(groups.values.lazy.flatMap(\.extents).map { ($0.segment, $0.ownBytes) }, uniquingKeysWith: +)
+    }
+
     /// Adds the batches that were written since this manifest. A torn last batch ends the log; any other flaw is damage.
     mutating func readTail(on disk: any Disk) throws(LogError) {
         guard let tail, !tail.isSealed else { return }
@@ -71,9 +76,9 @@ package struct Manifest: Sendable, Codable {
         let names = Dictionary(groups.map { ($1.number, $0) }) { first, _ in first }
         var scanner = try Segment.Scanner(tail.segment, tail.offset..<Int.max, on: disk, into: BlockBuffer())
         while case let start = scanner.offset, let items = scanner.next() {
-            for (group, record) in items {
+            for ((group, record), share) in zip(items, Segment.shares(of: items, in: scanner.offset - start)) {
                 guard let name = names[group], record.isMark || groups[name]?.end == record.start else { return false }
-                groups[name]?.append(record, in: tail.segment, at: start..<scanner.offset)
+                groups[name]?.append(record, in: tail.segment, at: start..<scanner.offset, share: share)
             }
             self.tail?.offset = scanner.offset
         }

@@ -7,6 +7,8 @@ package struct Segment: Sendable, Hashable, Codable {
     package let number: UInt64
     /// The identity of the data directory.
     let directory: UInt64
+    /// The size of the file if it is an archive, which is written once and never used again; otherwise nil.
+    var archiveBytes: Int?
 
     private static let headerSize = 48
     private static let recordHeaderSize = 16 + 2 * LogPosition.size
@@ -17,6 +19,13 @@ package struct Segment: Sendable, Hashable, Codable {
     /// Returns the size of a batch, without padding.
     static func size(of items: [Item]) -> Int {
         items.reduce(headerSize) { $0 + recordHeaderSize + $1.record.bytes.count }
+    }
+
+    /// Divides the bytes of a batch, with its padding, among its records. A mark gets none.
+    static func shares(of items: [Item], in bytes: Int) -> [Int] {
+        let sizes = items.map { $0.record.isMark ? 0 : recordHeaderSize + $0.record.bytes.count }
+        let total = max(sizes.reduce(0, +), 1)
+        return sizes.map { bytes * $0 / total }
     }
 
     /// Replaces the contents of a buffer with the batch for an offset.

@@ -49,7 +49,7 @@ struct MapTests {
     @Test("Every key of every size can be removed, added and ranked, and a copy stays as it was", arguments: sizes)
     func everyPosition(size: Int) {
         let map = ReplicatedSortedMap((0..<size).map { (key: 2 * $0, value: $0) })
-        for key in stride(from: -1, through: 2 * size, by: size > 65 ? 37 : 1) {
+        for key in stride(from: -1, through: 2 * size, by: size > 100 ? 157 : 1) {
             var changed = map
             let isPresent = map[key] != nil
             if isPresent { changed[key] = nil } else { changed[key, default: 7] += 1 }
@@ -97,6 +97,27 @@ struct MapTests {
         let captured = map
         map[77] = 0
         #expect(map.entries.tree.nodes.subtracting(captured.entries.tree.nodes).count == 3 && captured[77] == 77)
+    }
+
+    @Test("A map reports exactly the runs of entries that neither a change nor a removal has touched")
+    func unchangedRuns() {
+        var map = ReplicatedSortedMap((0..<200).map { (key: 2 * $0, value: 0) })
+        let revision = map.revision
+        #expect(map.unchangedRuns(since: revision) == [UnchangedRun(0..<200)])
+        (map[20], map[101], map[300]) = (1, 1, nil)
+        #expect(map.unchangedRuns(since: revision)?.map(\.offsets) == [0..<10, 11..<51, 52..<150, 151..<200])
+    }
+
+    @Test("A map that was replaced, or went back to an earlier copy, reports no unchanged entries")
+    func otherLineage() {
+        var map = ReplicatedMap((0..<200).map { (key: $0, value: 0) })
+        var earlier = map
+        map[1] = 1
+        let revision = map.revision
+        #expect(earlier.unchangedRuns(since: revision) == nil)
+        for key in 2...5 { earlier[key] = 1 }
+        #expect(earlier.unchangedRuns(since: revision) == nil)
+        #expect(ReplicatedMap(map).unchangedRuns(since: revision) == nil && map.unchangedRuns(since: revision) != nil)
     }
 
     /// A value that counts how often it is encoded.

@@ -4,24 +4,27 @@ import Testing
 @testable import LockstepCollections
 
 /// Sizes around the limits of a leaf, and of the second level of a tree.
-let sizes = Array(0...35) + [64, 65, 530, 1100]
+let sizes = Array(0...20) + [63, 64, 65, 66, 97, 2080, 2200]
 
 extension Tree {
     /// Checks the size and the count of each node, and that all leaves have one depth.
     func checkStructure() {
-        func height(_ node: Node, count: Int) -> Int {
-            #expect(node.keys.count <= Node.sizeMax && (node === root || node.keys.count >= Node.sizeMin))
-            #expect(node.keys.count == node.values.count + node.children.count && node.asChild.count == count)
+        func height(_ node: Node, count: Int, isRoot: Bool = false) -> Int {
+            #expect(node.size <= Node.sizeMax && (isRoot || node.size >= Node.sizeMin))
+            #expect(node.count == count && (node.isLeaf || node.entries.isEmpty))
             let heights = Set(node.children.map { height($0.node, count: $0.count) })
             #expect(heights.count <= 1)
             return (heights.first ?? 0) + 1
         }
-        _ = height(root, count: count)
+        _ = height(root, count: count, isRoot: true)
     }
 
-    var nodes: Set<ObjectIdentifier> {
-        func all(_ node: Node) -> [ObjectIdentifier] {
-            [ObjectIdentifier(node)] + node.children.flatMap { all($0.node) }
+    /// The addresses of the nodes' memory.
+    var nodes: Set<Int> {
+        func all(_ node: Node) -> [Int] {
+            let entries = node.entries.withUnsafeBufferPointer { Int(bitPattern: $0.baseAddress) }
+            let children = node.children.withUnsafeBufferPointer { Int(bitPattern: $0.baseAddress) }
+            return [node.isLeaf ? entries : children] + node.children.flatMap { all($0.node) }
         }
         return Set(all(root))
     }

@@ -40,6 +40,13 @@ struct DurableProcessTests {
         #expect(!run.text.contains(":0,"), "\(run.text)")
     }
 
+    @Test("`perf state` reports every figure and goal")
+    func perfStateReportsEveryFigure() async throws {
+        let run = try await CommandRun("perf", "state", "--accounts", "2000", "--json")
+        #expect(run.status == .code(0) && !run.text.contains(":0,"), "\(run.text)")
+        #expect(run.text.ranges(of: #""met":"#).count == 7, "\(run.text)")
+    }
+
     @Test("The durable report compares with the faster peer")
     func reportTakesTheFasterPeer() throws {
         var report = DurableReport()

@@ -13,7 +13,7 @@ struct StatusTextTests {
             group: "journal", isActive: true, poller: 0, missing: [],
             placement: .init(
                 name: "all", replicas: ["a"], restoring: ["b"], spares: [], suspension: nil, warnings: []),
-            transfer: nil, level: 1, updates: 0, stateHash: 0, timers: 0, outbox: 0,
+            transfer: nil, load: nil, level: 1, updates: 0, stateHash: 0, timers: 0, outbox: 0,
             slow: [.init(name: "b", positions: 1, duration: .microseconds(36_184))], divergence: nil, storage: nil))
 
     @Test("The status text shows a group as restoring on a member that waits for its state")

@@ -56,12 +56,10 @@ struct OptionsTests {
     }
 
     @Test("A job whose result is too large fails for both worker and caller")
-    func aResultThatIsTooLargeForTheRingCountsAsAnAttempt() async throws {
-        var options = Coordination.Options()
-        options.group.ringBytes = 1 << 14
-        try await withCoordinations(of: 1, options) { shared, _ in
+    func aResultThatIsTooLargeCountsAsAnAttempt() async throws {
+        try await withCoordinations(of: 1) { shared, _ in
             let jobs = shared[0].queue("jobs", of: Int.self, retries: RetryPolicy(attemptsMax: 1))
-            async let outcome = code { _ = try await jobs.perform(10_000, returning: [UInt8].self) }
+            async let outcome = code { _ = try await jobs.perform(257 << 20, returning: [UInt8].self) }
             let error = await #expect(throws: LockstepError.self) {
                 try await jobs.withNext { [UInt8](repeating: 1, count: $0) }
             }

@@ -1,5 +1,6 @@
 import Distributed
 import Lockstep
+import LockstepCollections
 
 /// The actor of a fleet. It records each caller's progress, so that a lost or repeated update is detected.
 @Replicated
@@ -13,10 +14,15 @@ distributed actor FleetLedger {
     /// The error of an update whose predecessor has not run.
     struct Gap: Error, Codable {}
 
+    /// The error of a long update that has not arrived as it was sent.
+    struct Garbled: Error, Codable {}
+
     private let refusesGaps: Bool
     private var noted = FleetAccount()
     private var ballast: [UInt8] = []
     private var finishers: [String] = []
+    /// Long updates change a few of these entries, so that snapshots are deltas.
+    private var attachments = ReplicatedMap<Int, Int>()
 
     /// - Parameter refusesGaps: True in a group with a canary, where an update in the middle of a pipeline may be
     ///   skipped. A caller that gets a ``Gap`` without having learned of a skip fails.
@@ -47,6 +53,21 @@ distributed actor FleetLedger {
     distributed func fill(_ bytes: Int, of all: Int) {
         ballast.reserveCapacity(all)
         ballast.append(contentsOf: repeatElement(0x5A, count: bytes))
+    }
+
+    /// Notes an update that travels in parts. The replicas' hashes show whether all have the same notes in the end.
+    distributed func attach(_ bytes: [UInt8]) throws {
+        guard bytes == Self.attachment(of: bytes.count) else { throw Garbled() }
+        for key in attachments.isEmpty ? 0..<2000 : 0..<0 { attachments[key] = 0 }
+        attachments[bytes.count % 3000, default: 0] += bytes.count
+        attachments[bytes.count / 7 % 3000] = nil
+    }
+
+    /// Returns the argument of ``attach(_:)`` that has a size.
+    static func attachment(of size: Int) -> [UInt8] {
+        stride(from: 0, to: size, by: 4099).reduce(into: []) { bytes, start in
+            bytes += [UInt8](repeating: UInt8(truncatingIfNeeded: start ^ size), count: min(4099, size - start))
+        }
     }
 
     /// Says that a member has made its last update.

@@ -30,8 +30,11 @@ final class FleetLoad: Sendable {
     static func makesQueries(_ caller: UInt64) -> Bool { caller % 2 == 0 }
 
     /// Calls until ``stop()``, or until this member is out.
-    func run() async throws {
+    ///
+    /// - Parameter attaching: True if one more caller makes updates that travel in parts.
+    func run(attaching: Bool = false) async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
+            if attaching { group.addTask { try await self.attach() } }
             for caller in 0..<callers {
                 let callsAtOnce = isMixed && !Self.makesQueries(UInt64(caller)) ? FleetAccount.callsAtOnce : 1
                 group.addTask { try await self.call(as: caller, atOnce: callsAtOnce) }
@@ -82,6 +85,17 @@ final class FleetLoad: Sendable {
                 default: throw error
                 }
             }
+        }
+    }
+
+    private func attach() async throws {
+        while !isOver.load(ordering: .relaxed) {
+            do {
+                try await ledger.attach(FleetLedger.attachment(of: .random(in: 270_000...900_000)))
+            } catch let error as LockstepError where tolerates(error) {
+                if error.code == .excluded || error.code == .notMember { return }
+            }
+            try await Task.sleep(for: .milliseconds(50))
         }
     }
 

@@ -86,7 +86,9 @@ package struct FleetWorker {
             try await fill(ledger, node.membership.view)
             let load = try FleetLoad(ledger, callers: callers, isMixed: mixesCalls, isStrict: isStrict)
             // On the poller's thread, so that the load needs no other.
-            let calls = Task(executorPreference: node.executor(for: Self.group)) { try await load.run() }
+            let calls = Task(executorPreference: node.executor(for: Self.group)) {
+                try await load.run(attaching: mixesCalls && configuration.dataDirectory != nil)
+            }
             let shares = sharesMore ? try await makeMore(node) : nil
             let uses = Task { try await shares?.run() }
             let news = Task { try await shares?.listen() }

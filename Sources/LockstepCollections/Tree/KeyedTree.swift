@@ -3,6 +3,9 @@ import Lockstep
 /// A key as a ``KeyedTree`` stores it.
 @usableFromInline
 protocol TreeKey: Comparable, Sendable {
+    /// True if keys with different digests are in the order of those digests.
+    static var isOrderedByDigest: Bool { get }
+
     /// The hash of the key's encoding.
     var digest: UInt64 { get }
 }
@@ -14,6 +17,8 @@ struct HashedKey<Base: Hashable & Encodable & Sendable>: TreeKey {
     @usableFromInline let base: Base
 
     @inlinable init(_ base: Base) { (digest, self.base) = (LockstepCollections.digest(of: base), base) }
+
+    @inlinable static var isOrderedByDigest: Bool { true }
 
     @inlinable
     static func == (one: Self, other: Self) -> Bool {
@@ -41,6 +46,8 @@ struct SortedKey<Base: Comparable & Encodable & Sendable>: TreeKey {
     @usableFromInline let base: Base
 
     @inlinable init(_ base: Base) { self.base = base }
+
+    @inlinable static var isOrderedByDigest: Bool { false }
 
     @inlinable var digest: UInt64 { LockstepCollections.digest(of: base) }
 
@@ -74,73 +81,70 @@ struct KeyedTree<Key: TreeKey, Value: Encodable & Sendable>: Sendable {
     @inlinable init() {}
 
     @inlinable
-    static func digest(at index: Int, of leaf: TreeNode<Key, Value>) -> UInt64 {
-        LockstepCollections.digest(of: leaf.values[index], seed: leaf.keys[index].digest)
-    }
+    static func digest(_ key: Key, _ value: Value) -> UInt64 { LockstepCollections.digest(of: value, seed: key.digest) }
 
     @inlinable
     subscript(key: Key) -> Value? {
-        get { tree.find(ByKey(key)).map { $0.leaf.values[$0.index] } }
+        get { tree.read(at: ByKey(key)) { $0.value } }
         _modify {
-            guard let (leaf, index) = tree.findUnique(ByKey(key)) else {
-                var value: Value?
-                defer { if let value { insertNew(value, for: key) } }
-                yield &value
-                return
-            }
-            digest &-= Self.digest(at: index, of: leaf)
-            // The value leaves the leaf, so that the caller changes it without a copy.
-            leaf.values.swapAt(index, leaf.values.count - 1)
-            var value: Value? = leaf.values.removeLast()
-            defer { putBack(value.take(), at: index, of: leaf, for: key) }
+            var (present, value) = take(key)
+            defer { put(value.take(), for: present ?? key, isPresent: present != nil) }
             yield &value
         }
     }
 
-    /// Returns a value to the slot from which it was taken; nil removes the entry.
+    /// The value of a key, or `initial` if there is none. A change adds the key.
     @inlinable
-    mutating func putBack(_ value: consuming Value?, at index: Int, of leaf: TreeNode<Key, Value>, for key: Key) {
+    subscript(key: Key, default initial: () -> Value) -> Value {
+        get { self[key] ?? initial() }
+        _modify {
+            var (present, taken) = take(key)
+            var value = taken.take() ?? initial()
+            defer { put(value, for: present ?? key, isPresent: present != nil) }
+            yield &value
+        }
+    }
+
+    /// Takes a value out of the tree until ``put(_:for:isPresent:)``, and returns it with the key as the tree has it.
+    @inlinable
+    mutating func take(_ key: Key) -> (key: Key?, value: Value?) {
+        guard let (key, value) = tree.take(at: ByKey(key)) else { return (nil, nil) }
+        digest &-= Self.digest(key, value)
+        return (key, .some(value))
+    }
+
+    /// Sets the value of a key after ``take(_:)``; nil removes the entry.
+    @inlinable
+    mutating func put(_ value: consuming Value?, for key: Key, isPresent: Bool) {
         guard let value else {
-            // The tree removes whole entries only, so a neighbor's value stands in. An only entry has none.
-            guard let standIn = leaf.values.last else { return self = KeyedTree() }
-            leaf.values.append(standIn)
-            leaf.values.swapAt(index, leaf.values.count - 1)
-            tree.remove(at: ByKey(key))
+            if isPresent { tree.remove(at: ByKey(key)) }
             return
         }
-        leaf.values.append(value)
-        leaf.values.swapAt(index, leaf.values.count - 1)
-        endChange(at: index, of: leaf)
+        digest &+= Self.digest(key, value)
+        if isPresent { tree.putBack(value, at: ByKey(key)) } else { tree.insert(value, for: key, at: ByKey(key)) }
     }
 
-    /// Returns the place of a value that may be changed until ``endChange(at:of:)``. A missing key is added first.
+    /// Adds an entry; returns false, and changes nothing, if the key is present.
     @inlinable
-    mutating func beginChange(of key: Key, default value: () -> Value) -> (leaf: TreeNode<Key, Value>, index: Int) {
-        if let (leaf, index) = tree.findUnique(ByKey(key)) {
-            digest &-= Self.digest(at: index, of: leaf)
-            return (leaf, index)
-        }
-        tree.insert((key, value()), at: ByKey(key))
-        guard let place = tree.find(ByKey(key)) else { preconditionFailure("a key must equal itself") }
-        return place
-    }
-
-    @inlinable
-    mutating func endChange(at index: Int, of leaf: TreeNode<Key, Value>) {
-        digest &+= Self.digest(at: index, of: leaf)
-    }
-
-    @inlinable
-    mutating func insertNew(_ value: Value, for key: Key) {
-        digest &+= LockstepCollections.digest(of: value, seed: key.digest)
-        tree.insert((key, value), at: ByKey(key))
+    mutating func insert(_ value: Value, for key: Key) -> Bool {
+        guard tree.insert(value, for: key, at: ByKey(key)) else { return false }
+        digest &+= Self.digest(key, value)
+        return true
     }
 
     /// Removes an entry. A missing key copies nothing.
     @inlinable
     mutating func remove(_ key: Key) -> (key: Key, value: Value)? {
-        guard let hash = tree.find(ByKey(key)).map({ Self.digest(at: $0.index, of: $0.leaf) }) else { return nil }
-        digest &-= hash
-        return tree.remove(at: ByKey(key))
+        guard let present = tree.read(at: ByKey(key), { $0.key }), let value = tree.remove(at: ByKey(key)) else {
+            return nil
+        }
+        digest &-= Self.digest(present, value)
+        return (present, value)
+    }
+
+    /// Returns the entries that have not changed since a revision; nil if the tree does not descend from it.
+    @usableFromInline
+    func unchangedRuns(since revision: ReplicatedRevision) -> [UnchangedRun]? {
+        tree.unchangedRuns(since: revision)?.map { UnchangedRun($0) }
     }
 }

@@ -1,60 +1,89 @@
 /// The way from the root of a ``Tree`` to one entry.
 @usableFromInline
 protocol Locator<Key> {
-    associatedtype Key
+    associatedtype Key: Sendable
+
+    /// True if the locator looks for a key, which a tree has only once.
+    var findsKeys: Bool { get }
 
     /// Returns the slot of the child that has the entry, or would have it.
-    mutating func descend<Value>(in node: TreeNode<Key, Value>) -> Int
+    mutating func descend<Value>(in children: ContiguousArray<TreeNode<Key, Value>.Child>) -> Int
 
     /// Returns the slot of the entry in a leaf, or the slot at which it would be inserted.
-    func slot<Value>(in leaf: TreeNode<Key, Value>) -> (index: Int, isPresent: Bool)
+    func slot<Value>(in entries: ContiguousArray<TreeNode<Key, Value>.Entry>) -> (slot: Int, isPresent: Bool)
 }
 
 /// Locates the entry with a key.
 @usableFromInline
-struct ByKey<Key: Comparable>: Locator {
+struct ByKey<Key: TreeKey>: Locator {
     @usableFromInline let key: Key
+    /// The bounds of the digests in the present node, for keys that are ordered by them.
+    @usableFromInline var (low, high): (UInt64, UInt64) = (0, .max)
+    /// The number of entries below the present node, from its parent. Reading it from a leaf would be a cache miss of its own.
+    @usableFromInline var count: Int?
 
     @inlinable init(_ key: Key) { self.key = key }
 
-    /// Returns the index of the first key after `start` that is greater than ``key``.
-    @inlinable
-    func upperBound(in keys: ContiguousArray<Key>, from start: Int) -> Int {
-        var (low, high) = (start, keys.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if key < keys[middle] { high = middle } else { low = middle + 1 }
+    @inlinable var findsKeys: Bool { true }
+
+    /// Returns the first slot in a range that has a key above ``key``, or the end of the range.
+    @inlinable @inline(__always)
+    func upperBound(in slots: Range<Int>, isAbove: (Int) -> Bool) -> Int {
+        var (start, end) = (slots.lowerBound, slots.upperBound)
+        guard Key.isOrderedByDigest else {
+            while start < end {
+                let middle = (start + end) / 2
+                if isAbove(middle) { end = middle } else { start = middle + 1 }
+            }
+            return start
         }
-        return low
+        // Digests are spread evenly, so interpolation is a few slots off. A binary search would miss the cache at each step.
+        let fraction = Double(key.digest &- low) / (Double(high &- low) + 1)
+        var slot = start + Int(min(fraction, 1) * Double(end - start))
+        while slot < end, !isAbove(slot) { slot += 1 }
+        while slot > start, isAbove(slot - 1) { slot -= 1 }
+        return slot
     }
 
     @inlinable
-    func descend<Value>(in node: TreeNode<Key, Value>) -> Int { upperBound(in: node.keys, from: 1) - 1 }
+    mutating func descend<Value>(in children: ContiguousArray<TreeNode<Key, Value>.Child>) -> Int {
+        let end = upperBound(in: 1..<children.count) { key < children[$0].bound }
+        if Key.isOrderedByDigest {
+            if end > 1 { low = children[end - 1].bound.digest }
+            if end < children.count { high = children[end].bound.digest }
+        }
+        count = children[end - 1].count
+        return end - 1
+    }
 
     @inlinable
-    func slot<Value>(in leaf: TreeNode<Key, Value>) -> (index: Int, isPresent: Bool) {
-        let end = upperBound(in: leaf.keys, from: 0)
-        return end > 0 && leaf.keys[end - 1] == key ? (end - 1, true) : (end, false)
+    func slot<Value>(in entries: ContiguousArray<TreeNode<Key, Value>.Entry>) -> (slot: Int, isPresent: Bool) {
+        let end = upperBound(in: 0..<(count ?? entries.count)) { key < entries[$0].key }
+        return end > 0 && entries[end - 1].key == key ? (end - 1, true) : (end, false)
     }
 }
 
 /// Locates the entry that has `rank` entries before it.
 @usableFromInline
-struct ByRank<Key>: Locator {
+struct ByRank<Key: Sendable>: Locator {
     @usableFromInline var rank: Int
 
     @inlinable init(_ rank: Int) { self.rank = rank }
 
+    @inlinable var findsKeys: Bool { false }
+
     @inlinable
-    mutating func descend<Value>(in node: TreeNode<Key, Value>) -> Int {
+    mutating func descend<Value>(in children: ContiguousArray<TreeNode<Key, Value>.Child>) -> Int {
         var slot = 0
-        while slot < node.children.count - 1, rank >= node.children[slot].count {
-            rank -= node.children[slot].count
+        while slot < children.count - 1, rank >= children[slot].count {
+            rank -= children[slot].count
             slot += 1
         }
         return slot
     }
 
     @inlinable
-    func slot<Value>(in leaf: TreeNode<Key, Value>) -> (index: Int, isPresent: Bool) { (rank, rank < leaf.keys.count) }
+    func slot<Value>(in entries: ContiguousArray<TreeNode<Key, Value>.Entry>) -> (slot: Int, isPresent: Bool) {
+        (rank, entries.indices.contains(rank))
+    }
 }

@@ -1,123 +1,120 @@
-/// A B+tree with value semantics that knows the rank of each entry. A copy shares all nodes, and a change copies the shared
-/// nodes on the path to one leaf.
-///
-/// `@unchecked Sendable`: a node is changed only while one tree alone holds it.
+/// A B+tree with value semantics that knows the rank of each entry, and the entries that have changed since a revision. A copy
+/// shares all nodes, and a change copies the shared nodes on the path to one leaf.
 @usableFromInline
-struct Tree<Key: Sendable, Value: Sendable>: @unchecked Sendable {
+struct Tree<Key: Sendable, Value: Sendable>: Sendable {
     @usableFromInline typealias Node = TreeNode<Key, Value>
     @usableFromInline typealias Element = (key: Key, value: Value)
 
     @usableFromInline var root = Node()
     @usableFromInline var count = 0
+    @usableFromInline var revision = ReplicatedRevision()
 
     @inlinable init() {}
 
-    /// Returns the leaf and the slot of an entry; nil if there is no such entry.
+    /// Returns the result of `body` for an entry; nil if there is no such entry.
     @inlinable
-    func find(_ locator: some Locator<Key>) -> (leaf: Node, index: Int)? {
-        var (locator, node) = (locator, root)
-        while !node.isLeaf { node = node.children[locator.descend(in: node)].node }
-        let (index, isPresent) = locator.slot(in: node)
-        return isPresent ? (node, index) : nil
-    }
-
-    /// Returns the leaf and the slot of an entry whose value may be changed; nil if there is no such entry.
-    @inlinable
-    mutating func findUnique(_ locator: some Locator<Key>) -> (leaf: Node, index: Int)? {
-        Node.makeUnique(&root)
-        var (locator, node) = (locator, root)
-        while !node.isLeaf { node = node.uniqueChild(at: locator.descend(in: node)) }
-        let (index, isPresent) = locator.slot(in: node)
-        return isPresent ? (node, index) : nil
+    func read<Result>(at locator: some Locator<Key>, _ body: (Node.Entry) -> Result?) -> Result? {
+        var locator = locator
+        return root.read(at: &locator) { entries, slot, isPresent in isPresent ? body(entries[slot]) : nil }
     }
 
     @inlinable
     subscript(rank rank: Int) -> Element {
-        guard rank >= 0, let (leaf, index) = find(ByRank(rank)) else {
+        guard let element = read(at: ByRank(rank), { entry in entry.value.map { (entry.key, $0) } }) else {
             preconditionFailure("an index must be in range")
         }
-        return (leaf.keys[index], leaf.values[index])
+        return element
     }
 
-    /// Inserts an entry at the place that `locator` finds.
+    /// Takes a value out of its entry, until ``putBack(_:at:)`` or ``remove(at:)``; nil if there is no such entry.
     @inlinable
-    mutating func insert(_ entry: consuming Element, at locator: some Locator<Key>) {
-        Node.makeUnique(&root)
-        var locator = locator
-        Self.insert(entry, at: &locator, below: root)
-        count += 1
-        guard root.keys.count > Node.sizeMax else { return }
-        root = Node(keys: [root.keys[0]], children: [(root, count)])
-        root.splitIfNeeded(at: 0)
+    mutating func take(at locator: some Locator<Key>) -> Element? {
+        var (locator, element): (_, Element?) = (locator, nil)
+        _ = root.change(at: &locator) { entry in element = entry.value.take().map { (entry.key, $0) } }
+        return element
     }
 
     @inlinable
-    static func insert(_ entry: consuming Element, at locator: inout some Locator<Key>, below node: Node) {
-        guard !node.isLeaf else {
-            let index = locator.slot(in: node).index
-            node.keys.insertSparingly(entry.key, at: index)
-            return node.values.insertSparingly(entry.value, at: index)
-        }
-        let slot = locator.descend(in: node)
-        insert(entry, at: &locator, below: node.uniqueChild(at: slot))
-        node.children[slot].count += 1
-        node.splitIfNeeded(at: slot)
+    mutating func putBack(_ value: consuming Value, at locator: some Locator<Key>) {
+        var (locator, value) = (locator, Optional(value))
+        let stamp = tick()
+        _ = root.change(at: &locator) { entry in (entry.value, entry.stamp) = (value.take(), stamp) }
     }
 
-    /// Removes the entry that `locator` finds, which must exist.
+    /// Inserts an entry at the place that `locator` finds. Returns false, and inserts nothing, if it finds an equal key.
     @inlinable @discardableResult
-    mutating func remove(at locator: some Locator<Key>) -> Element {
-        Node.makeUnique(&root)
+    mutating func insert(_ value: consuming Value, for key: Key, at locator: some Locator<Key>) -> Bool {
         var locator = locator
-        let entry = Self.remove(at: &locator, below: root)
+        guard root.insert(Node.Entry(key, value, stamp: tick()), at: &locator) else { return false }
+        count += 1
+        if root.size > Node.sizeMax {
+            root = Node(children: [Node.Child(root)])
+            root.splitIfNeeded(at: 0)
+        }
+        return true
+    }
+
+    /// Removes the entry that `locator` finds, which must exist. Returns its value, unless that was taken.
+    @inlinable @discardableResult
+    mutating func remove(at locator: some Locator<Key>) -> Value? {
+        var locator = locator
+        let entry = root.remove(at: &locator, stamp: tick())
         count -= 1
         if root.children.count == 1 { root = root.children[0].node }
-        return entry
+        return entry.value
     }
 
-    @inlinable
-    static func remove(at locator: inout some Locator<Key>, below node: Node) -> Element {
-        guard !node.isLeaf else {
-            let index = locator.slot(in: node).index
-            return (node.keys.remove(at: index), node.values.remove(at: index))
+    /// Begins the next revision, and returns its stamp.
+    @inlinable mutating func tick() -> UInt32 { revision.advance(isTracked: !root.isLeaf) }
+
+    /// Returns the ranks of the entries that were neighbors at an earlier revision too, and have not changed since. Returns nil if
+    /// the tree does not descend from that revision.
+    func unchangedRuns(since earlier: ReplicatedRevision) -> [Range<Int>]? {
+        guard let changes = revision.changes(since: earlier) else { return nil }
+        var (runs, start, rank) = ([Range<Int>](), 0, 0)
+        root.forEachLeaf { entries in
+            for slot in entries.indices where changes.contains(entries[slot].stamp) {
+                if start < rank + slot { runs.append(start..<rank + slot) }
+                start = rank + slot + 1
+            }
+            rank += entries.count
         }
-        let slot = locator.descend(in: node)
-        let entry = remove(at: &locator, below: node.uniqueChild(at: slot))
-        node.children[slot].count -= 1
-        node.mergeIfNeeded(at: slot)
-        return entry
+        return start < rank ? runs + [start..<rank] : runs
     }
 
     /// Visits the entries in their order. It descends from the root once for each leaf.
     @usableFromInline
     struct Iterator: IteratorProtocol {
-        @usableFromInline let tree: Tree
-        @usableFromInline var place: (leaf: Node, index: Int)?
-        @usableFromInline var rank = 0
+        @usableFromInline let root: Node
+        @usableFromInline var leaf: ContiguousArray<Node.Entry> = []
+        @usableFromInline var (slot, rank) = (0, 0)
 
-        @inlinable init(_ tree: Tree) { self.tree = tree }
+        @inlinable init(_ tree: Tree) { root = tree.root }
 
         @inlinable
         mutating func next() -> Element? {
-            if place?.index == place?.leaf.keys.count { place = tree.find(ByRank(rank)) }
-            guard let (leaf, index) = place else { return nil }
-            (place, rank) = ((leaf, index + 1), rank + 1)
-            return (leaf.keys[index], leaf.values[index])
+            if slot == leaf.count {
+                var locator = ByRank<Key>(rank)
+                (leaf, slot) = root.read(at: &locator) { entries, slot, _ in (entries, slot) }
+            }
+            guard slot < leaf.count, let value = leaf[slot].value else { return nil }
+            defer { (slot, rank) = (slot + 1, rank + 1) }
+            return (leaf[slot].key, value)
         }
     }
 }
 
-extension Tree where Key: Comparable {
+extension Tree where Key: TreeKey {
     /// Returns the number of keys below a key, and whether the tree has that key.
     @inlinable
     func rank(of key: Key) -> (rank: Int, isPresent: Bool) {
-        var (node, rank) = (root, 0)
+        var (locator, node, rank) = (ByKey(key), root, 0)
         while !node.isLeaf {
-            let slot = ByKey(key).descend(in: node)
-            rank += node.children[..<slot].reduce(0) { $0 + $1.count }
+            let slot = locator.descend(in: node.children)
+            rank += (0..<slot).reduce(0) { $0 + node.children[$1].count }
             node = node.children[slot].node
         }
-        let (index, isPresent) = ByKey(key).slot(in: node)
-        return (rank + index, isPresent)
+        let (slot, isPresent) = locator.slot(in: node.entries)
+        return (rank + slot, isPresent)
     }
 }

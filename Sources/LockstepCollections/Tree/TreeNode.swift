@@ -1,87 +1,152 @@
-/// A node of a ``Tree``: a leaf with entries, or an inner node with children. Only a tree that alone holds a node changes it.
+/// A node of a ``Tree``: a leaf with entries, or an inner node with children.
+///
+/// A node is a value that lies in its parent's array. So the arrays' copy-on-write shares all that two trees have in common, and
+/// a lookup reads one block of memory on each level.
 @usableFromInline
-final class TreeNode<Key, Value> {
-    /// The most entries or children of a node. An update copies a node of this size on each level.
-    @inlinable static var sizeMax: Int { 32 }
+struct TreeNode<Key: Sendable, Value: Sendable>: Sendable {
+    /// The most entries or children of a node. An update of a shared tree copies a node of this size on each level.
+    @inlinable static var sizeMax: Int { 64 }
     /// The fewest entries or children of any node but the root.
     @inlinable static var sizeMin: Int { sizeMax / 4 }
 
-    /// The keys of a leaf. An inner node has a lower bound of the keys of each child, of which it does not use the first.
-    @exclusivity(unchecked) @usableFromInline var keys: ContiguousArray<Key>
-    /// The values of a leaf; none in an inner node.
-    @exclusivity(unchecked) @usableFromInline var values: ContiguousArray<Value>
-    /// The children of an inner node, each with its number of entries; none in a leaf.
-    @exclusivity(unchecked) @usableFromInline var children: ContiguousArray<Child>
+    @usableFromInline
+    struct Entry: Sendable {
+        @usableFromInline let key: Key
+        /// Nil only while a caller changes the value, which has left the tree so that the change needs no copy.
+        @usableFromInline var value: Value?
+        /// The low bits of the tree's clock at the last change of this entry, or at the removal of a neighbor.
+        @usableFromInline var stamp: UInt32
 
-    @usableFromInline typealias Child = (node: TreeNode, count: Int)
+        @inlinable
+        init(_ key: Key, _ value: consuming Value, stamp: UInt32) {
+            (self.key, self.value, self.stamp) = (key, .some(value), stamp)
+        }
+    }
+
+    @usableFromInline
+    struct Child: Sendable {
+        /// A lower bound of the child's keys. That of a node's first child is not used.
+        @usableFromInline let bound: Key
+        /// The number of entries below the child.
+        @usableFromInline var count: Int
+        @usableFromInline var node: TreeNode
+
+        /// Makes a child of a node that is not empty.
+        @inlinable
+        init(_ node: TreeNode) {
+            bound = node.isLeaf ? node.entries[0].key : node.children[0].bound
+            (count, self.node) = (node.count, node)
+        }
+    }
+
+    @usableFromInline var entries: ContiguousArray<Entry>
+    @usableFromInline var children: ContiguousArray<Child>
 
     @inlinable
-    init(keys: ContiguousArray<Key> = [], values: ContiguousArray<Value> = [], children: ContiguousArray<Child> = []) {
-        (self.keys, self.values, self.children) = (keys, values, children)
+    init(entries: ContiguousArray<Entry> = [], children: ContiguousArray<Child> = []) {
+        (self.entries, self.children) = (entries, children)
     }
 
     @inlinable var isLeaf: Bool { children.isEmpty }
 
-    /// The node with its number of entries.
-    @inlinable var asChild: Child { (self, isLeaf ? keys.count : children.reduce(0) { $0 + $1.count }) }
+    /// The number of the node's own entries or children.
+    @inlinable var size: Int { entries.count + children.count }
 
-    /// Replaces a node by a copy if another tree holds it too. The copy shares each array until that array changes.
+    /// The number of entries below the node.
+    @inlinable var count: Int { children.reduce(entries.count) { $0 + $1.count } }
+
+    // MARK: - Entries
+
+    /// Returns the result of `body` for the leaf and the slot in which an entry is, or would be inserted.
     @inlinable
-    static func makeUnique(_ node: inout TreeNode) {
-        if !isKnownUniquelyReferenced(&node) {
-            node = TreeNode(keys: node.keys, values: node.values, children: node.children)
+    func read<Result>(
+        at locator: inout some Locator<Key>, _ body: (ContiguousArray<Entry>, _ slot: Int, _ isPresent: Bool) -> Result
+    ) -> Result {
+        guard !isLeaf else {
+            let (slot, isPresent) = locator.slot(in: entries)
+            return body(entries, slot, isPresent)
         }
+        return children[locator.descend(in: children)].node.read(at: &locator, body)
     }
 
-    /// Returns a child that may be changed.
+    /// Changes an entry; returns false if there is no such entry.
     @inlinable
-    func uniqueChild(at slot: Int) -> TreeNode {
-        Self.makeUnique(&children[slot].node)
-        return children[slot].node
+    mutating func change(at locator: inout some Locator<Key>, _ body: (inout Entry) -> Void) -> Bool {
+        guard isLeaf else { return children[locator.descend(in: children)].node.change(at: &locator, body) }
+        let (slot, isPresent) = locator.slot(in: entries)
+        if isPresent { body(&entries[slot]) }
+        return isPresent
     }
+
+    /// Inserts an entry. Returns false, and inserts nothing, if the locator finds an equal key.
+    @inlinable
+    mutating func insert(_ entry: consuming Entry, at locator: inout some Locator<Key>) -> Bool {
+        guard !isLeaf else {
+            let (slot, isPresent) = locator.slot(in: entries)
+            guard !(isPresent && locator.findsKeys) else { return false }
+            // Doubling the capacity would leave a third of a tree's memory unused.
+            if entries.count == entries.capacity { entries.reserveCapacity(entries.count + entries.count / 4 + 1) }
+            entries.insert(entry, at: slot)
+            return true
+        }
+        let slot = locator.descend(in: children)
+        guard children[slot].node.insert(entry, at: &locator) else { return false }
+        children[slot].count += 1
+        splitIfNeeded(at: slot)
+        return true
+    }
+
+    /// Removes an entry, which must exist, and stamps a neighbor.
+    @inlinable
+    mutating func remove(at locator: inout some Locator<Key>, stamp: UInt32) -> Entry {
+        guard !isLeaf else {
+            let slot = locator.slot(in: entries).slot
+            if entries.count > 1 { entries[slot == 0 ? 1 : slot - 1].stamp = stamp }
+            return entries.remove(at: slot)
+        }
+        let slot = locator.descend(in: children)
+        let entry = children[slot].node.remove(at: &locator, stamp: stamp)
+        children[slot].count -= 1
+        mergeIfNeeded(at: slot)
+        return entry
+    }
+
+    /// Visits the leaves in their order.
+    func forEachLeaf(_ body: (ContiguousArray<Entry>) -> Void) {
+        if isLeaf { body(entries) } else { for child in children { child.node.forEachLeaf(body) } }
+    }
+
+    // MARK: - Balance
 
     /// Splits a child in halves if it is too large.
     @inlinable
-    func splitIfNeeded(at slot: Int) {
-        let left = children[slot].node
-        guard left.keys.count > Self.sizeMax else { return }
-        let half = left.keys.count / 2
-        let right = TreeNode(
-            keys: left.keys.split(at: half), values: left.values.split(at: half),
-            children: left.children.split(at: half))
-        children[slot] = left.asChild
-        children.insert(right.asChild, at: slot + 1)
-        keys.insert(right.keys[0], at: slot + 1)
+    mutating func splitIfNeeded(at slot: Int) {
+        guard children[slot].node.size > Self.sizeMax else { return }
+        let right = Child(
+            TreeNode(entries: children[slot].node.entries.split(), children: children[slot].node.children.split()))
+        children[slot].count -= right.count
+        children.insert(right, at: slot + 1)
     }
 
     /// Merges a child with a neighbor if it is too small, and splits the result if that is too large.
     @inlinable
-    func mergeIfNeeded(at slot: Int) {
-        guard children[slot].node.keys.count < Self.sizeMin else { return }
+    mutating func mergeIfNeeded(at slot: Int) {
+        guard children[slot].node.size < Self.sizeMin else { return }
         let slot = min(slot, children.count - 2)
-        let (left, right) = (uniqueChild(at: slot), children.remove(at: slot + 1))
-        keys.remove(at: slot + 1)
-        left.keys += right.node.keys
-        left.values += right.node.values
-        left.children += right.node.children
+        let right = children.remove(at: slot + 1)
+        children[slot].node.entries += right.node.entries
+        children[slot].node.children += right.node.children
         children[slot].count += right.count
         splitIfNeeded(at: slot)
     }
 }
 
 extension ContiguousArray {
-    /// Removes and returns the elements from an index on. Neither part keeps spare capacity.
+    /// Removes and returns the second half of the elements. Neither half keeps spare capacity.
     @inlinable
-    mutating func split(at index: Int) -> ContiguousArray {
+    mutating func split() -> ContiguousArray {
         guard !isEmpty else { return [] }
-        defer { self = ContiguousArray(self[..<index]) }
-        return ContiguousArray(self[index...])
-    }
-
-    /// Inserts an element. The capacity grows in small steps, since doubling it would leave a third of a tree's memory unused.
-    @inlinable
-    mutating func insertSparingly(_ element: consuming Element, at index: Int) {
-        if count == capacity { reserveCapacity(count + 4) }
-        insert(element, at: index)
+        defer { self = ContiguousArray(self[..<(count / 2)]) }
+        return ContiguousArray(self[(count / 2)...])
     }
 }

@@ -12,7 +12,7 @@ struct LogCommand: ParsableCommand {
         subcommands: [
             LogDescribeCommand.self, LogVerifyCommand.self, LogExportCommand.self, LogBackupCommand.self,
             LogRestoreCommand.self, LogReplayCommand.self, LogRecoverCommand.self, LogSkipCommand.self,
-            LogKeygenCommand.self,
+            LogPruneCommand.self, LogKeygenCommand.self,
         ]
     )
 

@@ -12,19 +12,22 @@ struct LogDescribeCommand: ParsableCommand {
     var directory: String
 
     func run() throws {
-        let manifest = try LogCommand.open(directory).manifest
+        let store = try LogCommand.open(directory)
+        let manifest = store.manifest
         let kind =
             manifest.backupTime.map { "Backup of \(time($0)), from" }
             ?? "Data directory \(manifest.identity.hexadecimal) of"
         Terminal.writeLine("\(kind) node \"\(manifest.owner.node)\" of cluster \"\(manifest.owner.cluster)\"")
         if let file = manifest.damagedFile { Terminal.writeLine("\(file) was found damaged, and is kept.") }
         for (name, history) in manifest.sortedGroups {
-            Terminal.writeLine((["\nGroup \"\(name)\""] + lines(of: history)).joined(separator: "\n  "))
+            Terminal.writeLine(
+                (["\nGroup \"\(name)\""] + lines(of: history, bytes: store.bytesOnDisk(of: name))).joined(
+                    separator: "\n  "))
         }
     }
 
-    private func lines(of history: GroupHistory) -> [String] {
-        let (stored, bytes) = (history.stored, history.snapshots.first.map(history.bytes) ?? 0)
+    private func lines(of history: GroupHistory, bytes: Int) -> [String] {
+        let stored = history.stored
         var lines = ["history   \(history.versionsText), \(bytes) bytes\(history.isDamaged ? ", damaged" : "")"]
         if history.end.version > 0 { lines.append("updated   \(time(history.end.time))") }
         if let schema = stored.schema { lines.append("actor     \(schema.type), level \(stored.vote.level)") }
@@ -36,7 +39,11 @@ struct LogDescribeCommand: ParsableCommand {
                 lines.append("voters    \(set.voters.values.sorted().joined(separator: ", "))")
             }
         }
-        lines += history.snapshots.map { "snapshot  version \($0.position.version), \($0.bytes) bytes, \($0.file)" }
+        lines += history.snapshots.map { snapshot in
+            let below = snapshot.layers.dropLast().last.map { ", a delta over \($0.file)" } ?? ""
+            return
+                "snapshot  version \(snapshot.position.version), \(snapshot.top.bytes) bytes, \(snapshot.top.file)\(below)"
+        }
         if let head = history.signedHead {
             lines.append("signed    up to version \(head.position.version); `verify --keys` checks it")
         }

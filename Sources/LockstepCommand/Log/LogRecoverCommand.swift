@@ -55,7 +55,11 @@ struct LogRecoverCommand: ParsableCommand {
             _ = try reader.verify()
             let others = reader.history.stored.vote.sets.flatMap(\.voters).filter { $0.key != identity }.map(\.value)
             let awaited = Set(others).sorted() + (reader.history.isDamaged ? ["\(node) (damaged)"] : [])
-            return (name, GroupStatus.Storage(reader.history, awaited: awaited, isRecovering: false))
+            return (
+                name,
+                GroupStatus.Storage(
+                    reader.history, bytes: store.bytesOnDisk(of: name), awaited: awaited, isRecovering: false)
+            )
         }
         guard let accepted = explain(groups, on: node) else { return }
         try store.apply(accepted.map { name in (name, { @Sendable in $0.stored.acceptsLoss = true }) })

@@ -14,6 +14,11 @@ package final class SharedMemoryRegion: Sendable {
     /// This node's number of pollers: a power of two up to ``PollerPartition/count``.
     package let pollers: Int
     private let arenaEnd = Mutex(SharedMemoryLayout.arenaOffset)
+    private let backedBytes = Atomic<Int>(0)
+    private static let backedBytesOfAll = Atomic<Int>(0)
+
+    /// The bytes that allocations in the regions of this process have backed with memory.
+    package static var backedBytesOfProcess: Int { backedBytesOfAll.load(ordering: .relaxed) }
 
     /// The bytes that are allocated.
     package var usedBytes: Int { arenaEnd.withLock { $0 } }
@@ -44,6 +49,7 @@ package final class SharedMemoryRegion: Sendable {
     deinit {
         region.mirror.unmap()
         close(descriptor)
+        Self.backedBytesOfAll.subtract(backedBytes.load(ordering: .relaxed), ordering: .relaxed)
     }
 
     /// Returns true if `count` is a valid number of pollers.
@@ -86,6 +92,8 @@ package final class SharedMemoryRegion: Sendable {
             if let numaNode { try prefer(numaNode, for: end..<end + rounded) }
             try back(end..<end + (backing ?? rounded))
             arenaEnd = end + rounded
+            backedBytes.add(backing ?? rounded, ordering: .relaxed)
+            Self.backedBytesOfAll.add(backing ?? rounded, ordering: .relaxed)
             return end
         }
     }

@@ -73,10 +73,13 @@ package struct SignedHead: Sendable, Hashable, Codable {
 }
 
 extension HistoryReader {
-    /// Returns the SHA-256 chain over the frames of a snapshot.
-    func hash(of snapshot: Snapshot) throws(LogError) -> [UInt8] {
-        var (hash, frames) = ([UInt8](repeating: 0, count: 32), try open(snapshot))
-        while let frame = try frames.next() { lockstep_sha256(&hash, 32, nil, 0, frame, frame.count) }
+    /// Returns the SHA-256 chain over the frames of layers, continued from the hash of the layers below them.
+    func hash(of layers: [Snapshot.Layer], after below: [UInt8]? = nil) throws(LogError) -> [UInt8] {
+        var hash = below ?? [UInt8](repeating: 0, count: 32)
+        for layer in layers {
+            var frames = try open(layer)
+            while let frame = try frames.next() { lockstep_sha256(&hash, 32, nil, 0, frame, frame.count) }
+        }
         return hash
     }
 
@@ -108,7 +111,7 @@ extension HistoryReader {
             return signed
         }
         for snapshot in history.snapshots where snapshot.position.index >= index {
-            last = try check(snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot))
+            last = try check(snapshot.note, at: snapshot.position, snapshot: hash(of: snapshot.layers))
         }
         return try check(head.note, at: head.position, snapshot: nil)
     }

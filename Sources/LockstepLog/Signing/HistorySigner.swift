@@ -38,7 +38,13 @@ package struct HistorySigner: Sendable {
     }
 
     private mutating func adopt(_ reader: inout HistoryReader) throws {
-        (unattested, reader.history.signedHead) = ([0...reader.history.end.version], nil)
+        unattested = [0...reader.history.end.version]
+        try signSnapshots(&reader)
+    }
+
+    /// Signs all snapshots of a history anew, and the entries between them. The reader's history gets the notes.
+    package func signSnapshots(_ reader: inout HistoryReader) throws {
+        reader.history.signedHead = nil
         for snapshot in reader.history.snapshots {
             let isFirst = reader.history.signedHead == nil
             reader.history.add(try isFirst ? sign(first: snapshot, in: reader) : sign(snapshot, in: reader))
@@ -54,15 +60,17 @@ package struct HistorySigner: Sendable {
 
     /// Signs a snapshot with which a history begins. The chain begins with the snapshot's hash.
     package func sign(first snapshot: Snapshot, in reader: HistoryReader) throws -> Notes {
-        let hash = try reader.hash(of: snapshot)
+        let hash = try reader.hash(of: snapshot.layers)
         return try notes(Checkpoint(group: group, position: snapshot.position, chain: hash), snapshot: hash)
     }
 
     /// Signs a snapshot and the entries before it; nil if the history begins later.
     package func sign(_ snapshot: Snapshot, in reader: HistoryReader) throws -> Notes? {
-        try checkpoint(at: snapshot.position.index, in: reader).map {
-            try notes($0, snapshot: reader.hash(of: snapshot))
-        }
+        guard let checkpoint = try checkpoint(at: snapshot.position.index, in: reader) else { return nil }
+        let base = reader.history.snapshots.last { $0.layers == snapshot.layers.dropLast() }
+        let below = base.flatMap { try? open($0.note, at: $0.position).snapshot }
+        return try notes(
+            checkpoint, snapshot: reader.hash(of: below == nil ? snapshot.layers : [snapshot.top], after: below))
     }
 
     /// Signs the entries up to an index; nil if the history begins later.

@@ -56,6 +56,9 @@ extension NodeReport {
                 "lockstep_log_written_bytes_total", "The bytes written to the log.",
                 disk.map { Double($0.writtenBytes) }),
             single(
+                "lockstep_log_spare_bytes", "The size of the empty log files that are kept for later entries.",
+                disk.map { Double($0.spareBytes) }),
+            single(
                 "lockstep_certificate_expiry_timestamp_seconds", "The time at which the node's certificate expires.",
                 certificateExpiry.map { Double($0) }),
             family("lockstep_problems", "The problems that the node reports.", by: topic) { index in
@@ -80,7 +83,8 @@ extension NodeReport {
             family("lockstep_waiting_senders", "The tasks that wait for room in the ring.", by: group) {
                 Double(groups[$0].waitingSenders)
             },
-            family("lockstep_log_bytes", "The size of the kept snapshots and entries.", by: group) { index in
+            family("lockstep_log_bytes", "The size of the kept snapshots and entries on the disk.", by: group) {
+                index in
                 groups[index].log.map { Double($0.bytes) }
             },
         ]

@@ -110,7 +110,7 @@ extension Contents {
         let reader = try opened.get().reader(of: group)
         guard !reader.history.isDamaged else { throw LogError.damaged(group, "batches are missing") }
         let states: [[UInt8]] = try reader.history.snapshots.map { snapshot in
-            var frames = try reader.open(snapshot)
+            var frames = try reader.open(snapshot.top)
             return try frames.next() ?? []
         }
         var entries = states.first ?? []

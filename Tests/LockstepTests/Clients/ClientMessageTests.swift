@@ -10,7 +10,7 @@ let clientMessages: [ClientMessage] = [
     .hello(cluster: "shop", name: "é"),
     .reject(.refused, sentence: "no"),
     .members(
-        view: 7, speaker: 2, hasMajority: true,
+        view: 7, speaker: 2, hasMajority: true, valueLimitBytes: 1 << 20,
         [
             MeshNode(name: "a", incarnation: 1, process: 3, regionSize: 4),
             MeshNode(name: "b", incarnation: 2, process: 3, regionSize: 4, address: NodeAddress("::1", port: 7400)),
@@ -95,7 +95,8 @@ struct ClientMessageTests {
             #expect(throws: ControlFlaw.self) { try ClientMessage(decoding: message.encoded()) }
         }
         let stranger = ClientMessage.members(
-            view: 1, speaker: 9, hasMajority: true, [MeshNode(name: "a", incarnation: 1, process: 3, regionSize: 4)])
+            view: 1, speaker: 9, hasMajority: true, valueLimitBytes: 1 << 20,
+            [MeshNode(name: "a", incarnation: 1, process: 3, regionSize: 4)])
         #expect(throws: ControlFlaw.self) { try ClientMessage(decoding: stranger.encoded()) }
     }
 }

@@ -205,7 +205,8 @@ private final class ScriptedMember {
 
     func tellView(_ number: UInt64, of members: some Sequence<ScriptedMember>, hasMajority: Bool = true) {
         let message = ClientMessage.members(
-            view: number, speaker: node.incarnation, hasMajority: hasMajority, members.map(\.node))
+            view: number, speaker: node.incarnation, hasMajority: hasMajority, valueLimitBytes: 1 << 20,
+            members.map(\.node))
         view = message
         guard let connection else { return }
         _ = connection.send(message)

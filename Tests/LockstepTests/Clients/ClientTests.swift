@@ -36,8 +36,6 @@ struct ClientTests {
         let ledger = try await client.group(Ledger.self, "ledger")
         await #expect(throws: Overdrawn(account: "x", missing: 5)) { _ = try await ledger.withdraw(5, from: "x") }
         await #expect(throws: Overdrawn(account: "nobody", missing: 0)) { try await ledger.check("nobody") }
-        #expect(try await ledger.store(Array(repeating: 1, count: 200_000)) == 200_000)
-        #expect(await code { _ = try await ledger.store(Array(repeating: 1, count: 300_000)) } == .messageTooLarge)
         #expect(await code { try await ledger.group.wait { _ in true } } == .unsupported)
         #expect(try await ledger.deposit(1, to: "x") == 1)
         await client.close()

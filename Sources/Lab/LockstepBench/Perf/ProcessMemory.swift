@@ -6,6 +6,8 @@ struct ProcessMemory {
     let residentBytes: UInt64
     /// The memory that is not mapped from files: the process's allocations, and the rings that it has touched.
     let ownBytes: UInt64
+    /// The highest resident memory so far.
+    let peakBytes: UInt64
 
     /// Reads the lines of `/proc/self/status`.
     init(status: some StringProtocol) {
@@ -15,6 +17,7 @@ struct ProcessMemory {
             if words.count == 3, words[2] == "kB" { kilobytes[Substring(words[0])] = UInt64(words[1]) }
         }
         residentBytes = 1024 * (kilobytes["VmRSS"] ?? 0)
+        peakBytes = 1024 * (kilobytes["VmHWM"] ?? 0)
         ownBytes = 1024 * ((kilobytes["RssAnon"] ?? 0) + (kilobytes["RssShmem"] ?? 0))
     }
 

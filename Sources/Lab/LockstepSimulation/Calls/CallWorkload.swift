@@ -89,7 +89,8 @@ final class CallProgram: Program, @unchecked Sendable {
         options.usesCanary = process.world.scenario.usesCanary
         do {
             let handle = try await engine.member.host(caller.group, placement: caller.placement, options: options) {
-                Chronicle(actorSystem: $0) { [unowned self] call, isBad in
+                [isDurable] in
+                Chronicle(actorSystem: $0, hasPages: isDurable) { [unowned self] call, isBad in
                     engine.noteUpdate()
                     if isBad { end(at: call, caller.book) }
                 }
@@ -137,7 +138,11 @@ final class CallProgram: Program, @unchecked Sendable {
         for _ in 0..<count {
             let isNovel = process.world.scenario.mixesBuilds && process.world.random.oneIn(8)
             want(group) { [self] handle, book in
-                try await call(book) { try await isNovel ? handle.add(novel: NovelCall($0)) : handle.add($0) }
+                try await call(book) { call in
+                    if isNovel { return try await handle.add(novel: NovelCall(call)) }
+                    return try await call % 7 == 0
+                        ? handle.add(call, padding: Chronicle.padding(of: call)) : handle.add(call)
+                }
             }
         }
     }

@@ -1,9 +1,11 @@
-/// The part of a replica's state beside the actor's properties: the effects of updates and the sessions of clients.
+/// The part of a replica's state beside the actor's properties: the effects of updates, the sessions of clients, and the parts of
+/// long messages.
 struct Effects {
     var timers = Timers()
     var outbox = Outbox()
     var forwarded = ForwardedCalls()
     var sessions = ClientSessions()
+    var parts = PartialMessages()
 
     init() {}
 
@@ -15,6 +17,7 @@ struct Effects {
         outbox.hash(into: &hasher)
         forwarded.hash(into: &hasher)
         sessions.hash(into: &hasher)
+        parts.hash(into: &hasher)
     }
 
     func write(to writer: inout StateWriter) {
@@ -22,6 +25,7 @@ struct Effects {
         outbox.write(to: &writer)
         forwarded.write(to: &writer)
         sessions.write(to: &writer)
+        parts.write(to: &writer)
     }
 
     init(from reader: StateReader) throws {
@@ -29,6 +33,7 @@ struct Effects {
         outbox = try Outbox(from: reader)
         forwarded = try ForwardedCalls(from: reader)
         sessions = try ClientSessions(from: reader)
+        parts = try PartialMessages(from: reader)
     }
 
     /// Restarts all pending effects, which another member may or may not have run.

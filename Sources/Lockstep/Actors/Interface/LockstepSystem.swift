@@ -163,6 +163,7 @@ public final class LockstepSystem: DistributedActorSystem {
     func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
         running.value.context.enter(view, replicas, at: level)
         running.value.replicas = replicas
+        running.value.effects.parts.keep(from: replicas)
         running.value.place = replicas.firstIndex { $0.rank == view.rank } ?? 0
     }
 

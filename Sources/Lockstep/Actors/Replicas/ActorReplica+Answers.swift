@@ -26,10 +26,8 @@ extension ActorReplica {
             return queue.questions.note(answer, to: question, from: place)
         }
         // The member that asked knows that a member without a ring does not answer.
-        guard queue.payloadMax > 0 else { return }
-        let bytes = answer.message(
-            to: question, of: message.sender, method: header.method, sizeMax: queue.payloadMax)
-        let call = CallArguments(message: bytes)
+        guard queue.sends, let valueLimit = queue.parts?.limit else { return }
+        let call = answer.limited(to: valueLimit).message(to: question, of: message.sender, method: header.method)
         do {
             guard try queue.trySend(call, for: .none) == nil else { return }
             Task(executorPreference: PollerTasks(queue.poller)) { [queue] in

@@ -34,7 +34,8 @@ extension ActorReplica {
         let error = Self.skipped("\"\(Self.name(of: header.method))\"")
         nonisolated(unsafe) let replica = self
         let reply: PendingReply? = if case .reply(let reply) = waiting { reply } else { nil }
-        actor.inIsolation { replica.settle(header, message.payload, error, reply, on: $0) }
+        actor.inIsolation { replica.settle(header, message.payload, from: message.sender, error, reply, on: $0) }
+        guard MessagePart(message.payload)?.isLast != false else { return }
         logger.error(
             "an update was not run, because the process of another replica ended while it ran it",
             metadata: ["method": "\(Self.name(of: header.method))", "bytes": "\(message.payload.count)"])
@@ -44,12 +45,21 @@ extension ActorReplica {
     /// Removes the state that would cause the message to be sent again. Answers a call whose outcome the state keeps:
     /// an earlier attempt at it may have run.
     func settle(
-        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ error: LockstepError, _ reply: PendingReply?,
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, from place: Int, _ error: LockstepError,
+        _ reply: PendingReply?,
         on actor: isolated Actor
     ) {
         let system = actor.actorSystem
         switch header.kind {
-        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick: break
+        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search: break
+        case .part:
+            // Only the last part runs any of the user's code, so the others are kept.
+            guard let part = MessagePart(payload), case let sender = system.member(place).incarnation,
+                let whole = system.withEffects({ $0.parts.add(part, from: sender) }),
+                let inner = CallHeader(whole.filled)
+            else { break }
+            withExtendedLifetime(whole) { settle(inner, whole.filled, from: place, error, reply, on: actor) }
+            if inner.kind == .clientCall { reply?.fail(Self.skippedSession) }
         case .timer:
             if let timer: EffectID.Place = try? header.origin(of: payload) {
                 _ = system.withEffects { $0.timers.take(timer) }

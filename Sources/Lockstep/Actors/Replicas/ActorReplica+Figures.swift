@@ -15,6 +15,9 @@ extension ActorReplica {
                 ResourceUse(.outbox, effects.outbox.count, of: Outbox.countMax),
                 ResourceUse(.clientSessions, effects.sessions.count, of: ClientSessions.countMax),
                 ResourceUse(.sessionResults, effects.sessions.keptBytes, of: ClientSessions.keptBytesMax),
+                ResourceUse(
+                    .parts, effects.parts.byteCount,
+                    of: (queue.parts?.limit ?? .usual).bytes * (epoch?.replicas.count ?? 1)),
                 ResourceUse(.skippedUpdates, skippedEntries.count, of: Poison.skipsMax),
                 history.value.use,
             ]

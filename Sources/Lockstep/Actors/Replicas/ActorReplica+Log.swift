@@ -60,7 +60,7 @@ extension ActorReplica: RunnerHost {
         guard let header = CallHeader(entry.payload) else { return }
         system.begin(header, position: index, from: entry.sender)
         // The error becomes part of the state, so it omits the method's name, which may differ between releases.
-        settle(header, entry.payload, Self.skipped("Version \(system.version)"), nil, on: actor)
+        settle(header, entry.payload, from: entry.sender, Self.skipped("Version \(system.version)"), nil, on: actor)
         system.end()
         counts.value.updates += 1
     }
@@ -70,6 +70,8 @@ extension ActorReplica: RunnerHost {
             preconditionFailure("a view with a valid checksum must be readable")
         }
         let change = loggedView.flatMap { view.change(from: $0, at: Timestamp(nanoseconds: entry.time)) }
+        // A recovery may have voided the last parts of a message, whose sender has gone on.
+        if view.term != loggedView?.term { system.withEffects { $0.parts = PartialMessages() } }
         enter(view)
         guard entry.kind == .notifiedView, let change else { return }
         guard isSkipped else { return note(change) }
@@ -93,7 +95,7 @@ extension ActorReplica: RunnerHost {
         nonisolated(unsafe) let replica = self
         let other = try makeAnother()
         return {
-            try Self.read(state.snapshot, into: other)
+            try Self.read(state.open(), into: other)
             return {
                 replica.use(other)
                 (replica.system.isReplaying, replica.loggedView, replica.counts.value.updates) = (

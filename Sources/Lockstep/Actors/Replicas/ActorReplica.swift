@@ -14,7 +14,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private let restoring: ThreadBound<Restoring>
     let counts: ThreadBound<ReplicaCounts>
     private let messages = MessageBuffer()
-    private let audit: ThreadBound<StateAudit>
+    let audit: ThreadBound<StateAudit>
     /// True if the audit also compares the results of updates, and the hash of all results so far.
     private let auditsResults: Bool
     private var resultsHash: UInt64 = 0
@@ -113,7 +113,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     @inline(__always)
     private func isShort(_ call: CallHeader) -> Bool {
         if audit.value.isDue(updates + 1), audit.value.delay > MethodPace.limit { return false }
-        return pace.value.isShort(call.method)
+        return call.kind != .part && pace.value.isShort(call.method)
     }
 
     func isShort(_ query: OutgoingQuery) -> Bool {
@@ -284,19 +284,33 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         progress.begin(method: header.method, size: message.payload.count)
         let start = pace.value.begin(header.method)
         defer { if let start { pace.value.end(header.method, begunAt: start) } }
+        guard header.kind == .call, header.baggageSize == 0, !auditsResults else {
+            return run(header, message, pending, stampedBy: header, on: actor)
+        }
+        // Nearly all messages are such calls, so they take the shortest path.
+        system.begin(header, position: message.position, from: message.sender)
+        var delivery = Delivery(header.method, header.arguments(in: message.payload), pending.take())
+        actor.deliver(&delivery)
+        noteUpdate(header.method, on: actor)
+    }
+
+    /// Runs a message of any kind.
+    ///
+    /// - Parameter carrier: The header that the ring has carried: for a long message, that of its last part.
+    private func run(
+        _ header: CallHeader, _ message: OrderedMulticast.Message, _ pending: PendingReply?,
+        stampedBy carrier: CallHeader,
+        on actor: isolated Actor
+    ) {
         switch header.kind {
-        case .call where header.baggageSize == 0 && !auditsResults:
-            // Nearly all messages are such calls, so they take the shortest path.
-            system.begin(header, position: message.position, from: message.sender)
-            var delivery = Delivery(header.method, header.arguments(in: message.payload), pending.take())
-            actor.deliver(&delivery)
-            return noteUpdate(header.method, on: actor)
         case .call, .askedUpdate, .forwarded, .timer, .done, .clientCall, .session, .tick: break
+        case .part: return run(part: header, message, pending, on: actor)
         case .report: return compare(message, on: actor)
+        case .search: return followSearch(header, message, on: actor)
         case .askedQuery: return answerAsked(header, message, on: actor)
         case .answer: return noteAnswer(header, message, on: actor)
         }
-        system.begin(header, position: message.position, from: message.sender)
+        system.begin(carrier, position: message.position, from: message.sender)
         switch header.kind {
         case .forwarded, .timer, .done: executeEffect(header, message.payload, pending, on: actor)
         case .clientCall, .session: executeOfClient(header, message.payload, pending, on: actor)
@@ -307,6 +321,31 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
             if answer != nil { send(answer, to: header, message, on: actor) }
         }
         noteUpdate(header.method, on: actor)
+    }
+
+    /// Keeps a part of a long message, and runs the message after its last part. Each part has a version.
+    private func run(
+        part header: CallHeader, _ message: OrderedMulticast.Message, _ pending: PendingReply?, on actor: isolated Actor
+    ) {
+        let (part, sender) = (MessagePart(message.payload), system.member(message.sender).incarnation)
+        let whole = part.flatMap { part in system.withEffects { $0.parts.add(part, from: sender) } }
+        defer { withExtendedLifetime(whole) {} }
+        let inner = whole.flatMap { CallHeader($0.filled) }
+        if inner?.kind.isUpdate != true {
+            system.begin(header, position: message.position, from: message.sender)
+            noteUpdate(header.method, on: actor)
+        }
+        if let whole, let inner {
+            let message = OrderedMulticast.Message(
+                sender: message.sender, position: message.position, payload: whole.filled)
+            run(inner, message, pending, stampedBy: header, on: actor)
+        } else if part?.isLast != false {
+            counts.value.noteSkipped(of: message.sender)
+            pending?.fail(
+                LockstepError(
+                    .notExecuted,
+                    "The call did not run, because a recovery of the group has dropped its first parts. Call again."))
+        }
     }
 
     /// Runs an update, and adds its result or its error to the hash of the results.
@@ -488,6 +527,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         guard audit.value.compare(report, of: member), let divergence else { return }
         metrics.noteDivergence()
         logger.error("the replicas of a group differ: \(divergence)")
+        requestSearch(among: divergence.properties)
     }
 }
 

@@ -42,7 +42,10 @@ struct StateAudit {
     private var ownMax: Int { leavesOut ? 16 : 1 << 14 }
     /// The last version at which each other member had the same state.
     private var agreedVersions: [String: UInt64] = [:]
-    private(set) var divergence: Divergence?
+    private var firstDifference: Divergence?
+    var search: KeySearch?
+    /// A key at which the replicas differ, by the name of its collection.
+    var keys: [String: String] = [:]
     /// The properties' names by their hashes.
     private var names: [UInt64: String] = [:]
     let leavesOut: Bool
@@ -52,6 +55,12 @@ struct StateAudit {
     init(interval: Int, leavesOut: Bool = true) {
         self.interval = UInt64(interval)
         self.leavesOut = leavesOut
+    }
+
+    var divergence: Divergence? {
+        var divergence = firstDifference
+        divergence?.keys = keys
+        return divergence
     }
 
     /// True if the state of this version is to be hashed.
@@ -82,7 +91,7 @@ struct StateAudit {
 
     /// Compares another member's report with this node's; true if this finds the first difference.
     mutating func compare(_ report: Report, of member: String) -> Bool {
-        guard divergence == nil else { return false }
+        guard firstDifference == nil else { return false }
         guard let mine = own.last(where: { $0.version == report.version }) else {
             if report.version > own.last?.version ?? 0 { early[member] = report }
             return false
@@ -93,7 +102,7 @@ struct StateAudit {
             return false
         }
         let first = (agreedVersions[member] ?? 0) + 1
-        divergence = Divergence(
+        firstDifference = Divergence(
             member: member, versions: first...report.version, properties: differences.compactMap { names[$0] }.sorted()
         )
         return true

@@ -51,6 +51,15 @@ package final class ClientCall: @unchecked Sendable {
     }
 
     var isUpdate: Bool { sequence != nil }
+
+    /// The size of the encoded arguments.
+    var argumentBytes: Int {
+        switch content {
+        case .update(_, _, let arguments): arguments.count
+        case .ask(let question): question.arguments.count
+        case .connect, .open, .outcome, .watch, .keep, .close: 0
+        }
+    }
 }
 
 /// A query or a direct method, and where it runs.
@@ -143,6 +152,8 @@ package final class ClientOrders: Sendable {
 
     private let queue: OrderQueue<Order>
     private let lastMembers = Mutex<[View.Member]>([])
+    /// The limit of the member that has reported last.
+    let valueLimit = Mutex(ValueLimit.usual)
 
     init(_ queue: OrderQueue<Order>) { self.queue = queue }
 

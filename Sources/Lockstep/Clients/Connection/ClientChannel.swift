@@ -34,8 +34,11 @@ final class ClientChannel: Sendable {
     var members: [View.Member] { core.orders.members }
 
     func open() async throws {
-        guard session.schema.count <= ClientLimit.valueBytesMax else {
-            throw tooLarge(session.schema.count, "The description of the actor")
+        guard session.schema.count <= ClientLimit.changeBytesMax else {
+            throw LockstepError(
+                .messageTooLarge,
+                "The description of the actor takes \(session.schema.count) bytes; the limit for a client is \(ClientLimit.changeBytesMax). Split the actor."
+            )
         }
         let reply = PendingReply(onCancel: .ends)
         submit(.open(nonce: randomNumber()), reply)
@@ -133,15 +136,8 @@ final class ClientChannel: Sendable {
 
     private func encode(_ arguments: (inout CallArguments) throws -> Void) throws -> [UInt8] {
         var call = CallArguments()
-        try call.addAll(arguments)
-        guard call.byteCount <= ClientLimit.valueBytesMax else { throw tooLarge(call.byteCount, "The call") }
+        try call.addAll(arguments, within: core.orders.valueLimit.withLock { $0 })
         return call.bytes
-    }
-
-    private func tooLarge(_ count: Int, _ what: String) -> LockstepError {
-        LockstepError(
-            .messageTooLarge,
-            "\(what) takes \(count) bytes; the limit for a client is \(ClientLimit.valueBytesMax). Split it.")
     }
 
     // MARK: - Changes

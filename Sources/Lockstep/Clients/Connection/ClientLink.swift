@@ -11,6 +11,7 @@ struct ClientView {
     let number: UInt64
     let speaker: UInt64
     let hasMajority: Bool
+    let valueLimit: ValueLimit
     let nodes: [MeshNode]
 }
 
@@ -49,7 +50,12 @@ package final class ClientLink: Connection<ClientMessage> {
     /// True if the member has a majority, by its last report.
     var serves: Bool { view?.hasMajority == true }
 
-    var hasRoom: Bool { calls.count < Self.requestsMax }
+    /// Returns true if a call may be sent now. The member keeps the arguments of unanswered calls, so long ones wait for each other.
+    func hasRoom(for call: ClientCall) -> Bool {
+        guard calls.count < Self.requestsMax else { return false }
+        guard call.argumentBytes > ControlLimit.payloadBytesMax, let limit = view?.valueLimit else { return true }
+        return calls.values.reduce(call.argumentBytes) { $0 + $1.argumentBytes } <= max(limit.bytes, call.argumentBytes)
+    }
 
     /// Records the member's report.
     func note(_ view: ClientView) {

@@ -1,6 +1,7 @@
 import CLockstep
 import Glibc
 import Logging
+import Synchronization
 
 /// The thread of a client.
 ///
@@ -231,10 +232,16 @@ package final class ClientLoop: SocketLoop {
         let id = ObjectIdentifier(session)
         if call.isUpdate && held.contains(id) { return false }
         guard call.retryAt <= now(), call.sequence.map(session.hasRoom) ?? true,
-            let link = chooseLink(for: call, session), link.hasRoom
+            let link = chooseLink(for: call, session), link.hasRoom(for: call)
         else {
             if call.isUpdate { held.insert(id) }
             return false
+        }
+        do {
+            try link.view?.valueLimit.check(call: call.argumentBytes)
+        } catch {
+            fail(call, error)
+            return true
         }
         if let sequence = call.sequence {
             session.noteSent(sequence)
@@ -383,8 +390,11 @@ package final class ClientLoop: SocketLoop {
 
     package func receive(_ message: ClientMessage, _: Descriptor?, from link: ClientLink) {
         switch message {
-        case .members(let number, let speaker, let hasMajority, let nodes):
-            note(ClientView(number: number, speaker: speaker, hasMajority: hasMajority, nodes: nodes), on: link)
+        case .members(let number, let speaker, let hasMajority, let limit, let nodes):
+            let view = ClientView(
+                number: number, speaker: speaker, hasMajority: hasMajority, valueLimit: ValueLimit(bytes: limit),
+                nodes: nodes)
+            note(view, on: link)
         case .answer(let number, let answer):
             if let call = link.end(number) { finish(call, answer, link) }
         case .refusal(let number, let code, let sentence):
@@ -407,6 +417,7 @@ package final class ClientLoop: SocketLoop {
     private func note(_ view: ClientView, on link: ClientLink) {
         let hasLostMajority = link.serves && !view.hasMajority
         link.note(view)
+        orders.valueLimit.withLock { $0 = view.valueLimit }
         flaw = nil
         map.note(view, from: link.place)
         // Closing moves the calls and the watches. A new connection learns when the member has a majority again.

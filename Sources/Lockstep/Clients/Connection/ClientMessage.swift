@@ -9,7 +9,7 @@ package enum ClientMessage: Hashable, Sendable, Codable {
     case reject(RejectCode, sentence: String)
     /// The members of the cluster, and which of them sends this message; sent at the start, for each view, and when
     /// the sender loses or regains its majority. A member without a majority also answers a ping with this message.
-    case members(view: UInt64, speaker: UInt64, hasMajority: Bool, [MeshNode])
+    case members(view: UInt64, speaker: UInt64, hasMajority: Bool, valueLimitBytes: Int, [MeshNode])
     /// A request that the member executes and answers.
     case request(UInt64, ClientRequest)
     /// The outcome of a request.
@@ -29,8 +29,17 @@ package enum ClientMessage: Hashable, Sendable, Codable {
 }
 
 extension ClientMessage: ControlMessage {
-    package static let bytesMax = ClientLimit.messageBytesMax
-    package static let waitingBytesMax = ClientLimit.waitingBytesMax
+    package static let bytesMax = ClientLimit.messageBytesMax(ValueLimit(bytes: ValueLimit.range.upperBound))
+    package static let waitingBytesMax = ClientLimit.waitingBytesMax(ValueLimit(bytes: ValueLimit.range.upperBound))
+
+    package var lane: UInt64 {
+        switch self {
+        case .request(let number, let request): request.orderedSession?.nonce ?? number
+        case .answer(let number, _), .refusal(let number, _, _), .said(let number, _, _, _): number
+        case .change(let session, _, _): session.nonce
+        case .handshake, .hello, .reject, .members, .unwatch, .ping, .pong: 0
+        }
+    }
 
     package var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
     package var isRejection: Bool { if case .reject = self { true } else { false } }
@@ -40,7 +49,8 @@ extension ClientMessage: ControlMessage {
         case .handshake(let step): step.isValid
         case .hello(let cluster, let name): cluster.fitsName && name.fitsName
         case .reject(_, let sentence): sentence.fitsSentence
-        case .members(_, let speaker, _, let members): members.isValid && members.contains { $0.id == speaker }
+        case .members(_, let speaker, _, let limit, let members):
+            ValueLimit.range.contains(limit) && members.isValid && members.contains { $0.id == speaker }
         case .request(_, let request): request.group.name.fitsName && request.isValid
         case .answer(_, let answer): answer.outcome.isValid
         case .refusal(_, let code, let sentence): code.fitsName && sentence.fitsSentence
@@ -87,6 +97,24 @@ package enum ClientRequest: Hashable, Sendable, Codable {
 
     /// True if a member answers the request from its own replica, whatever the other members do.
     package var isLocal: Bool { if case .query(let call) = self { call.way == .local } else { false } }
+
+    /// The session in whose order the request runs; nil if it may pass other requests.
+    var orderedSession: SessionKey? {
+        switch self {
+        case .update(_, let id, _, _, _, _): id.session
+        case .close(_, let session): session
+        case .open, .query, .all, .watch, .keep, .outcome: nil
+        }
+    }
+
+    /// The size of the encoded arguments.
+    var argumentBytes: Int {
+        switch self {
+        case .update(_, _, _, _, _, let arguments): arguments.count
+        case .query(let call), .all(let call): call.payload.count
+        case .open, .watch, .keep, .close, .outcome: 0
+        }
+    }
 
     var group: GroupID {
         switch self {

@@ -1,11 +1,18 @@
 /// The limits that apply to clients.
 enum ClientLimit {
-    /// The maximum size in bytes of a client's arguments, of a result, and of a published change.
-    static let valueBytesMax = 1 << 24
-    /// The maximum size in bytes of a message that carries such a value.
-    static let messageBytesMax = valueBytesMax + ControlLimit.messageBytesMax
-    /// The most bytes that wait for the other side to read: two such messages.
-    static let waitingBytesMax = 2 * messageBytesMax
+    /// The maximum size in bytes of a published change, and of the description of an actor.
+    static let changeBytesMax = 1 << 24
+    /// The most bytes of short messages and changes that wait for the other side to read.
+    static let shortBytesMax = 2 * changeBytesMax
+
+    /// Returns the maximum size in bytes of a message that carries a call or a result.
+    static func messageBytesMax(_ limit: ValueLimit) -> Int {
+        max(limit.bytes, changeBytesMax) + ControlLimit.messageBytesMax
+    }
+
+    /// Returns the most bytes that wait for the other side to read.
+    static func waitingBytesMax(_ limit: ValueLimit) -> Int { shortBytesMax + 2 * limit.bytes }
+
     /// The maximum size of a call's tracing baggage, in bytes; larger baggage is not sent.
     static let baggageBytesMax = 4096
     /// The limit of unanswered requests on one connection; clients keep below it.

@@ -13,13 +13,6 @@ package enum ClientOutcome: Codable, Sendable, Hashable {
     /// Converts a replica's answer.
     init(_ answer: EncodedAnswer) {
         switch answer {
-        case .success(let bytes) where bytes.count > ClientLimit.valueBytesMax:
-            let reason =
-                """
-                The result takes \(bytes.count) bytes; the limit for a client is \(ClientLimit.valueBytesMax). Ask for \
-                it in parts.
-                """
-            self = .failed(code: LockstepError.Code.noAnswer.description, message: reason)
         case .success(let bytes):
             self = .result(bytes)
         case .failure(let error):
@@ -41,6 +34,12 @@ package enum ClientOutcome: Codable, Sendable, Hashable {
             The update has run, but its result is lost: the replicas had no room to keep it for the client. Do not \
             repeat the update.
             """)
+
+    /// Returns the outcome, with an error in place of a result that exceeds a limit.
+    func limited(to limit: ValueLimit) -> ClientOutcome {
+        limit.objection(toResult: byteCount).map { .failed(code: LockstepError.Code.noAnswer.description, message: $0) }
+            ?? self
+    }
 
     var isValid: Bool {
         switch self {

@@ -3,8 +3,8 @@ import LockstepProtocol
 
 /// The options with which this node takes part in a group. Each member chooses for itself.
 public struct GroupOptions: Sendable, Hashable {
-    /// The size of the group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message is
-    /// a quarter of it. Nil means ``NodeConfiguration/ringBytes``.
+    /// The size of the group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. A call above a quarter
+    /// of it travels in parts, and a raw group refuses such a message. Nil means ``NodeConfiguration/ringBytes``.
     public var ringBytes: Int?
     /// False for a member that only receives: it has no ring, no member waits for its turn in the order, and its own
     /// updates throw ``LockstepError/Code/notSender``.

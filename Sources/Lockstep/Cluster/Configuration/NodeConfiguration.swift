@@ -49,9 +49,15 @@ public struct NodeConfiguration: Sendable, Hashable {
     public var labels = NodeLabels()
     /// The node's behavior when the other members have gone on without it.
     public var rejoin: Rejoin = .automatically
-    /// The size of each group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. The longest message
-    /// is a quarter of it.
+    /// The size of each group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. A call above a quarter
+    /// of it travels in parts.
     public var ringBytes = 1 << 20
+    /// The largest encoded size of a call that this node or its clients make, and of a result that this node sends to another
+    /// process, in bytes: 64 KiB to 1 GiB. A larger call throws ``LockstepError/Code/messageTooLarge``.
+    ///
+    /// The calls that this node has partly sent also stay below this size together. So it bounds the memory in which each
+    /// replica collects this node's parts.
+    public var valueLimitBytes = ValueLimit.usual.bytes
     /// The number and location of the node's threads that move messages and run replicas.
     public var pollers = PollerPlan.automatic
     /// The most memory that this node shares with its peers, in bytes: room for the rings of all its groups. It is
@@ -109,6 +115,9 @@ public struct NodeConfiguration: Sendable, Hashable {
                 address.isValid, "`monitoring` listens at \(address); it needs a host, and a port from 0 to 65535.")
         }
         try NodeConfiguration.check(ringBytes: ringBytes)
+        try Self.require(
+            ValueLimit.range.contains(valueLimitBytes),
+            "`valueLimitBytes` is \(valueLimitBytes); it must be from 65536 to 1073741824.")
         try Self.require(
             regionBytes >= ringBytes + 3 << 20 && regionBytes <= 1 << 40,
             "`regionBytes` is \(regionBytes); it must be from `ringBytes` + 3145728 to 1099511627776."

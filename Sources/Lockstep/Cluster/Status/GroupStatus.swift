@@ -12,6 +12,8 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let placement: Placement
     /// The transfer of the state to this member's replica; nil if the replica has the state.
     public let transfer: Transfer?
+    /// The progress of loading a durable group from this member's disk; nil at other times.
+    public let load: Load?
     /// The least level of the replicas' releases (``Replicated(level:)``); nil if the group is not active here.
     public let level: Int?
     /// Updates executed here since the group began. Equal at two members that have executed the same.
@@ -51,7 +53,7 @@ public struct GroupStatus: Sendable, Hashable, Codable {
         public let time: Timestamp?
         /// The version of the last snapshot; nil if there is none.
         public let snapshotVersion: UInt64?
-        /// The size of the kept snapshots and entries, in bytes. A batch that is shared with other groups counts whole.
+        /// The bytes that the kept snapshots and entries take on the disk. Groups that share a file divide its size among them.
         public let bytes: Int
     }
 
@@ -80,6 +82,16 @@ public struct GroupStatus: Sendable, Hashable, Codable {
         /// The approximate fraction of the state that has arrived: 0 to 1.
         public let fraction: Double
         /// The time for which the state has been on its way in this view.
+        public let duration: Duration
+    }
+
+    /// A snapshot and the entries after it, while a member loads them.
+    public struct Load: Sendable, Hashable, Codable {
+        /// The size of the snapshot and the entries, in bytes.
+        public let bytes: Int
+        /// The approximate fraction that is loaded: 0 to 1.
+        public let fraction: Double
+        /// The time since loading began.
         public let duration: Duration
     }
 

@@ -28,7 +28,11 @@ package class Connection<Message: ControlMessage> {
 
     /// The messages that wait until the peer has room.
     private var outbox: Deque<(bytes: [UInt8], descriptor: Descriptor?)> = []
+    /// The long messages, and the short ones that must not pass them. A part is sent whenever `outbox` is empty.
+    private var queued: Deque<(bytes: ArraySlice<UInt8>, lane: UInt64, isLong: Bool)> = []
     private(set) var waitingBytes = 0
+    /// The size of the largest message that is accepted, and the most bytes that may wait for the peer.
+    var (bytesMax, waitingBytesMax) = (Message.bytesMax, Message.waitingBytesMax)
     /// The time of the next attempt to send while the kernel has too many descriptors in flight; else `.max`.
     private(set) var retryAt = Int64.max
     /// The errno that has broken the connection.
@@ -49,37 +53,47 @@ package class Connection<Message: ControlMessage> {
 
     final var polled: pollfd { socket?.polled(forRoom: !outbox.isEmpty && retryAt == .max) ?? pollfd(reading: -1) }
 
-    final func close() { (socket, outbox) = (nil, []) }
+    final func close() { (socket, outbox, queued) = (nil, [], []) }
 }
 
 // MARK: - Sending
 
 extension Connection {
-    /// Sends a message after the queued messages. Returns false if the connection is broken, or too many bytes wait.
+    /// Sends a message after the queued messages of its lane. Returns false if the connection is broken, or too many bytes wait.
     func send(_ message: Message, with descriptor: Descriptor? = nil) -> Bool {
-        var bytes = message.encoded()
+        guard socket != nil else { return false }
+        let (bytes, lane) = (message.encoded(), message.lane)
+        waitingBytes += bytes.count
         if bytes.count > ControlLimit.messageBytesMax {
-            var rest = bytes.dropFirst(ControlHeader.size)
-            while rest.count > ControlLimit.payloadBytesMax {
-                guard enqueue(ControlHeader.continued + rest.prefix(ControlLimit.payloadBytesMax)) else { return false }
-                rest = rest.dropFirst(ControlLimit.payloadBytesMax)
-            }
-            bytes = ControlHeader.last + rest
+            queued.append((bytes.dropFirst(ControlHeader.size), lane, true))
+            waitingBytes -= ControlHeader.size
+        } else if queued.contains(where: { $0.lane == lane }) {
+            queued.append((bytes[...], lane, false))
+        } else {
+            outbox.append((bytes, descriptor))
         }
-        return enqueue(bytes, descriptor)
+        return flush() && waitingBytes <= waitingBytesMax
     }
 
-    private func enqueue(_ bytes: [UInt8], _ descriptor: Descriptor? = nil) -> Bool {
-        guard socket != nil else { return false }
-        outbox.append((bytes, descriptor))
-        waitingBytes += bytes.count
-        return flush() && waitingBytes <= Message.waitingBytesMax
+    /// Returns the first message of the outbox. If that is empty, the next part of a queued message moves there.
+    private func nextToSend() -> (bytes: [UInt8], descriptor: Descriptor?)? {
+        guard outbox.isEmpty, let (bytes, lane, isLong) = queued.popFirst() else { return outbox.first }
+        guard isLong else {
+            outbox.append((Array(bytes), nil))
+            return outbox.first
+        }
+        let rest = bytes.dropFirst(ControlLimit.payloadBytesMax)
+        if !rest.isEmpty { queued.prepend((rest, lane, true)) }
+        outbox.append(
+            ((rest.isEmpty ? ControlHeader.closing : ControlHeader.continued) + bytes.dropLast(rest.count), nil))
+        waitingBytes += ControlHeader.size
+        return outbox.first
     }
 
     /// Sends waiting messages, as far as there is room. Returns false if the connection is broken.
     func flush() -> Bool {
         retryAt = .max
-        while let (bytes, descriptor) = outbox.first, let socket {
+        while let (bytes, descriptor) = nextToSend(), let socket {
             switch -socket.send(bytes, numbers: descriptor.map { [$0.number] } ?? []) {
             case 0:
                 outbox.removeFirst()
@@ -143,11 +157,10 @@ extension Connection {
         // Only full parts of a proven peer are kept, so that neither memory nor the thread can be held cheaply.
         let isFull = part.count == ControlHeader.size + ControlLimit.payloadBytesMax
         let continues = isFull && handshake.isProven && part.starts(with: ControlHeader.continued)
-        guard continues || !parts.isEmpty else { return part }
-        if !continues { try ControlHeader.check(part) }
+        guard continues || !parts.isEmpty && part.starts(with: ControlHeader.closing) else { return part }
         if parts.isEmpty { parts = ControlHeader.last }
         parts += part.dropFirst(ControlHeader.size)
-        guard parts.count <= Message.bytesMax else { throw .malformed("its parts are too long together") }
+        guard parts.count <= bytesMax else { throw .malformed("its parts are too long together") }
         return continues ? nil : exchange(&parts, with: [])
     }
 }

@@ -10,10 +10,13 @@ package protocol ControlMessage: ControlValue {
 
     var handshakeStep: HandshakeMessage? { get }
     var isRejection: Bool { get }
+    /// Messages of one lane keep their order. A short message passes the long messages of other lanes.
+    var lane: UInt64 { get }
 }
 
 extension ControlMessage {
     static var bytesMax: Int { ControlLimit.messageBytesMax }
+    package var lane: UInt64 { 0 }
 
     /// Reads untrusted bytes that begin with a ``ControlHeader``.
     package init(decoding bytes: [UInt8]) throws(ControlFlaw) {
@@ -29,12 +32,13 @@ extension ControlMessage {
     }
 }
 
-/// The first bytes of a message or of its parts: "LKST", the version, and 1 if another part follows or else 0. The
-/// letters and the version keep their place in all releases.
+/// The first bytes of a message or of its parts: "LKST", the version, and 0 for a whole message, 1 for a part that another
+/// follows, or 2 for a last part. The letters and the version keep their place in all releases.
 enum ControlHeader {
     static let size = 7
     static let last = Array("LKST".utf8) + version + [0]
     static let continued: [UInt8] = last.dropLast() + [1]
+    static let closing: [UInt8] = last.dropLast() + [2]
     private static let version = withUnsafeBytes(of: ControlLimit.wireVersion.littleEndian) { [UInt8]($0) }
 
     /// Throws unless the bytes begin with ``last``.

@@ -60,12 +60,20 @@ package final class ClientGuest: Connection<ClientMessage> {
     /// True once the client has introduced itself.
     var isKnown = false
     var unanswered = 0
-    /// One queue for each group, so that the client's requests to it begin in order.
-    var ways: [GroupID: AsyncStream<Job>.Continuation] = [:]
+    /// The queues in which the client's requests to a group begin in order.
+    var ways: [Way: AsyncStream<Job>.Continuation] = [:]
+    /// The numbers of the unanswered requests with long arguments.
+    var longRequests: Set<UInt64> = []
     /// One watch for each session; there may be several with one group.
     var watches: [ClientWatch] = []
 
     package typealias Job = (number: UInt64, request: ClientRequest)
+
+    struct Way: Hashable {
+        let group: GroupID
+        /// True for the requests that pass a long one.
+        let isPassing: Bool
+    }
 
     override var expiry: Int64 {
         isKnown ? heardAt + ClientLimit.silenceNanoseconds : openedAt + ControlLimit.silenceNanoseconds

@@ -29,6 +29,8 @@ package final class ClientServerLoop: SocketLoop {
     private var drained: PendingReply?
     private var hasMajority = true
 
+    private var valueLimit: ValueLimit { handler.registry.parts.limit }
+
     package init(
         _ handler: ClientRequestHandler, cluster: String, _ key: SecretKey, _ listeners: [any ControlListener],
         _ logger: Logger
@@ -41,13 +43,18 @@ package final class ClientServerLoop: SocketLoop {
         let local = ClientAddress(cluster: cluster, node: handler.node)
         let address = incoming.socket.isOnOneHost ? local.text : ClientAddress.remote(in: cluster)
         let guest = ClientGuest(incoming.socket, Handshake(as: .called, at: address, key: key))
+        (guest.bytesMax, guest.waitingBytesMax) = (
+            ClientLimit.messageBytesMax(valueLimit), ClientLimit.waitingBytesMax(valueLimit)
+        )
         admit(guest, limit: ClientLimit.connectionsMax)
     }
 
     package func close(_ guest: ClientGuest) {
         guard sockets.remove(guest) else { return }
         guest.close()
-        for (_, way) in guest.ways.sorted(by: { $0.key.name < $1.key.name }) { way.finish() }
+        for (_, way) in guest.ways.sorted(by: {
+            ($0.key.group.name, $0.key.isPassing ? 1 : 0) < ($1.key.group.name, $1.key.isPassing ? 1 : 0)
+        }) { way.finish() }
     }
 
     package func finishTurn() {
@@ -84,7 +91,8 @@ package final class ClientServerLoop: SocketLoop {
     private func members() -> ClientMessage {
         let view = handler.registry.view
         return .members(
-            view: view.number, speaker: view.me.incarnation, hasMajority: hasMajority, view.members.map { MeshNode($0) }
+            view: view.number, speaker: view.me.incarnation, hasMajority: hasMajority,
+            valueLimitBytes: valueLimit.bytes, view.members.map { MeshNode($0) }
         )
     }
 
@@ -105,17 +113,20 @@ package final class ClientServerLoop: SocketLoop {
         }
         guest.unanswered += 1
         do {
-            // Looked up first, so that no client has more queues than there are groups.
+            // Looked up first, so that a client has queues only for groups that exist.
             _ = try handler.registry.channel(to: request.group)
-            way(to: request.group, of: guest).yield((number, request))
+            let isLong = request.argumentBytes > ControlLimit.payloadBytesMax
+            let isPassing = !guest.longRequests.isEmpty && !isLong && request.orderedSession == nil
+            if isLong { guest.longRequests.insert(number) }
+            way(.init(group: request.group, isPassing: isPassing), of: guest).yield((number, request))
         } catch {
             reply(.refusal(number, because: error), to: guest)
         }
     }
 
     /// Requests to one group begin in their order, and do not wait for requests to another.
-    private func way(to group: GroupID, of guest: ClientGuest) -> AsyncStream<ClientGuest.Job>.Continuation {
-        if let way = guest.ways[group] { return way }
+    private func way(_ key: ClientGuest.Way, of guest: ClientGuest) -> AsyncStream<ClientGuest.Job>.Continuation {
+        if let way = guest.ways[key] { return way }
         let (jobs, way) = AsyncStream.makeStream(of: ClientGuest.Job.self)
         let (handler, orders, guestNumber) = (handler, sockets.orders, guest.number)
         Task {
@@ -129,7 +140,7 @@ package final class ClientServerLoop: SocketLoop {
                 }
             }
         }
-        guest.ways[group] = way
+        guest.ways[key] = way
         return way
     }
 
@@ -182,7 +193,8 @@ package final class ClientServerLoop: SocketLoop {
                 ResourceUse(.clientConnections, guests.count, of: ClientLimit.connectionsMax),
                 ResourceUse(.clientRequests, guests.map(\.unanswered).max() ?? 0, of: ClientLimit.requestsMax),
                 ResourceUse(.clientWatches, guests.map(\.watches.count).max() ?? 0, of: ClientLimit.watchesMax),
-                ResourceUse(.clientUnsent, guests.map(\.waitingBytes).max() ?? 0, of: ClientLimit.waitingBytesMax),
+                ResourceUse(
+                    .clientUnsent, guests.map(\.waitingBytes).max() ?? 0, of: ClientLimit.waitingBytesMax(valueLimit)),
             ])
         case .view: tellMembers()
         case .majority(let hasMajority):
@@ -204,9 +216,31 @@ package final class ClientServerLoop: SocketLoop {
     }
 
     private func reply(_ message: ClientMessage, to guest: ClientGuest) {
-        // A request to all members stays open after one member's answer.
-        if case .said = message {} else { guest.unanswered -= 1 }
-        tell(message, to: guest)
+        switch message {
+        case .said(let number, let rank, let node, let outcome):
+            // A request to all members stays open after one member's answer.
+            return tell(.said(number, rank: rank, node, outcome.limited(to: valueLimit)), to: guest)
+        case .answer(let number, let answer):
+            guest.longRequests.remove(number)
+            tell(limited(answer, to: number, for: guest), to: guest)
+        case .refusal(let number, _, _):
+            guest.longRequests.remove(number)
+            tell(message, to: guest)
+        default: preconditionFailure("a reply must answer a request")
+        }
+        guest.unanswered -= 1
+    }
+
+    /// Returns the message for an answer. A client asks again for a query's result that finds no room behind its other results.
+    private func limited(_ answer: ClientAnswer, to number: UInt64, for guest: ClientGuest) -> ClientMessage {
+        let outcome = answer.outcome.limited(to: valueLimit)
+        let room = ClientLimit.shortBytesMax + valueLimit.bytes - guest.waitingBytes
+        guard answer.version == 0, outcome.byteCount > max(room, ControlLimit.payloadBytesMax) else {
+            return .answer(number, ClientAnswer(version: answer.version, outcome: outcome))
+        }
+        let reason =
+            "The method has run, but \(guest.waitingBytes) bytes of earlier results wait for this client. Ask for fewer large results at once."
+        return .refusal(number, because: LockstepError(.noAnswer, reason))
     }
 
     /// Sends a message. If that empties the outbox, no event says that there is room for changes again.

@@ -54,6 +54,6 @@ extension ReplicatedActor {
     /// Encodes a published change. Returns nil if it cannot be sent; it then counts as missed.
     fileprivate static func bytes(ofChange change: any Sendable) -> [UInt8]? {
         guard let change = change as? Change, let bytes = try? WireWriter.bytes(of: change) else { return nil }
-        return bytes.count <= ClientLimit.valueBytesMax ? bytes : nil
+        return bytes.count <= ClientLimit.changeBytesMax ? bytes : nil
     }
 }

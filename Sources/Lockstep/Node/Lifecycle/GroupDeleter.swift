@@ -210,16 +210,7 @@ extension NodeLog {
     fileprivate func write(_ change: @escaping @Sendable (LogStore) throws -> Void) async throws {
         try start()
         try await withCheckedThrowingContinuation { (done: CheckedContinuation<Void, any Error>) in
-            apply(nil) { [self] failure in
-                if let failure { return done.resume(throwing: failure) }
-                do {
-                    try change(store)
-                    done.resume()
-                } catch {
-                    fail(LockstepError(storage: error))
-                    done.resume(throwing: error)
-                }
-            }
+            write(change) { failure in if let failure { done.resume(throwing: failure) } else { done.resume() } }
         }
     }
 }

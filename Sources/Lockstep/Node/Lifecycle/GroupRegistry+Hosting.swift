@@ -104,7 +104,7 @@ extension GroupRegistry {
                 group, channel.schema, build: channel.options.build ?? lockstep_build_id(), channel.options.snapshots,
                 signing: channel.options.signing, in: node
             ) {
-                try ActorReplica<Replica>.read($0.snapshot, into: makeAnother())
+                try ActorReplica<Replica>.read($0.open(), into: makeAnother())
             }
             try log.begin(with: LoggedState(.init(updates: 0, level: channel.schema.level, view: nil), state))
             return log

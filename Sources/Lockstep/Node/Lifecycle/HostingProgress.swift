@@ -72,8 +72,10 @@ final class HostingProgress: Sendable {
     /// Waits until the node is complete and lacks a group, and tells the cluster.
     func run() async throws {
         while true {
-            let groups = awaitedGroups(try await catalogue.first { !awaitedGroups($0).isEmpty })
-            guard isComplete(without: groups) else {
+            // Listing the groups takes long if there are thousands, so it waits for a pause in the hosting.
+            let reading = try await catalogue.first { isHosting || !awaitedGroups($0).isEmpty }
+            guard !isHosting, case let groups = awaitedGroups(reading), !groups.isEmpty, isComplete(without: groups)
+            else {
                 try await sleep(for: Self.pause / 4)
                 continue
             }
@@ -81,6 +83,13 @@ final class HostingProgress: Sendable {
             return registry.logger.notice(
                 "this node goes on without groups that other members host or that its data directory has; `lockstep group delete` removes a group that no release needs",
                 metadata: ["groups": "\(groups.prefix(10).joined(separator: ", "))"])
+        }
+    }
+
+    /// True if a call of `host` runs, or has just ended.
+    private var isHosting: Bool {
+        state.withLock {
+            $0.callsInProgress > 0 || $0.lastCall.map { now() - $0 < Self.pause.nanoseconds / 100 } == true
         }
     }
 

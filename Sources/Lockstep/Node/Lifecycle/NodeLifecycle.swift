@@ -23,6 +23,8 @@ final class NodeLifecycle: Sendable {
     private struct State {
         var incarnation: Incarnation
         var hosted: [Hosted] = []
+        /// The length at which deleted groups are next removed from `hosted`.
+        var sweepCount = 0
         /// The task that rejoins the cluster after an exclusion.
         var keeper: Task<Void, Never>?
         /// True if the node will not rejoin: the present incarnation is the last.
@@ -132,7 +134,11 @@ final class NodeLifecycle: Sendable {
             }
             let isPresent = state.withLock { state in
                 guard state.incarnation === incarnation else { return false }
-                state.hosted.removeAll(where: \.channel.isDeleted)
+                // Swept whenever the list has doubled, so that hosting many groups takes linear time.
+                if state.hosted.count >= state.sweepCount {
+                    state.hosted.removeAll(where: \.channel.isDeleted)
+                    state.sweepCount = 2 * state.hosted.count
+                }
                 state.hosted.append(Hosted(channel: channel, channels: Lineage(channel), open: open))
                 return true
             }

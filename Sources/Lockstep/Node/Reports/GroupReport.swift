@@ -29,7 +29,7 @@ public struct GroupReport: Sendable {
         public let version: UInt64
         /// The version of the last snapshot; nil if there is none.
         public let snapshotVersion: UInt64?
-        /// The size of the kept snapshots and entries.
+        /// The bytes that the kept snapshots and entries take on the disk.
         public let bytes: Int
     }
 

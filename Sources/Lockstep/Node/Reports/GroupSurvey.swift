@@ -153,7 +153,8 @@ final class GroupSurvey: Sendable {
     private func read(_ shard: Int, in loop: PollerLoop, of poller: Poller, _ catalogue: CatalogueState) {
         guard let replica = loop.replica(shard: shard), let engine = loop.shards.value[shard] else { return }
         let name = engine.value.group.name
-        let (groupState, reason) = engine.value.state(in: loop.view, catalogue)
+        var (groupState, reason) = engine.value.state(in: loop.view, catalogue)
+        if groupState == .restoring || groupState == .recovering { reason = loop.progress(of: engine.value.group) }
         let waitsForRollout =
             [.waiting, .recovering, .suspended].contains(groupState)
             && catalogue.isInRollout(engine.value.group, in: loop.view)

@@ -8,9 +8,8 @@ extension NodeReport {
     mutating func readProcess() {
         throttledSeconds = ProcessorQuota.throttledSeconds
         let page = Int(getpagesize())
-        let pages = KernelFile.line("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) }
         add([
-            ResourceUse(.memory, (pages ?? 0) * page, of: sysconf(Int32(_SC_PHYS_PAGES)) * page),
+            ResourceUse(.memory, ResidentMemory.usedBytes ?? 0, of: sysconf(Int32(_SC_PHYS_PAGES)) * page),
             ResourceUse(.descriptors, KernelFile.names(in: "/proc/self/fd").count, of: sysconf(Int32(_SC_OPEN_MAX))),
         ])
     }
@@ -19,12 +18,14 @@ extension NodeReport {
     mutating func read(_ log: NodeLog) {
         let (path, histories) = (log.store.disk.path, log.store.manifest.groups)
         disk = DiskReport(
-            path: path, writtenBytes: log.bytesWritten.load(ordering: .relaxed), writes: log.writes.counts)
+            path: path, writtenBytes: log.bytesWritten.load(ordering: .relaxed), writes: log.writes.counts,
+            spareBytes: log.store.spareBytes)
         for index in groups.indices {
-            groups[index].log = histories[groups[index].name].map { history in
+            let name = groups[index].name
+            groups[index].log = histories[name].map { history in
                 GroupReport.Log(
                     version: history.end.version, snapshotVersion: history.snapshots.last?.position.version,
-                    bytes: history.snapshots.first.map(history.bytes) ?? 0)
+                    bytes: log.store.bytesOnDisk(of: name))
             }
         }
     }

@@ -32,6 +32,8 @@ public struct NodeReport: Sendable {
         public let writtenBytes: Int
         /// The times that it took to make a batch of updates durable.
         public let writes: DurationCounts
+        /// The size of the log files that belong to no group, and are kept for later entries.
+        public internal(set) var spareBytes = 0
     }
 
     /// The name of the cluster.

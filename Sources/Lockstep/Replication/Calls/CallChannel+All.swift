@@ -46,7 +46,7 @@ extension CallChannel {
             call.begin(
                 number, as: changesNothing ? .askedQuery : .askedUpdate, question: question, baggage: baggage,
                 stamp: clock.nanoseconds)
-            try call.addAll(arguments)
+            try call.addAll(arguments, within: valueLimit)
             try checkBeforeLogging(call)
             try await queue.send(call, for: .posting(deadline: deadline))
         } catch {

@@ -17,13 +17,6 @@ extension CallChannel {
         let calls = memberCalls
         var call = CallArguments()
         try encode(number, as: .askedQuery, question: calls.nextQuestion(), arguments, into: &call)
-        let sizeMax = MemberCallBytes.payloadMax(in: group)
-        guard call.byteCount <= sizeMax else {
-            throw LockstepError(
-                .messageTooLarge,
-                "The call takes \(call.byteCount) bytes; the limit for a call to one member is \(sizeMax). Split it."
-            )
-        }
         let bytes = MemberCallBytes(
             group: group, view: present.view, way: isQuery ? consistency.way : .local,
             patience: max(0, deadline - now()), payload: call.bytes)

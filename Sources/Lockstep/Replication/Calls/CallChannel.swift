@@ -14,6 +14,7 @@ package final class CallChannel: Sendable {
     private let namedMethods: [String: ActorSchema.Method]
     private let timeoutNanoseconds: Int64
     let loggedArguments: LoggedArguments
+    let valueLimit: ValueLimit
     /// Longer calls are encoded in memory of their own.
     private static let scratchSize = 1024
     let shard: Int
@@ -41,7 +42,7 @@ package final class CallChannel: Sendable {
         self.actorType = actorType
         self.placement = placement
         self.registry = registry
-        clock = registry.pollers.clock
+        (clock, valueLimit) = (registry.pollers.clock, registry.parts.limit)
         timeoutNanoseconds = registry.callTimeout.nanoseconds
         loggedArguments = options.durability == .inMemory ? LoggedArguments() : LoggedArguments(schema)
         methods = Dictionary(schema.methods.map { ($0.number, $0) }) { first, _ in first }
@@ -125,6 +126,7 @@ package final class CallChannel: Sendable {
                 one release.
                 """)
         }
+        try valueLimit.check(call: message.count)
         let call = CallArguments(message: message)
         do {
             try checkBeforeLogging(call)
@@ -168,7 +170,6 @@ package final class CallChannel: Sendable {
         }
         var call = CallArguments()
         try encode(method, arguments, into: &call)
-        try queue.checkSize(call.byteCount)
         let reply = PendingReply(onCancel: .ends)
         let deadline = deadline(within: timeout)
         return OutgoingQuery(content: .call(call.bytes), way: consistency.way, deadline: deadline, reply: reply)
@@ -186,7 +187,7 @@ package final class CallChannel: Sendable {
         _ arguments: (inout CallArguments) throws -> Void, into call: inout CallArguments
     ) throws {
         call.begin(method, as: kind, question: question, baggage: CallBaggage.current(), stamp: clock.nanoseconds)
-        try call.addAll(arguments)
+        try call.addAll(arguments, within: valueLimit)
     }
 
     /// Runs `body` between two updates, on the poller.
@@ -206,13 +207,13 @@ package final class CallChannel: Sendable {
 
     func status(hashingState: Bool) async throws -> GroupStatus {
         let replica = try await onReplica { ReplicaStatus($0, hashingState: hashingState) }
-        let hash: UInt64? = await withUnsafeContinuation { done in
-            guard let hashState = replica.hashState else { return done.resume(returning: nil) }
-            // Hashing a large state takes long, so it runs on its own thread.
-            BlockingThread.run(named: "lockstep-hash") { done.resume(returning: hashState().finalize()) }
+        var hash: UInt64?
+        if let hashState = replica.hashState {
+            hash = await BlockingThread.value(named: "lockstep-hash") { hashState().finalize() }
         }
         let log = registry.pollers.log?[group]
-        return try await onPoller { loop, shard in loop.status(shard: shard, replica, stateHash: hash, log: log) }
+        return try await onPoller { [hash] loop, shard in loop.status(shard: shard, replica, stateHash: hash, log: log)
+        }
     }
 
     /// Returns the outcome of an update of any member or client.

@@ -1,26 +1,8 @@
-import Synchronization
-
 /// Brings a call that an update has left to its target group: through this node's ring if the node sends in that group,
 /// and otherwise through a member that does.
 ///
 /// An attempt may fail at any step, and may be repeated through any member, since the target recognizes a repeat.
-final class CallRelay: Sendable {
-    /// The most calls of other members of which only some parts have arrived.
-    private static let incompleteMax = 256
-
-    private struct Attempt: Hashable {
-        let caller: UInt64
-        let number: UInt64
-    }
-
-    private struct IncompleteCall {
-        var bytes: [UInt8] = []
-        /// Drops the call at its deadline, in case its caller has ended.
-        let alarm: Task<Void, any Error>
-    }
-
-    private let incomplete = Mutex<[Attempt: IncompleteCall]>([:])
-
+enum CallRelay {
     // MARK: - Sending
 
     /// Makes one attempt at a call, and returns when the call has run in the target.
@@ -50,19 +32,14 @@ final class CallRelay: Sendable {
         if let local, sender.incarnation == registry.view.me.incarnation {
             return try await run(message, in: local, of: type)
         }
-        let (calls, deadline) = (registry.calls, registry.callTimeout.deadline)
-        let attempt = calls.nextQuestion()
-        for offset in stride(from: 0, to: message.count, by: RelayedPart.bytesMax) {
-            let part = RelayedPart(
-                question: calls.nextQuestion(), attempt: attempt, target: target, type: type,
-                patience: max(0, deadline - now()), callSize: message.count, offset: offset,
-                payload: Array(message[offset...].prefix(RelayedPart.bytesMax)))
-            guard case .failure(let error) = try await calls.make(.init(part, to: sender, deadline: deadline)) else {
-                continue
-            }
-            if error.code == .methodThrew { throw ForwardedFailure(description: error.message) }
-            throw error
+        let call = RelayedCall(question: registry.calls.nextQuestion(), target: target, type: type, payload: message)
+        do { try registry.parts.limit.check(call: message.count) } catch {
+            throw ForwardedFailure(description: "\(error)")
         }
+        let answer = try await registry.calls.make(.init(call, to: sender, deadline: registry.callTimeout.deadline))
+        guard case .failure(let error) = answer else { return }
+        if error.code == .methodThrew { throw ForwardedFailure(description: error.message) }
+        throw error
     }
 
     /// Sends a call through this node's ring, and tells the failures of the call itself from those of the runtime.
@@ -78,32 +55,21 @@ final class CallRelay: Sendable {
 
     // MARK: - Relaying for other members
 
-    /// Takes a part of another member's call, and sends the call once it is complete. Calls `reply` once.
-    func take(
-        _ part: RelayedPart, from caller: UInt64, in registry: GroupRegistry,
-        reply: @escaping @Sendable (MemberReply) -> Void
-    ) {
-        guard let channel = try? registry.channel(to: part.target), channel.queue.sends else {
-            return reply(.refused("The member does not send in \"\(part.target)\"."))
-        }
-        let message: [UInt8]
-        do {
-            try channel.queue.checkSize(part.callSize)
-            guard let complete = try add(part, from: caller) else { return reply(.answered(.success([]))) }
-            message = complete
-        } catch {
-            let isFinal = error.code == .messageTooLarge
-            return reply(isFinal ? Self.failure(.methodThrew, error) : .refused(error.message))
+    /// Sends another member's call. Calls `reply` once.
+    static func take(_ call: RelayedCall, in registry: GroupRegistry, reply: @escaping @Sendable (MemberReply) -> Void)
+    {
+        guard let channel = try? registry.channel(to: call.target), channel.queue.sends else {
+            return reply(.refused("The member does not send in \"\(call.target)\"."))
         }
         // In a rolling upgrade, this member's release may be older than that of the caller.
-        if channel.typeName == part.type, let method = message.withUnsafeBytes({ CallHeader($0)?.method }),
+        if channel.typeName == call.type, let method = call.payload.withUnsafeBytes({ CallHeader($0)?.method }),
             channel.method(method) == nil
         {
             return reply(.refused("The member's release lacks the method. Bring all members to one release."))
         }
         Task(executorPreference: registry.pollers.executor(of: channel.queue.poller)) {
             do {
-                try await Self.run(message, in: channel, of: part.type)
+                try await Self.run(call.payload, in: channel, of: call.type)
                 reply(.answered(.success([])))
             } catch {
                 reply(Self.failure(error is ForwardedFailure ? .methodThrew : .noAnswer, error))
@@ -113,30 +79,6 @@ final class CallRelay: Sendable {
 
     private static func failure(_ code: LockstepError.Code, _ error: any Error) -> MemberReply {
         .answered(.failure(LockstepError(code, "\(error)")))
-    }
-
-    /// Adds a part to its call. Returns the call if it is complete.
-    private func add(_ part: RelayedPart, from caller: UInt64) throws(LockstepError) -> [UInt8]? {
-        guard part.payload.count < part.callSize else { return part.payload }
-        let attempt = Attempt(caller: caller, number: part.attempt)
-        return try incomplete.withLock { calls throws(LockstepError) in
-            if part.offset == 0, calls[attempt] == nil, calls.count < Self.incompleteMax {
-                let alarm = Task { [weak self] in
-                    try await sleep(for: .nanoseconds(part.patience))
-                    self?.incomplete.withLock { $0[attempt] = nil }
-                }
-                calls[attempt] = IncompleteCall(alarm: alarm)
-            }
-            guard calls[attempt]?.bytes.count == part.offset else {
-                throw LockstepError(
-                    .overloaded, "The member has not kept the earlier parts of the call. The call will be sent again.")
-            }
-            calls[attempt]?.bytes += part.payload
-            guard part.offset + part.payload.count == part.callSize else { return nil }
-            let call = calls.removeValue(forKey: attempt)
-            call?.alarm.cancel()
-            return call?.bytes
-        }
     }
 }
 

@@ -13,6 +13,7 @@ package final class GroupRegistry: Sendable {
     /// The view that this node is in.
     var view: View { currentView() }
     let catalogueQueue: SendQueue
+    let parts: PartBudget
     private let ringSize: Int
     private let region: SharedMemoryRegion
     let logger: Logger
@@ -53,9 +54,10 @@ package final class GroupRegistry: Sendable {
         self.catalogueQueue = catalogueQueue
         callTimeout = configuration.callTimeout
         ringSize = configuration.ringBytes
-        calls.onRelayed { [weak self, relay = CallRelay()] part, caller, reply in
+        parts = PartBudget(ValueLimit(bytes: configuration.valueLimitBytes))
+        calls.serve(resultsWithin: parts.limit) { [weak self] call, reply in
             guard let self else { return reply(.refused(LockstepError.hasLeft.message)) }
-            relay.take(part, from: caller, in: self, reply: reply)
+            CallRelay.take(call, in: self, reply: reply)
         }
     }
 
@@ -98,7 +100,7 @@ package final class GroupRegistry: Sendable {
     ) -> SendQueue {
         SendQueue(
             group: group, shard: shard, ringSize: ringSize, poller: poller, region: region, catalogue: catalogueQueue,
-            changesKept: options.changesKept, clock: options.durability == .inMemory ? nil : clock
+            changesKept: options.changesKept, clock: options.durability == .inMemory ? nil : clock, parts: parts
         )
     }
 

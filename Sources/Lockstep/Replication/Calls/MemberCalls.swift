@@ -17,6 +17,7 @@ package final class MemberCalls: Sendable {
     /// The time at which the first poller next checks for expired calls.
     private let alarm = Atomic<Int64>(.max)
     private let state = Mutex(State())
+    private let messages = LongMessages()
 
     var use: ResourceUse { ResourceUse(.memberCalls, state.withLock { $0.open.count }, of: CallLimit.waitingMax) }
 
@@ -31,11 +32,11 @@ package final class MemberCalls: Sendable {
         var ways: [Way: Traffic] = [:]
         var failure: LockstepError?
         var relay: Relay?
+        var valueLimit = ValueLimit.usual
     }
 
-    /// Takes a part of a call between groups from a member, and replies once.
-    typealias Relay =
-        @Sendable (RelayedPart, _ caller: UInt64, _ reply: @escaping @Sendable (MemberReply) -> Void) -> Void
+    /// Takes a call between groups from a member, and replies once.
+    typealias Relay = @Sendable (RelayedCall, _ reply: @escaping @Sendable (MemberReply) -> Void) -> Void
 
     fileprivate struct OpenCall {
         let call: OutgoingCall
@@ -61,7 +62,7 @@ package final class MemberCalls: Sendable {
     struct OutgoingCall: Sendable {
         fileprivate enum Content {
             case call(MemberCallBytes)
-            case relayed(RelayedPart)
+            case relayed(RelayedCall)
         }
 
         let member: View.Member
@@ -77,9 +78,9 @@ package final class MemberCalls: Sendable {
             (self.isQuery, self.deadline) = (isQuery, deadline)
         }
 
-        /// Makes a call that hands a part of a call between groups to another member.
-        init(_ part: RelayedPart, to member: View.Member, deadline: Int64) {
-            (self.member, content, group, question) = (member, .relayed(part), part.target, part.question)
+        /// Makes a call that hands a call between groups to another member.
+        init(_ call: RelayedCall, to member: View.Member, deadline: Int64) {
+            (self.member, content, group, question) = (member, .relayed(call), call.target, call.question)
             (isQuery, self.deadline) = (false, deadline)
         }
     }
@@ -141,8 +142,8 @@ package final class MemberCalls: Sendable {
             case .call(let call) where way.member == mesh.own.id:
                 // Nothing leaves this process.
                 take(call, from: way.member) { [weak self] in self?.finish(question, $0) }
-            case .call(let call): mesh.send(MemberCallBytes.kind, call.bytes, with: nil, to: way.member)
-            case .relayed(let part): mesh.send(RelayedPart.kind, part.bytes, with: nil, to: way.member)
+            case .call(let call): messages.send(MemberCallBytes.kind, call.bytes, to: way.member, over: mesh)
+            case .relayed(let call): messages.send(RelayedCall.kind, call.bytes, to: way.member, over: mesh)
             }
         }
     }
@@ -182,11 +183,18 @@ package final class MemberCalls: Sendable {
         case MemberCallBytes.kind:
             guard let call = try? MemberCallBytes(checking: bytes) else { return }
             take(call, from: node, reply: replying(to: call.question, of: node))
-        case RelayedPart.kind:
-            guard let part = try? RelayedPart(checking: bytes) else { return }
-            let reply = replying(to: part.question, of: node)
+        case RelayedCall.kind:
+            guard let call = try? RelayedCall(checking: bytes) else { return }
+            let reply = replying(to: call.question, of: node)
             guard let relay = state.withLock({ $0.relay }) else { return reply(.refused("The member hosts no group.")) }
-            relay(part, node, reply)
+            relay(call, reply)
+        case LongMessages.partKind:
+            guard let mesh = state.withLock(\.mesh), let (kind, whole) = messages.receive(bytes, from: node, over: mesh)
+            else { return }
+            // Decoding takes long, and the mesh's thread carries the messages of the membership too.
+            BlockingThread.run(named: "lockstep-call") { [self] in take(kind, whole, from: node) }
+        case LongMessages.receiptKind:
+            if let mesh = state.withLock(\.mesh) { messages.noteReceipt(from: node, over: mesh) }
         case MemberReplyBytes.kind:
             guard let reply = try? MemberReplyBytes(checking: bytes), isAsked(node, reply.question) else { return }
             finish(reply.question, reply.reply)
@@ -195,14 +203,17 @@ package final class MemberCalls: Sendable {
         }
     }
 
-    /// Sets the function that takes the calls which other members relay through this node.
-    func onRelayed(_ relay: @escaping Relay) { state.withLock { $0.relay = relay } }
+    /// Sets the limit of the results that this node sends, and the function that takes the calls which other members relay through it.
+    func serve(resultsWithin limit: ValueLimit, relay: @escaping Relay) {
+        state.withLock { ($0.valueLimit, $0.relay) = (limit, relay) }
+    }
 
     /// Returns the function that sends the reply to a node's question.
     private func replying(to question: UInt64, of node: UInt64) -> @Sendable (MemberReply) -> Void {
         { [weak self] reply in
-            let mesh = self?.state.withLock(\.mesh)
-            mesh?.send(MemberReplyBytes.kind, MemberReplyBytes(question: question, reply).bytes, with: nil, to: node)
+            guard let self, case (let mesh?, let limit) = state.withLock({ ($0.mesh, $0.valueLimit) }) else { return }
+            let bytes = MemberReplyBytes(question: question, reply.limited(to: limit)).bytes
+            messages.send(MemberReplyBytes.kind, bytes, to: node, over: mesh)
         }
     }
 
@@ -264,6 +275,7 @@ package final class MemberCalls: Sendable {
 
     /// Sets the members of the next view, and fails the calls to all other nodes.
     package func keep(only members: Set<UInt64>) {
+        messages.forget { !members.contains($0) }
         let gone = state.withLock { state in
             state.members = members
             state.lost.formIntersection(members)
@@ -280,6 +292,7 @@ package final class MemberCalls: Sendable {
 
     /// Fails the open calls to a node whose connection has broken.
     package func noteDisconnected(_ node: UInt64) {
+        messages.forget { $0 == node }
         let lost = state.withLock { state in
             if state.members.contains(node) { state.lost.insert(node) }
             return state.forget { $0 == node }
@@ -293,10 +306,15 @@ package final class MemberCalls: Sendable {
         }
     }
 
-    package func noteConnected(_ node: UInt64) { state.withLock { _ = $0.lost.remove(node) } }
+    package func noteConnected(_ node: UInt64) {
+        // Parts that were sent without a connection get no receipts.
+        messages.forget { $0 == node }
+        state.withLock { _ = $0.lost.remove(node) }
+    }
 
     /// Fails all open and later calls, because this node is out of its cluster.
     package func end(because error: LockstepError) {
+        messages.forget { _ in true }
         let open = state.withLock { state in
             state.failure = state.failure ?? error
             state.mesh = nil

@@ -8,7 +8,7 @@ package struct CatalogueState: Codable, Sendable {
     /// The most groups that fit in a member's report at a view change.
     static let groupsMax = 10_000
 
-    private var groups: [String: CatalogueEntry] = [:]
+    private var groups = CatalogueEntries()
     /// The catalogue's own shard ID is 0.
     private var lastShardID = CatalogueShard.id
     /// The time at which the first group was hosted.
@@ -152,7 +152,13 @@ package struct CatalogueState: Codable, Sendable {
     // MARK: - Derived state
 
     /// True if some group is to have other replicas, or to drop an update: for that a view has to begin.
-    func wantsView(in view: View) -> Bool { runsDeletedGroup || groups.values.contains { $0.wantsView(in: view) } }
+    ///
+    /// - Parameter names: The only groups that may want a view; nil for all groups.
+    func wantsView(in view: View, for names: Set<GroupID>? = nil) -> Bool {
+        runsDeletedGroup
+            || names?.contains { groups[$0.name]?.wantsView(in: view) == true }
+                ?? groups.values.contains { $0.wantsView(in: view) }
+    }
 
     /// True if a deleted group waits for the end of the view.
     var runsDeletedGroup: Bool { deletions.closing.keys.contains { groups[$0] != nil } }
@@ -162,7 +168,7 @@ package struct CatalogueState: Codable, Sendable {
 
     /// Returns the groups that other members host and this node does not, with those of `stored` that it does not host.
     func unhosted(in view: View, stored: some Sequence<String>) -> [String] {
-        Set(groups.filter { !$1.hosts.isEmpty }.keys).union(stored)
+        Set(groups.filter { !$1.hosts.isEmpty }.map(\.key)).union(stored)
             .filter { groups[$0]?.hosts[view.me.incarnation] == nil }.sorted()
     }
 
@@ -240,7 +246,7 @@ package struct CatalogueState: Codable, Sendable {
     func groupsToHandOver(in view: View) -> [String] {
         groups.filter { _, entry in
             !entry.mayLeave(view.me.incarnation, in: view) && !entry.ends(with: view.me, in: view, complete: complete)
-        }.keys.sorted()
+        }.map(\.key).sorted()
     }
 
     /// Returns the harm that a member's departure would do to each group, with the remedy, as readable text.

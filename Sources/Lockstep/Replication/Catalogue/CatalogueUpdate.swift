@@ -26,6 +26,17 @@ enum CatalogueUpdate: Codable, Sendable {
     /// The sender hosts all groups of its release.
     case complete
 
+    /// The only group that the update changes; nil if it may change any group.
+    var group: String? {
+        switch self {
+        case .host(let registration): registration.group
+        case .restored(let group), .unrestored(let group, _), .placed(let group, _, _), .refused(let group, _),
+            .undecodable(let group, _), .durable(let group, _):
+            group
+        case .ended, .leaving, .retired, .deletion, .complete: nil
+        }
+    }
+
     init(_ payload: UnsafeRawBufferPointer) throws { self = try WireReader.value(in: payload) }
 
     func encoded() throws -> CallArguments {

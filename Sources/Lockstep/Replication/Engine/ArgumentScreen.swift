@@ -1,4 +1,5 @@
 import LockstepProtocol
+import Synchronization
 
 /// Decodes the arguments of each update before this member receives it, in a view whose replicas run different builds.
 ///
@@ -7,6 +8,8 @@ final class ArgumentScreen: Sendable {
     private let group: GroupID
     private let methods: [UInt32: ActorSchema.Method]
     private let poller: Poller
+    /// The parts that this member has screened, and the replicas of the present view.
+    private let state = Mutex((parts: PartialMessages(), replicas: [View.Member]()))
     /// The limit of an error's description, which travels in the catalogue's ring.
     private static let errorBytesMax = 1000
 
@@ -14,20 +17,41 @@ final class ArgumentScreen: Sendable {
         (self.group, self.methods, self.poller) = (group, methods, poller)
     }
 
+    /// Begins a view. The parts of long messages are kept as long as the builds differ.
+    func enter(_ part: GroupPart) {
+        state.withLock { state in
+            state.replicas = part.members
+            state.parts.keep(from: part.mixesBuilds ? part.members : [])
+        }
+    }
+
     /// Returns false if a message is an update that this replica cannot run, and tells all members so.
     func accepts(_ message: OrderedMulticast.Message, in view: View) -> Bool {
-        guard let flaw = flaw(of: message.payload) else { return true }
+        guard let flaw = flaw(of: message.payload, from: message.sender) else { return true }
         let update = RefusedUpdate(
             view: view.number, position: message.position, reason: "The member \"\(view.me.name)\" \(flaw)")
         poller.run { [group] in $0.announce(.undecodable(group: group.name, update)) }
         return false
     }
 
-    private func flaw(of payload: UnsafeRawBufferPointer) -> String? {
+    private func flaw(ofPart payload: UnsafeRawBufferPointer, from place: Int, calling method: ActorSchema.Method?)
+        -> String?
+    {
+        guard let part = MessagePart(payload), method?.parameters.arePlain != true,
+            method?.kind ?? .update == .update
+        else { return nil }
+        let whole = state.withLock { $0.parts.add(part, from: $0.replicas[place].incarnation) }
+        guard part.isLast, part.size > 0 else { return nil }
+        guard let whole else { return "cannot check a long call whose first parts came before the builds differed" }
+        return withExtendedLifetime(whole) { flaw(of: whole.filled, from: place) }
+    }
+
+    private func flaw(of payload: UnsafeRawBufferPointer, from place: Int) -> String? {
         guard let header = CallHeader(payload) else { return nil }
         switch header.kind {
         case .call, .askedUpdate, .forwarded, .clientCall, .timer: break
-        case .askedQuery, .answer, .report, .done, .session, .tick: return nil
+        case .part: return flaw(ofPart: payload, from: place, calling: methods[header.method])
+        case .askedQuery, .answer, .report, .done, .session, .tick, .search: return nil
         }
         guard let method = methods[header.method] else {
             return "has no method \(ActorSchema.text(ofNumber: header.method))"

@@ -22,6 +22,8 @@ package final class Catalogue: Replica, ReplicaState {
     private(set) var updates: UInt64 = 0
     /// False on a node that has just joined, until another member has sent it the catalogue.
     var isWhole: Bool
+    /// The groups that updates have changed since ``takeChangedGroups()``; nil if any group may have changed.
+    private var changedGroups: Set<GroupID>?
     private let poller: Poller
     private let logger: Logger
 
@@ -51,7 +53,10 @@ package final class Catalogue: Replica, ReplicaState {
     func enter(_ view: View, _ replicas: [View.Member], at level: Int) {
         self.view = view
         state.enter(view)
+        changedGroups = nil
     }
+
+    func takeChangedGroups() -> Set<GroupID>? { exchange(&changedGroups, with: []) }
 
     var hasState: Bool { true }
 
@@ -80,7 +85,7 @@ package final class Catalogue: Replica, ReplicaState {
     }
 
     private func take(_ state: CatalogueState, with snapshot: ReplicaSnapshot) {
-        self.state = state
+        (self.state, changedGroups) = (state, nil)
         updates = snapshot.updates
     }
 
@@ -121,7 +126,9 @@ package final class Catalogue: Replica, ReplicaState {
     private func update(_ message: OrderedMulticast.Message, _ pending: PendingReply?) {
         let sender = view.members[message.sender]
         do {
-            switch try CatalogueUpdate(message.payload) {
+            let update = try CatalogueUpdate(message.payload)
+            if let group = update.group { changedGroups?.insert(GroupID(group)) } else { changedGroups = nil }
+            switch update {
             case .host(let registration):
                 let outcome = state.host(registration, on: sender, in: view)
                 if case .differs(let difference) = outcome {

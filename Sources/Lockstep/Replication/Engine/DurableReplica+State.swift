@@ -1,5 +1,6 @@
 import LockstepLog
 import Logging
+import Synchronization
 
 // A durable replica always gets its state from its own disk. A member that comes back first brings that disk up to date.
 extension DurableReplica {
@@ -7,7 +8,7 @@ extension DurableReplica {
 
     /// Loads the log that this member has offered in a recovery. New entries are logged meanwhile.
     func loadOwnLog(skipping skipped: Set<LogEntryID>) {
-        let reader = log.reader
+        let reader = log.sharingReader
         let loader = beginSession()
         open = LogRecord(after: reader.history.end)
         if skipped != reader.history.stored.skipped {
@@ -33,7 +34,7 @@ extension DurableReplica {
             let result = Result {
                 try loader.session.receive(incoming)
                 try loader.session.wait { $0.isDamaged = false }
-                let reader = log.reader
+                let reader = log.sharingReader
                 try loader.onPoller { replica, done in
                     (replica.open, replica.ordered) = (LogRecord(after: reader.history.end), snapshot.executed)
                     done(nil)
@@ -83,16 +84,17 @@ extension DurableReplica {
             !snapshotRequests.isEmpty || log.isSnapshotDue(at: applied.index)
         else { return }
         snapshotInProgress = exchange(&snapshotRequests, with: [])
-        let loader = Loader(replica: self, session: session, poller: queue.poller)
-        runner.command { [log, applied] runner in
+        // Touched only on the poller.
+        nonisolated(unsafe) let replica = self
+        runner.command { [log, applied, poller = queue.poller] runner in
             guard let runner, !session.hasEnded else { return }
             log.save(runner.captureLogged(), at: applied, in: session) { failure in
-                try? loader.onPoller { replica, done in
+                poller.run { _ in
+                    guard !session.hasEnded else { return }
                     for reply in replica.snapshotInProgress.take() ?? [] {
                         if let failure { reply.fail(failure) } else { reply.succeed(applied.version) }
                     }
                     replica.snapshotIfDue()
-                    done(nil)
                 }
             }
         }
@@ -135,10 +137,13 @@ private struct Loader: Sendable {
     }
 
     /// Runs each record while it reads the next.
-    private func replay(_ reader: HistoryReader, from index: UInt64) throws {
+    private func replay(_ reader: HistoryReader, from index: UInt64, _ progress: LoadProgress) throws {
+        let bytesPerEntry =
+            Double(reader.history.logBytes(after: index)) / Double(max(reader.history.end.index - index, 1))
         var waitForLast: () throws -> Void = {}
         try reader.forEachJoinedRecord(from: index) { record in
             try waitForLast()
+            progress.add(Int(bytesPerEntry * Double(record.end.index - record.start.index)))
             waitForLast = BlockingThread.begin { replay(record, then: $0) }
         }
         try waitForLast()
@@ -171,7 +176,10 @@ private struct Loader: Sendable {
                 log.node.store.disk.path, "no snapshot of \"\(log.group)\" can be read. Restore a backup")
         }
         session.notePersisted(end.index)
-        let state = try LoggedState(reader.open(snapshot))
+        let progress = LoadProgress(of: reader.history.bytes(from: snapshot))
+        session.loadProgress.withLock { $0 = progress }
+        defer { session.loadProgress.withLock { $0 = nil } }
+        let state = try LoggedState(snapshot, in: reader, progress: progress)
         let decode = try onRunner { try $0.beginReplay(from: state) }
         do {
             let adopt = try decode()
@@ -182,9 +190,10 @@ private struct Loader: Sendable {
         } catch StateInterruption.cannotBeGiven(let reason) {
             // No other member has interrupted this, so asking one again would not help.
             throw LogError.damaged(
-                "\(log.node.store.disk.path)/\(snapshot.file)", "it has changed since the start. \(reason) Start again")
+                "\(log.node.store.disk.path)/\(snapshot.top.file)",
+                "it has changed since the start. \(reason) Start again")
         }
-        try replay(reader, from: snapshot.position.index)
+        try replay(reader, from: snapshot.position.index, progress)
         log.crashNote?.remove()
         log.planSnapshot(countingLog: true)
         try onPoller { replica, done in

@@ -83,6 +83,9 @@ final class DurableReplica: Replica {
 
     var isLive: Bool { if case .live = stage { true } else { false } }
 
+    /// The progress of loading the replica; nil at other times.
+    var load: GroupStatus.Load? { session?.loadProgress.withLock { $0?.status } }
+
     /// The actor's replica if it runs on the poller; nil if it has a dedicated thread.
     var inlineRunner: (any MessageRunner)? { runner as? any MessageRunner }
 

@@ -40,7 +40,7 @@ extension PollerLoop {
         shards.value.noteAllDoorbells()
         for shard in shards.value.engines.indices { answerSearch(shard) }
         takeState()
-        afterCatalogue()
+        afterCatalogue(in: Array(shards.value.engines.indices))
     }
 
     private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim, _ told: CatalogueCopy?) {
@@ -95,34 +95,39 @@ extension PollerLoop {
     /// Acts on a change of the catalogue: groups may have become active, or wait for a view in which they have more
     /// replicas.
     func noteCatalogue() {
-        enterGroups()
-        if catalogue.state.wantsView(in: view) { membership.requestView(in: view.number) }
-        for other in others { other.run { [catalogue] in $0.followCatalogue(catalogue) } }
+        let changed = ownCatalogue?.takeChangedGroups()
+        enter(changed)
+        wantsView = catalogue.state.wantsView(in: view, for: wantsView ? nil : changed)
+        if wantsView { membership.requestView(in: view.number) }
+        for other in others {
+            other.run { [catalogue] loop in
+                loop.take(catalogue)
+                loop.enter(changed)
+            }
+        }
     }
 
-    /// Applies a change of the catalogue on a poller other than the first.
-    private func followCatalogue(_ catalogue: CatalogueCopy) {
-        take(catalogue)
-        enterGroups()
+    /// Applies a change of the catalogue to some groups; nil stands for all groups.
+    private func enter(_ groups: Set<GroupID>?) {
+        let changed =
+            groups?.compactMap { shards.value.shardOfGroup[$0] }.sorted() ?? Array(shards.value.engines.indices)
+        for shard in changed { enter(shard) }
+        afterCatalogue(in: changed)
     }
 
-    private func enterGroups() {
-        for shard in shards.value.engines.indices { enter(shard) }
-        afterCatalogue()
-    }
-
-    private func afterCatalogue() {
+    private func afterCatalogue(in changed: [Int]) {
         answerReplicaWaiters()
         answerLeaveWaiters()
         guard catalogue.isWhole else { return }
         onCatalogue?(catalogue.state, view)
         reportEnds()
-        for case let engine? in shards.value.engines where !engine.value.hasFailed {
+        let engines = changed.compactMap { shards.value[$0] }
+        for engine in engines where !engine.value.hasFailed {
             guard let entry = catalogue.state.durable(engine.value.group) else { continue }
             engine.value.durable?.follow(entry, in: view, among: engine.value.active?.value.part.members ?? [])
         }
-        for engine in shards.value.engines {
-            guard let engine, let question = catalogue.state.placementQuestion(of: engine.value.group, in: view),
+        for engine in engines {
+            guard let question = catalogue.state.placementQuestion(of: engine.value.group, in: view),
                 let answer = engine.value.evaluatePlacement(question.request, as: question.number)
             else { continue }
             announce(.placed(group: engine.value.group.name, question: question.number, answer))
@@ -178,11 +183,28 @@ extension PollerLoop {
         )
     }
 
+    /// Returns a sentence about the load or the state transfer that delays the calls of a group; nil if there is none.
+    func progress(of group: GroupID) -> String? {
+        guard let shard = shards.value.shardOfGroup[group] else { return nil }
+        func text(_ fraction: Double, _ duration: Duration) -> String {
+            "\(Int(fraction * 100)) % after \(duration.components.seconds) seconds."
+        }
+        if let load = shards.value[shard]?.value.durable?.load {
+            return "This node is still loading the group from its disk: \(text(load.fraction, load.duration))"
+        }
+        if let transfer = transfer(to: shard) {
+            return
+                "This node is still receiving the state from \"\(transfer.source)\": \(text(transfer.fraction, transfer.duration))"
+        }
+        return catalogue.state.placement(of: group, in: view)?.restoring.first.map {
+            "The member \"\($0)\" is receiving the state; `lockstep status` shows its progress."
+        }
+    }
+
     /// Hands over the state of a group at this moment of a view, for another member: nil if this node is not in that
     /// view, or has not got the state itself.
     func giveState(of group: GroupID, in number: UInt64, _ body: @escaping ShardEngine.StateRequest) {
-        let engine = shards.value.engines.first { $0?.value.group == group } ?? nil
-        guard number == view.number, let engine else { return body(nil) }
+        guard number == view.number, let engine = shards.value[group] else { return body(nil) }
         engine.value.giveState(body)
     }
 

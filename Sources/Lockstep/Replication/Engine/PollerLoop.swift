@@ -14,7 +14,7 @@ package final class PollerLoop {
     /// True when the view is over and the next has not begun.
     package var isWedged = false
     /// The groups of the cluster, if this is the node's first poller.
-    private let ownCatalogue: Catalogue?
+    let ownCatalogue: Catalogue?
     /// On the other pollers, the last catalogue received from the first.
     private var toldCatalogue = CatalogueCopy()
     let catalogueQueue: SendQueue
@@ -37,6 +37,8 @@ package final class PollerLoop {
     var onCatalogue: ((CatalogueState, View) -> Void)?
     /// The ended nodes whose end a group may still wait for.
     var ended: Set<UInt64> = []
+    /// True if a group wanted another view at the last change of the catalogue.
+    var wantsView = false
     /// True if this node was last told that it may leave; nil before it is told.
     private var mayLeave: Bool?
     /// The most turns between two checks of the deadlines, if the thread never sleeps.
@@ -449,7 +451,7 @@ package final class PollerLoop {
 
     /// Runs a call that a member has sent to this member alone.
     func serve(_ call: MemberCall) {
-        guard let engine = shards.value.engines.first(where: { $0?.value.group == call.group }) ?? nil else {
+        guard let engine = shards.value[call.group] else {
             return call.refuse("The member does not host \"\(call.group)\".")
         }
         engine.value.serve(call, in: view.number)
@@ -514,8 +516,7 @@ package final class PollerLoop {
 
     /// Returns whether this node has the state of a group, and the error with which it refuses calls; nil if it hosts no such group.
     package func replicaState(of group: GroupID) -> (hasState: Bool, refusal: LockstepError?)? {
-        let engine = shards.value.engines.lazy.compactMap(\.self).first { $0.value.group == group }
-        return engine.map { ($0.value.hasState, $0.value.queue.refusal) }
+        shards.value[group].map { ($0.value.hasState, $0.value.queue.refusal) }
     }
 
     /// Sets whether this member runs a shard's effects.
@@ -536,6 +537,7 @@ package final class PollerLoop {
             missing: catalogue.state.missing(in: engine.value.group, of: view),
             placement: placement,
             transfer: transfer(to: shard),
+            load: engine.value.durable?.load,
             level: engine.value.active?.value.part.level,
             updates: replica.updates,
             stateHash: stateHash,
@@ -601,7 +603,7 @@ package final class PollerLoop {
             engine.value.watchLags(at: now)
             guard let deadline = engine.value.deadline, deadline <= now else { return }
             let reason = whyWaiting(engine)
-            engine.value.expire(at: now, because: reason)
+            engine.value.expire(at: now, because: reason, while: progress(of: engine.value.group))
         }
     }
 
@@ -617,6 +619,9 @@ package final class PollerLoop {
                 `lockstep status` that a majority of them is running.
                 """
             )
+        }
+        if progress(of: group) != nil {
+            return LockstepError(.notExecuted, "The call to \"\(group)\" did not run before its deadline.")
         }
         guard !engine.value.isActive, !missing.isEmpty else {
             return LockstepError(

@@ -9,8 +9,10 @@ import Synchronization
 /// commits. When the ring is full, or not open yet, tasks wait in the order in which they came; none of them spins.
 @usableFromInline
 package final class SendQueue: Sendable {
-    /// The size of the longest message, in bytes.
+    /// The size of the longest message in one piece, in bytes.
     let payloadMax: Int
+    /// Nil if longer messages are refused.
+    let parts: PartBudget?
     /// Longer messages are written without the lock.
     private static let writtenUnderLockMax = 1024
     /// The calls of this node that all members answer.
@@ -164,8 +166,10 @@ package final class SendQueue: Sendable {
 
     package init(
         group: GroupID, shard: Int, ringSize: Int, poller: Poller, region: SharedMemoryRegion,
-        catalogue: SendQueue? = nil, changesKept: Int = 0, clock: HybridClock? = nil
+        catalogue: SendQueue? = nil, changesKept: Int = 0, clock: HybridClock? = nil,
+        parts: PartBudget? = nil
     ) {
+        self.parts = parts
         changes = ChangeFeed(kept: changesKept)
         self.catalogue = catalogue
         self.clock = clock
@@ -195,14 +199,14 @@ package final class SendQueue: Sendable {
     // MARK: - From any thread
 
     /// Sends a message if the ring has room for it now. Returns the reply that the caller waits for, or nil if there was no room.
+    /// There is never room for all parts of a long message.
     ///
     /// - Throws: The reason why the message cannot be sent, such as a method that some member lacks.
     func trySend(_ message: CallArguments, for caller: Caller) throws(LockstepError) -> PendingReply? {
-        guard message.byteCount <= Self.writtenUnderLockMax else {
-            guard let space = try claimNow(message.byteCount, upTo: 1) else { return nil }
+        guard message.byteCount <= min(Self.writtenUnderLockMax, payloadMax) else {
+            guard !needsParts(message), let space = try claimNow(message.byteCount, upTo: 1) else { return nil }
             return try commit(message, into: space, for: caller)
         }
-        try checkSize(message.byteCount)
         var isFirst: Bool?
         let reply = try state.withLock { state throws(LockstepError) -> PendingReply? in
             guard try canClaim(state), let ring = state.ring?.range else { return nil }
@@ -223,8 +227,13 @@ package final class SendQueue: Sendable {
     @discardableResult
     nonisolated(nonsending) func send(_ message: CallArguments, for caller: Caller) async throws -> PendingReply {
         if let reply = try trySend(message, for: caller) { return reply }
+        if let parts, needsParts(message) { return try await sendInParts(message, for: caller, within: parts) }
         let space = try await waitForSpace(message.byteCount, upTo: 1, deadline: caller.deadline)
         return try commit(message, into: space, for: caller)
+    }
+
+    private func needsParts(_ message: CallArguments) -> Bool {
+        message.byteCount > payloadMax && sends && parts != nil
     }
 
     /// Sends a message and returns its outcome.
@@ -344,7 +353,7 @@ package final class SendQueue: Sendable {
     /// Throws if a message is too long for the ring. A member that does not send gets `notSender` later, when it
     /// claims.
     @inline(__always)
-    func checkSize(_ byteCount: Int) throws(LockstepError) {
+    private func checkSize(_ byteCount: Int) throws(LockstepError) {
         guard byteCount <= payloadMax || !sends else { throw tooLarge(byteCount) }
     }
 
@@ -550,7 +559,9 @@ package final class SendQueue: Sendable {
 
     /// Fails the callers whose deadline has passed; callers that wait for room fail with `noRoom`. Committed messages
     /// stay in the order.
-    func expire(at now: Int64, _ noRoom: LockstepError) {
+    ///
+    /// - Parameter progress: A sentence that is added to each error.
+    func expire(at now: Int64, _ noRoom: LockstepError, while progress: String? = nil) {
         var late: [(reply: PendingReply, error: LockstepError)] = []
         let hasFewerWaiters = state.withLock { state in
             var earliest = Int64.max
@@ -568,7 +579,9 @@ package final class SendQueue: Sendable {
             state.earliestDeadline = earliest
             return state.waiting.count < count
         }
-        for (reply, error) in late { reply.fail(error) }
+        for (reply, error) in late {
+            reply.fail(progress.map { LockstepError(error.code, "\(error.message) \($0)") } ?? error)
+        }
         // The next waiter may need less room.
         if hasFewerWaiters { mark() }
     }

@@ -12,6 +12,7 @@ extension ShardEngine {
             layout: part.layout, region: fabric.region, mirrors: mirrors, delivery: delivery,
             copies: part.copiesMessages, canary: part.canary, rules: rules, positionMax: positionMax
         )
+        screen?.enter(part)
         if part.mixesBuilds { core.beginScreening() }
         let own = OwnMessages(
             member: part.layout.me, callers: queue.callers, isCanary: core.isCanary, runningMark: core.runningMark)
@@ -221,7 +222,8 @@ extension ShardEngine.Active {
                     return dropped.append(message.payload, waiting: waiting)
                 }
                 refused.fail(message, waiting, in: queue)
-                RefusedUpdate.placeholder.withUnsafeBytes { dropped.append($0, waiting: nil) }
+                let placeholder = MessagePart(message.payload).map { MessagePart.withdrawal(of: $0.id).bytes }
+                (placeholder ?? RefusedUpdate.placeholder).withUnsafeBytes { dropped.append($0, waiting: nil) }
             }
         } catch {
             for waiting in dropped.callers + callers.map(\.waiting) { waiting.fail(.undelivered, queries: .unanswered) }

@@ -217,8 +217,10 @@ struct ShardEngine: ~Copyable {
     }
 
     /// Fails the calls whose deadline has passed, and runs the effects that are due.
-    mutating func expire(at now: Int64, because reason: LockstepError) {
-        queue.expire(at: now, reason)
+    ///
+    /// - Parameter progress: A sentence about a load or a transfer that delays the calls.
+    mutating func expire(at now: Int64, because reason: LockstepError, while progress: String?) {
+        queue.expire(at: now, reason, while: progress)
         active?.value.own.unordered.forgetAnswered()
         if let due = effectsDue, due <= now { driveEffects() }
     }

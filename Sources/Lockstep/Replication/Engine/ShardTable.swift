@@ -6,6 +6,7 @@ struct ShardTable {
     package private(set) var engines: [ThreadBound<ShardEngine>?] = []
     /// The index of each active shard, by its ID.
     private var shardOfID: [Int?] = []
+    private(set) var shardOfGroup: [GroupID: Int] = [:]
     /// The shards that the next turn has to visit.
     private(set) var changed = ShardSet()
     /// The shards that the current turn visits.
@@ -17,15 +18,19 @@ struct ShardTable {
         engines.indices.contains(shard) ? engines[shard]?.place : nil
     }
 
+    subscript(group: GroupID) -> ThreadBound<ShardEngine>.Place? { shardOfGroup[group].flatMap { self[$0] } }
+
     mutating func add(_ engine: ThreadBound<ShardEngine>, at shard: Int) {
         while engines.count <= shard { engines.append(nil) }
-        engines[shard] = engine
+        (engines[shard], shardOfGroup[engine.value.group]) = (engine, shard)
         changed.grow(to: engines.count)
         turning.grow(to: engines.count)
         awaited.grow(to: engines.count)
     }
 
-    mutating func remove(_ shard: Int) { engines[shard] = nil }
+    mutating func remove(_ shard: Int) {
+        if let group = engines[shard].take()?.value.group, shardOfGroup[group] == shard { shardOfGroup[group] = nil }
+    }
 
     /// Maps the doorbell `shardID` to a shard of this node.
     mutating func connect(_ shardID: Int, to shard: Int) {

@@ -21,7 +21,7 @@ final class ReplayedReplica {
     init(_ actor: ReplayedActor, from snapshot: Snapshot, in reader: HistoryReader, on thread: DedicatedThread) throws {
         (group, methods, position) = (actor.group, Set(actor.schema.methods.map(\.number)), snapshot.position)
         runner = try actor.makeRunner(thread)
-        let decode = try runner.beginReplay(from: LoggedState(reader.open(snapshot)))
+        let decode = try runner.beginReplay(from: LoggedState(snapshot, in: reader))
         let adopt = try decode()
         adopt()
         runner.skippedEntries = reader.history.stored.skipped

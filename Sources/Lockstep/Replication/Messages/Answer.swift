@@ -72,27 +72,28 @@ extension EncodedAnswer {
             }
     }
 
-    /// Returns the message that takes the answer to the member that asked. An error's text is cut to fit `sizeMax`
-    /// bytes.
-    func message(to question: UInt64, of rank: Int, method: UInt32, sizeMax: Int) -> [UInt8] {
+    /// Returns the answer, with an error in place of a result that exceeds a limit.
+    func limited(to limit: ValueLimit) -> EncodedAnswer {
+        flatMap { bytes in limit.objection(toResult: bytes.count).map { .failure(LockstepError(.noAnswer, $0)) } ?? self
+        }
+    }
+
+    /// Returns the message that takes the answer to the member that asked.
+    func message(to question: UInt64, of rank: Int, method: UInt32) -> CallArguments {
         var writer = WireWriter()
         CallHeader(answering: question, method: method).write(to: &writer)
         writer.writeFixed(UInt64(rank))
         let (kind, content): (Kind, [UInt8]) =
             switch self {
             case .success(let bytes): (.result, bytes)
-            case .failure(let error): (error.code == .methodThrew ? .thrown : .none, Array(error.message.utf8))
+            case .failure(let error):
+                (error.code == .methodThrew ? .thrown : .none, Array(error.message.cutToSentence.utf8))
             }
-        let room = sizeMax - writer.count - 1
-        if kind == .result && content.count > room {
-            let error = LockstepError(
-                .noAnswer,
-                "The result takes \(content.count) bytes; the limit for an answer is \(room). Raise `ringBytes`.")
-            return EncodedAnswer.failure(error).message(to: question, of: rank, method: method, sizeMax: sizeMax)
-        }
         writer.writeByte(kind.rawValue)
-        content.prefix(room).withUnsafeBytes { writer.writeRaw($0) }
-        return writer.bytes
+        content.withUnsafeBytes { writer.writeRaw($0) }
+        var message = CallArguments()
+        message.room = writer.room
+        return message
     }
 
     /// Decodes the message of an answer; nil if it is malformed.

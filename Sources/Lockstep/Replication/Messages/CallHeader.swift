@@ -48,9 +48,15 @@ struct CallHeader {
         case session = 9
         /// An update that only advances the time of a durable group.
         case tick = 10
+        /// A part of a message that is too long for the ring: ``MessagePart``. It has the method of that message.
+        case part = 11
+        /// A step in the search for a key at which replicas differ: ``KeySearch``.
+        case search = 12
 
         /// True if the message may change the state, and so has a version.
-        @inline(__always) var isUpdate: Bool { self != .report && self != .askedQuery && self != .answer }
+        @inline(__always) var isUpdate: Bool {
+            self != .report && self != .askedQuery && self != .answer && self != .search
+        }
 
         /// True if every member sends the method's result or error.
         @inline(__always) var isAsked: Bool { self == .askedUpdate || self == .askedQuery }
@@ -160,14 +166,20 @@ extension CallArguments {
 
     /// Appends the arguments of a call.
     ///
-    /// - Throws: ``LockstepError/Code/encodingFailed``.
-    mutating func addAll(_ arguments: (inout CallArguments) throws -> Void) throws(LockstepError) {
+    /// - Throws: ``LockstepError/Code/encodingFailed``, or ``LockstepError/Code/messageTooLarge`` if the call exceeds `valueLimit`.
+    mutating func addAll(
+        _ arguments: (inout CallArguments) throws -> Void, within valueLimit: ValueLimit? = nil
+    ) throws(LockstepError) {
+        if let valueLimit { limit = valueLimit.bytes }
         do {
             try arguments(&self)
+        } catch WireError.tooLarge(let excess) {
+            throw ValueLimit(bytes: limit).refusal(ofCall: "at least \(byteCount + limit + excess)")
         } catch {
             throw LockstepError(
                 .encodingFailed, "An argument cannot be encoded, so nothing was sent: \(error)", cause: error
             )
         }
+        try valueLimit?.check(call: byteCount)
     }
 }

@@ -26,6 +26,11 @@ enum MemberReply: Sendable {
     case answered(EncodedAnswer)
     /// The call did not run.
     case refused(String)
+
+    /// Returns the reply, with an error in place of a result that exceeds a limit.
+    func limited(to limit: ValueLimit) -> MemberReply {
+        if case .answered(let answer) = self { .answered(answer.limited(to: limit)) } else { self }
+    }
 }
 
 // MARK: - On the wire
@@ -35,8 +40,6 @@ enum MemberReply: Sendable {
 package struct MemberCallBytes: Hashable, Sendable, Codable {
     /// The mesh's number for these messages.
     static let kind: UInt16 = 2
-    /// The most bytes that the encoding adds to the payload and the group's name.
-    private static let overhead = 72
 
     let group: GroupID
     /// The number of the caller's view.
@@ -51,9 +54,6 @@ package struct MemberCallBytes: Hashable, Sendable, Codable {
     var question: UInt64 { questionInPayload ?? 0 }
 
     private var questionInPayload: UInt64? { payload.withUnsafeBytes { CallHeader($0)?.question(in: $0) } }
-
-    /// Returns the size of the largest payload that fits a message of the mesh.
-    static func payloadMax(in group: GroupID) -> Int { ControlLimit.payloadBytesMax - overhead - group.name.utf8.count }
 }
 
 extension MemberCallBytes: ControlValue {
@@ -69,19 +69,9 @@ enum MemberReplyBytes: Codable {
 
     /// The mesh's number for these messages.
     static let kind: UInt16 = 3
-    /// The size of the largest result that fits a message of the mesh. No setting raises it.
-    static let resultBytesMax = ControlLimit.payloadBytesMax - 32
 
     init(question: UInt64, _ reply: MemberReply) {
         switch reply {
-        case .answered(.success(let bytes)) where bytes.count > Self.resultBytesMax:
-            self = .failed(
-                question, threw: false,
-                """
-                The result takes \(bytes.count) bytes; the limit for a call to one member is \(Self.resultBytesMax). \
-                Ask for it in parts.
-                """
-            )
         case .answered(.success(let bytes)): self = .result(question, bytes)
         case .answered(.failure(let error)):
             self = .failed(question, threw: error.code == .methodThrew, error.message.cutToSentence)

@@ -8,6 +8,8 @@ package struct LogRequest: Codable, Sendable {
     var skips = LogSkips()
     /// The entry in which the member has crashed.
     var poison: LogEntryID?
+    /// The history that the member wants, if it has to begin anew with a snapshot.
+    var retention = SnapshotPolicy.Retention.snapshots(1)
 }
 
 /// Everything that another replica needs to go on from where this one is.

@@ -92,7 +92,7 @@ struct StateChunkReader {
 
 extension WireWriter {
     /// Copies a value as it is.
-    fileprivate mutating func writeValue(from reader: inout WireReader) throws {
+    mutating func writeValue(from reader: inout WireReader) throws {
         let start = reader.offset
         try reader.skip()
         writeRaw(UnsafeRawBufferPointer(rebasing: reader.buffer[start..<reader.offset]))

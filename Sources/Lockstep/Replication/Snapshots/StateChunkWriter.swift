@@ -102,18 +102,21 @@ enum StateItem: UInt8 {
     case inPieces
     /// Nothing more follows.
     case end
+    /// A collection in a delta: its name, its head, and then its ``CollectionChanges``.
+    case changes
 }
 
 extension CapturedState {
     /// Gives the state to another node, in chunks.
     ///
+    /// - Parameter changes: The collections of which a delta has only the changes, by name.
     /// - Throws: ``LockstepError/Code/encodingFailed``, which names the property; ``StateInterruption``.
-    func write(to outgoing: OutgoingState) throws {
+    func write(to outgoing: OutgoingState, changes: [String: CollectionChanges] = [:]) throws {
         let fields = try orderedFields()
         var chunks = try StateChunkWriter(to: outgoing, weight: weight)
         for field in fields {
             do {
-                try chunks.write(field)
+                try chunks.write(field, changes[field.name])
             } catch let error as StateInterruption {
                 throw error
             } catch {
@@ -135,20 +138,25 @@ extension CapturedState {
 }
 
 extension StateChunkWriter {
-    fileprivate mutating func write(_ field: CapturedState.Field) throws {
-        if let value = field.pieces(), value.weight > min(outgoing.slots.size, StateChunk.Slots.messages.size) {
-            try write { writer in
-                writer.writeByte(StateItem.inPieces.rawValue)
-                field.name.write(to: &writer)
-                value.head.write(to: &writer)
-            }
-            try value.writePieces(to: &self)
-        } else {
-            try write { writer in
+    /// Begins a property whose value may go on in the next chunks.
+    mutating func begin(_ item: StateItem, named name: String, _ head: PieceHead) throws {
+        try write { writer in
+            writer.writeByte(item.rawValue)
+            name.write(to: &writer)
+            head.write(to: &writer)
+        }
+    }
+
+    fileprivate mutating func write(_ field: CapturedState.Field, _ changes: CollectionChanges?) throws {
+        let wholeMax = field.collection == nil ? min(outgoing.slots.size, StateChunk.Slots.messages.size) : -1
+        guard let value = field.pieces(), value.weight > wholeMax else {
+            return try write { writer in
                 writer.writeByte(StateItem.whole.rawValue)
                 field.name.write(to: &writer)
                 try field.write(&writer)
             }
         }
+        try begin(changes == nil ? .inPieces : .changes, named: field.name, value.head)
+        if let changes { try changes.write(to: &self) } else { try value.writePieces(to: &self) }
     }
 }

@@ -11,6 +11,20 @@ struct StateFields {
         let name: String
         /// Nil if the value does not go on in the next chunk.
         let head: PieceHead?
+        /// True if the value consists of ``CollectionChanges``.
+        var isChanges = false
+
+        /// Reads the beginning of the next property; nil at the end of the state.
+        static func read(from reader: inout WireReader) throws -> Field? {
+            let start = reader.offset
+            switch StateItem(rawValue: try reader.readByte()) {
+            case .whole: return Field(name: try reader.read(), head: nil)
+            case .inPieces: return Field(name: try reader.read(), head: try PieceHead(from: &reader))
+            case .changes: return Field(name: try reader.read(), head: try PieceHead(from: &reader), isChanges: true)
+            case .end: return nil
+            case nil: throw WireError.malformed(offset: start, reason: "the start of a part of the state is invalid")
+            }
+        }
     }
 
     init(_ chunks: StateChunkReader) { self.chunks = chunks }
@@ -22,16 +36,9 @@ struct StateFields {
     mutating func peek() throws -> Field? {
         guard next == nil, !hasEnded else { return next }
         next = try SavedState.undamaged {
-            try chunks.read { reader in
-                let start = reader.offset
-                switch StateItem(rawValue: try reader.readByte()) {
-                case .whole: return Field(name: try reader.read(), head: nil)
-                case .inPieces: return Field(name: try reader.read(), head: try PieceHead(from: &reader))
-                case .end: return nil
-                case nil:
-                    throw WireError.malformed(offset: start, reason: "the start of a part of the state is invalid")
-                }
-            }
+            let field = try chunks.read(Field.read)
+            if field?.isChanges == true { throw WireError.malformed(offset: 0, reason: "a delta has no base") }
+            return field
         }
         hasEnded = next == nil
         return next

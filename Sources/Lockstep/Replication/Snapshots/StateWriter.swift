@@ -10,12 +10,11 @@ public struct StateWriter: ~Copyable, Sendable {
 
     /// Adds a property.
     public mutating func write<Value: Codable & Sendable>(_ value: Value, named name: String) {
-        let isDigest = Value.self is any StateCollection.Type
+        // The type is tested first, because casting the value would unwrap an optional.
+        let collection = Value.self is any StateCollection.Type ? value as? any StateCollection : nil
         fields.append(
-            CapturedState.Field(name: name, isDigest: isDigest, write: { try $0.write(value) }) {
-                // The type is tested first, because casting the value would unwrap an optional.
-                if isDigest { return (value as? any StateCollection)?.pieces }
-                return Value.self is any Piecewise.Type ? value as? any Piecewise : nil
+            CapturedState.Field(name: name, collection: collection, write: { try $0.write(value) }) {
+                collection?.pieces ?? (Value.self is any Piecewise.Type ? value as? any Piecewise : nil)
             })
     }
 
@@ -32,8 +31,8 @@ public struct StateWriter: ~Copyable, Sendable {
 package struct CapturedState: Sendable {
     struct Field: Sendable {
         let name: String
-        /// True if the value is a ``StateCollection``.
-        let isDigest: Bool
+        /// The value, if it is a ``StateCollection``.
+        let collection: (any StateCollection)?
         let write: @Sendable (inout WireWriter) throws -> Void
         /// The value, if it can be written in pieces.
         let pieces: @Sendable () -> (any Piecewise)?
@@ -41,7 +40,9 @@ package struct CapturedState: Sendable {
         /// The type of `LockstepCollections` that should replace the value, if that is a large standard collection. An update
         /// copies such a collection whole while it is captured.
         var replacement: String? {
-            guard !isDigest, let pieces = pieces(), pieces.weight > CapturedState.copiedBytesMax else { return nil }
+            guard collection == nil, let pieces = pieces(), pieces.weight > CapturedState.copiedBytesMax else {
+                return nil
+            }
             return [.map: "ReplicatedMap", .set: "ReplicatedSet"][pieces.head.tag] ?? "ReplicatedArray"
         }
     }
@@ -74,7 +75,7 @@ package struct CapturedState: Sendable {
     /// Hashes the state: equal states have equal hashes, also in releases of other levels.
     func hash(into hasher: inout StateHasher) {
         for field in fields where field.name != StateReader.levelName {
-            hasher.combine(named: field.name, isDigest: field.isDigest, field.write)
+            hasher.combine(named: field.name, isDigest: field.collection != nil, field.write)
         }
     }
 

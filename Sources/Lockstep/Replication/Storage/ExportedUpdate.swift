@@ -3,7 +3,7 @@ import LockstepLog
 /// An entry with a version, decoded without the actor's types.
 package struct ExportedUpdate {
     package let position: LogPosition
-    /// The name of a ``CallHeader/Kind``, or "viewChange".
+    /// The name of a ``CallHeader/Kind``, or "viewChange". The last part of a long message has the kind of that message.
     package var kind = "viewChange"
     package var sender: String?
     package var method: String?
@@ -30,25 +30,33 @@ extension HistoryReader {
         }
         let end = snapshots.first { $0.position.version >= versions.upperBound }?.position ?? history.end
         let names = Dictionary(history.stored.schema?.methods.map { ($0.number, $0.name) } ?? []) { first, _ in first }
-        var senders = try LoggedState(open(first)).header.view?.replicas ?? []
+        var senders = try LoggedState(first, in: self).header.view?.replicas ?? []
+        var parts = PartialMessages()
         try forEachRecord(from: first.position.index, to: end.index) { record in
             try record.forEach { entry, position in
                 if entry.kind != .update { senders = try (WireReader.value(in: entry.payload) as LoggedView).replicas }
-                guard entry.kind != .view, versions.contains(position.version) else { return }
+                guard entry.kind != .view else { return }
                 var update = ExportedUpdate(position: position)
-                guard entry.kind == .update else { return try body(update) }
-                let header = CallHeader(entry.payload)
-                (update.kind, update.sender) = (
-                    header.map { "\($0.kind)" } ?? "unknown", senders.dropFirst(entry.sender).first?.name
-                )
-                if let header, header.method != 0 {
-                    var reader = WireReader(header.arguments(in: entry.payload))
-                    update.method = names[header.method] ?? ActorSchema.text(ofNumber: header.method)
-                    update.arguments = try? reader.readAllUntyped()
+                let isExported = versions.contains(position.version)
+                if entry.kind == .update {
+                    (update.kind, update.sender) = ("part", senders.dropFirst(entry.sender).first?.name)
+                    parts.withWhole(of: entry.payload) { if isExported { update.read($0, names: names) } }
                 }
+                guard isExported else { return }
                 try body(update)
             }
         }
+    }
+}
+
+extension ExportedUpdate {
+    fileprivate mutating func read(_ message: UnsafeRawBufferPointer, names: [UInt32: String]) {
+        let header = CallHeader(message)
+        kind = header.map { "\($0.kind)" } ?? "unknown"
+        guard let header, header.method != 0, header.kind != .answer else { return }
+        var reader = WireReader(header.arguments(in: message))
+        method = names[header.method] ?? ActorSchema.text(ofNumber: header.method)
+        arguments = try? reader.readAllUntyped()
     }
 }
 

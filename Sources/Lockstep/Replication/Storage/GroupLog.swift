@@ -1,3 +1,4 @@
+import LockstepFabric
 import LockstepLog
 import LockstepProtocol
 import Logging
@@ -20,15 +21,17 @@ final class GroupLog: Sendable {
     let crashNote: CrashNote?
     /// The entry in which this build has crashed, if loading the log at the start would run it again.
     let poison: Poison?
-    private let policy: SnapshotPolicy
+    let policy: SnapshotPolicy
     private let state: Mutex<State>
 
     private struct State {
         /// The intact part of a damaged history. The files stay as they are until the group goes on from it.
-        var intact: GroupHistory?
+        var intact: HistoryReader?
         var session: LogSession?
-        /// The index of the last snapshot, and the size of the node's log and the time at which the next one is due.
-        var snapshot: (index: UInt64, bytes: Int, time: Int64) = (0, .max, .max)
+        /// The index of the last snapshot, the size of the node's log at that point, and the time at which the next one is due.
+        var snapshot: (index: UInt64, bytes: Int, time: Int64) = (.max, 0, .max)
+        /// The bytes that the next snapshot is expected to write; nil until the group is loaded.
+        var snapshotCost: Int?
         /// True if damage was found after the start, so that only the last snapshot is trusted.
         var isSuspect = false
     }
@@ -42,13 +45,12 @@ final class GroupLog: Sendable {
         decode: (LoggedState) throws -> Void
     ) throws {
         (self.group, self.schema, self.policy, self.node) = (group, schema, policy, node)
-        var reader = node.store.reader(of: group.name)
+        var reader = node.store.reader(of: group.name, sharingReads: Self.pause)
         let stored = reader.history.stored
         self.build = build
         isNewRelease = stored.schema != nil && (stored.schema, stored.build) != (schema, build)
-        let damage =
-            try isNewRelease
-            ? ReleaseCheck(schema, of: group, against: stored).verify(&reader, decode: decode) : reader.verify()
+        var release = isNewRelease ? ReleaseCheck(schema, of: group, against: stored) : nil
+        let damage = try release?.verify(&reader, decode: decode) ?? reader.verify()
         crashNote = CrashNote(of: group.name, on: node.store.disk, build: build)
         if let crash = crashNote?.read(), crash.isOfThisBuild, !reader.history.skips.avoids(crash.entry) {
             poison = try Poison(in: reader) { LogEntryID(before: $0) == crash.entry }
@@ -63,25 +65,40 @@ final class GroupLog: Sendable {
         }
         let verified = reader.history
         signer = try signing?.signer(of: group, resuming: &reader, in: node.store)
-        state = Mutex(State(intact: damage.isEmpty && reader.history == verified ? nil : reader.history))
+        state = Mutex(State(intact: damage.isEmpty && reader.history == verified ? nil : reader))
     }
+
+    deinit { node.replaceSnapshotCost(state.withLock(\.snapshotCost), by: nil) }
 
     /// A reader of the durable, intact history.
-    var reader: HistoryReader {
+    var reader: HistoryReader { intactPart { node.store.reader(of: group.name) } }
+
+    /// A reader for the segments that the node's other groups are about to read too: at a start, and for a member that comes back.
+    var sharingReader: HistoryReader { intactPart { node.store.reader(of: group.name, sharingReads: Self.pause) } }
+
+    private func intactPart(of whole: () -> HistoryReader) -> HistoryReader {
         let intact = state.withLock(\.intact)
-        var reader = node.store.reader(of: group.name)
-        if let intact { reader.history.shorten(to: intact) }
-        return reader
+        let reader = whole()
+        // That reader keeps its files, which a compaction may have replaced since.
+        guard var intact else { return reader }
+        intact.history.metadata = reader.history.metadata
+        return intact
     }
 
-    /// Keeps the first state of a group that has no entries yet: the next process may create its actor with other arguments. It blocks.
+    @Sendable private static func pause() {
+        let sleeper = Sleeper()
+        sleeper.sleep(since: sleeper.wakes, until: Duration.milliseconds(1).deadline)
+    }
+
+    /// Keeps the first state of a group that has no entries yet: the next process may create its actor with other arguments.
+    /// Cuts any other history to its retention, which may have been lowered because the disk is full. It blocks.
     func begin(with first: LoggedState) throws {
         try node.start()
-        guard node.store.reader(of: group.name).history.end.index == 0 else { return }
+        guard node.store.reader(of: group.name).history.end.index == 0 else { return try prune() }
         // The manifest comes before all other files.
         try node.wait(for: (group.name, { _ in }))
         try node.keepingLocked {
-            let file = try first.write(at: LogPosition(), to: node.store)
+            let file = try first.write(at: LogPosition(), to: node.store).file
             let notes = try signer?.sign(first: file.snapshot, in: reader)
             let add: @Sendable (inout GroupHistory) -> Void = { history in
                 history.add(file.snapshot)
@@ -90,6 +107,14 @@ final class GroupLog: Sendable {
             try node.wait(for: (group.name, add))
         }
         state.withLock { $0.intact = nil }
+    }
+
+    private func prune() throws {
+        let history = reader.history
+        guard state.withLock({ $0.intact == nil }),
+            history.oldestSnapshot(in: policy.retention) != history.snapshots.first
+        else { return }
+        try node.wait(for: (group.name, { [policy] in $0.keep(policy.retention) }))
     }
 
     // MARK: - Sessions
@@ -106,7 +131,8 @@ final class GroupLog: Sendable {
             return state.intact
         }
         if let intact {
-            node.apply((group.name, { $0.shorten(to: intact) })) { _ in self.state.withLock { $0.intact = nil } }
+            node.apply((group.name, { $0.shorten(to: intact.history) })) { _ in self.state.withLock { $0.intact = nil }
+            }
         }
         return session
     }
@@ -146,39 +172,53 @@ final class GroupLog: Sendable {
 
     /// Returns true if a snapshot is due, and the group has changed since the last one.
     func isSnapshotDue(at index: UInt64) -> Bool {
-        let due = state.withLock(\.snapshot)
-        return index > due.index && (node.bytesWritten.load(ordering: .relaxed) >= due.bytes || now() >= due.time)
+        let (last, cost) = state.withLock { ($0.snapshot, $0.snapshotCost ?? 0) }
+        guard index > last.index else { return false }
+        let growth = node.bytesWritten.load(ordering: .relaxed) - last.bytes
+        return growth >= policy.logBytes && growth >= node.logBytes(perSnapshotOf: cost) || now() >= last.time
     }
 
     /// Plans the next snapshot of a history that was loaded, or that has just got one.
-    func planSnapshot(countingLog: Bool) {
+    ///
+    /// - Parameter cost: The bytes that the next snapshot is expected to write; nil for the size of the last one.
+    func planSnapshot(countingLog: Bool, cost: Int? = nil) {
         let history = reader.history
         guard let last = history.snapshots.last else { return }
         // Each start uses up a segment, however little it writes.
         let segments = countingLog ? history.extents.count { $0.end > last.position.index } : 0
-        let left = min(max(policy.logBytes, last.bytes), .max / 2) - segments * node.store.segmentBytes
-        let bytes = node.bytesWritten.load(ordering: .relaxed) + left
-        state.withLock { $0.snapshot = (last.position.index, bytes, policy.interval.deadline) }
+        let bytes = node.bytesWritten.load(ordering: .relaxed) - segments * node.store.segmentBytes
+        let former = state.withLock { state in
+            state.snapshot = (last.position.index, bytes, policy.interval.deadline)
+            return exchange(&state.snapshotCost, with: cost ?? last.bytes)
+        }
+        node.replaceSnapshotCost(former, by: cost ?? last.bytes)
     }
 
-    /// Writes a snapshot beside the replica, and cuts the history behind it.
+    /// Writes a snapshot beside the replica, and cuts the history behind it. `done` must not block.
     func save(
         _ captured: LoggedState, at position: LogPosition, in session: LogSession,
         then done: @escaping NodeLog.Completion
     ) {
-        node.run(named: "lockstep-state") { [self] in
+        node.runSnapshot { [self] in
+            guard !session.hasEnded else { return }
             do {
                 // Taken first: once the signed head has passed the position, the chain must be computed again.
                 var former = signer.map { _ in reader }
-                let file = try captured.write(at: position, to: node.store)
+                // The layers of the last snapshot may be the damaged files.
+                let base = isSuspect ? nil : session.snapshotBase.withLock { $0 }
+                let (file, next) = try captured.write(at: position, to: node.store, after: base)
                 let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
                 let add: @Sendable (inout GroupHistory) -> Void = { [policy] history in
-                    history.add(file.snapshot, keeping: policy.retention)
+                    history.add(file.snapshot)
                     history.add(notes)
+                    history.keep(policy.retention)
                 }
-                try node.wait(for: (group.name, add), in: session)
-                planSnapshot(countingLog: false)
-                done(nil)
+                node.apply((group.name, add), in: session) { [self] failure in
+                    session.snapshotBase.withLock { $0 = next }
+                    // A delta that was begun before the damage was found repairs nothing.
+                    if !isSuspect || next.layers.count == 1 { planSnapshot(countingLog: false, cost: next.cost) }
+                    done(failure)
+                }
             } catch let error as LockstepError where error.code == .encodingFailed {
                 node.logger.error(
                     "a snapshot has failed, so the log grows",
@@ -205,18 +245,5 @@ extension GroupHistory {
         let metadata = metadata
         self = intact
         self.metadata = metadata
-    }
-
-    /// Adds a snapshot, and forgets the history that need not be kept.
-    mutating func add(_ snapshot: Snapshot, keeping retention: SnapshotPolicy.Retention) {
-        add(snapshot)
-        let oldest: Snapshot? =
-            switch retention {
-            case .snapshots(let count): snapshots.suffix(count).first
-            case .bytes(let limit): snapshots.first { bytes(from: $0) <= limit } ?? snapshot
-            case .age(let age): snapshots.last { snapshot.position.time - $0.position.time >= age.nanoseconds }
-            case .everything: nil
-            }
-        if let oldest { removeAll(before: oldest) }
     }
 }

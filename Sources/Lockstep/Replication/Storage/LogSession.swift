@@ -16,6 +16,10 @@ final class LogSession: Sendable {
     private let behind = Atomic<Bool>(false)
     /// The bytes of the messages that are ordered and have not run.
     let heldBytes = Atomic<Int>(0)
+    /// The last snapshot of this session's replica; nil before its first.
+    let snapshotBase = Mutex<SnapshotBase?>(nil)
+    /// Nil unless the replica is being loaded.
+    let loadProgress = Mutex<LoadProgress?>(nil)
 
     init(_ log: GroupLog, _ wake: @escaping @Sendable () -> Void) { (self.log, self.wake) = (log, wake) }
 

@@ -2,11 +2,13 @@ import LockstepLog
 import LockstepProtocol
 import Logging
 
-/// The state transfer of a durable group, from disk to disk: the entries that the receiver lacks, behind a snapshot if the sender
-/// no longer has all of them.
+/// The state transfer of a durable group, from disk to disk: the entries that the receiver lacks. If the sender no longer has all of
+/// them, the receiver begins anew with the snapshots that its retention asks for, and the entries between them.
 private enum LogTransfer: Codable {
-    /// The receiver begins anew with a snapshot, whose frames follow.
-    case snapshot(LogPosition)
+    /// A snapshot, which shares its first layers with the snapshot before it. Its other layers follow.
+    case snapshot(LogPosition, sharedLayers: Int, isLast: Bool)
+    /// A layer, whose frames follow.
+    case layer
     case frame(bytes: Int)
     case record(start: LogPosition, end: LogPosition, bytes: Int)
     case end(LogPosition)
@@ -25,7 +27,7 @@ extension GroupLog {
         let history = reader.history
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
-            skips: history.skips, poison: poison?.entry)
+            skips: history.skips, poison: poison?.entry, retention: policy.retention)
     }
 
     /// Throws if catching up with another log would cut marked entries, which may have been answered.
@@ -47,7 +49,7 @@ extension GroupLog {
 
     /// Sends another member the history up to a position that is durable here. It blocks.
     func send(upTo end: LogPosition, for request: LogRequest, to open: (_ bytes: Int) throws -> OutgoingState) throws {
-        let reader = reader
+        let reader = sharingReader
         let history = reader.history
         guard let first = history.snapshots.first,
             let last = history.snapshots.last(where: { $0.position.index <= end.index })
@@ -64,17 +66,24 @@ extension GroupLog {
             !needsSnapshot && common > 0
             && common >= max(request.firstSnapshot, (isSuspect ? last : first).position.index)
         let start = isEnough ? min(common, end.index) : last.position.index
-        let weight = history.extents.filter { $0.end > start }.reduce(isEnough ? 0 : last.bytes) { $0 + $1.bytes.count }
+        let oldest = isSuspect ? last : history.oldestSnapshot(in: request.retention) ?? last
+        let snapshots = history.snapshots.filter {
+            (min(oldest.position, last.position)...last.position).contains($0.position)
+        }
+        let weight = isEnough ? history.logBytes(after: start) : history.bytes(from: snapshots[0])
         var chunks = try StateChunkWriter(to: open(weight), weight: weight)
         try chunks.write { try $0.write(LogSender(build: build, skipped: skips.entries, outline: history.outline)) }
-        if !isEnough {
-            try chunks.write(.snapshot(last.position))
-            var frames = try reader.open(last)
-            while let frame = try frames.next() { try chunks.write(.frame(bytes: frame.count), frame) }
+        for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
+            if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }
+            let shared = zip(former?.layers ?? [], snapshot.layers).count(where: ==)
+            try chunks.write(.snapshot(snapshot.position, sharedLayers: shared, isLast: snapshot == last))
+            for layer in snapshot.layers.dropFirst(shared) {
+                try chunks.write(.layer)
+                var frames = try reader.open(layer)
+                while let frame = try frames.next() { try chunks.write(.frame(bytes: frame.count), frame) }
+            }
         }
-        try reader.forEachJoinedRecord(from: start, to: end.index) {
-            try chunks.write(.record(start: $0.start, end: $0.end, bytes: $0.bytes.count), $0.bytes)
-        }
+        try chunks.write(reader, from: start, to: end.index)
         try chunks.write(.end(end))
         try chunks.finish()
     }
@@ -90,23 +99,7 @@ extension LogSession {
         var part: LogTransfer = try chunks.read { try $0.read() }
         var snapshotBytes = 0
         switch part {
-        case .snapshot(let position):
-            let file = try log.node.store.makeSnapshot(at: position)
-            part = try chunks.read { try $0.read() }
-            while case .frame(let count) = part {
-                try file.append(chunks.readBytes(count))
-                part = try chunks.read { try $0.read() }
-            }
-            try file.finish()
-            snapshotBytes = file.snapshot.bytes
-            let notes = try log.signer?.sign(first: file.snapshot, in: log.reader)
-            try wait { [log] history in
-                // Entries behind the snapshot may have run, and are missing until the rest has come.
-                if history.outline.commonPrefix(with: sender.outline) > position.index { history.isDamaged = true }
-                history.replace(with: file.snapshot, of: sender.outline)
-                history.add(notes)
-                log.adopt(&history, skipping: sender.skipped)
-            }
+        case .snapshot: snapshotBytes = try beginAnew(with: &part, from: sender, &chunks)
         case .record(let position, _, _), .end(let position):
             // Signed entries become void only if an operator has accepted their loss.
             let signed = log.reader.history.signedHead?.position.index ?? 0
@@ -116,10 +109,10 @@ extension LogSession {
                 history.add(notes)
                 log.adopt(&history, skipping: sender.skipped)
             }
-        case .frame: break
+        case .layer, .frame: break
         }
         let start = log.reader.history.end
-        let release =
+        var release =
             log.isNewRelease || sender.build != log.build
             ? ReleaseCheck(log.schema, of: log.group, against: log.reader.history.stored) : nil
         var (end, queued) = (start, 0)
@@ -130,18 +123,73 @@ extension LogSession {
             if (queued + count) >> 22 > queued >> 22 { try wait() }
             (end, queued, part) = (next, queued + count, try chunks.read { try $0.read() })
         }
-        guard case .end(end) = part else {
-            throw WireError.malformed(offset: 0, reason: "a part of a log is out of place")
-        }
+        guard case .end(end) = part else { throw Self.outOfPlace }
         log.node.logger.info(
             "a log has caught up",
             metadata: [
                 "group": "\(log.group)", "entries": "\(end.index - start.index)", "snapshot-bytes": "\(snapshotBytes)",
             ])
     }
+
+    /// Replaces the history by the snapshots that come next and the entries between them, and returns their size. The history changes
+    /// in one step, since this release may be unable to run the entries before the last snapshot.
+    private func beginAnew(with part: inout LogTransfer, from sender: LogSender, _ chunks: inout StateChunkReader)
+        throws
+        -> Int
+    {
+        let store = log.node.store
+        var reader = log.reader
+        var (snapshots, files, archives) = ([Snapshot](), [SnapshotWriter](), [Archive]())
+        while true {
+            guard case .snapshot(let position, let shared, let isLast) = part else { throw Self.outOfPlace }
+            var layers = Array(snapshots.last?.layers.prefix(max(shared, 0)) ?? [])
+            part = try chunks.read { try $0.read() }
+            while case .layer = part {
+                let file = try store.makeSnapshot(at: position, over: layers)
+                part = try chunks.read { try $0.read() }
+                while case .frame(let count) = part {
+                    try file.append(chunks.readBytes(count))
+                    part = try chunks.read { try $0.read() }
+                }
+                try file.finish()
+                files.append(file)
+                layers = file.snapshot.layers
+            }
+            guard let snapshot = files.last?.snapshot, snapshot.position == position else { throw Self.outOfPlace }
+            snapshots.append(snapshot)
+            if isLast { break }
+            while case .record = part {
+                var (records, bytes) = ([LogRecord](), 0)
+                while bytes < store.segmentBytes, case .record(let start, let end, let count) = part {
+                    records.append(LogRecord(start: start, end: end, bytes: try chunks.readBytes(count)))
+                    (bytes, part) = (bytes + count, try chunks.read { try $0.read() })
+                }
+                archives.append(try Archive(records, of: reader.history, in: store))
+            }
+        }
+        reader.history.replace(with: snapshots, and: archives, of: sender.outline)
+        try log.signer?.signSnapshots(&reader)
+        try wait { [log, received = reader.history, archives] history in
+            // Entries behind the snapshot may have run, and are missing until the rest has come.
+            if history.outline.commonPrefix(with: sender.outline) > received.end.index { history.isDamaged = true }
+            history.replace(with: received.snapshots, and: archives, of: sender.outline)
+            history.signedHead = received.signedHead
+            log.adopt(&history, skipping: sender.skipped)
+        }
+        withExtendedLifetime(files) {}
+        return reader.history.bytes(from: reader.history.snapshots[0])
+    }
+
+    private static let outOfPlace = WireError.malformed(offset: 0, reason: "a part of a log is out of place")
 }
 
 extension StateChunkWriter {
+    fileprivate mutating func write(_ reader: HistoryReader, from first: UInt64, to last: UInt64) throws {
+        try reader.forEachJoinedRecord(from: first, to: last) {
+            try write(.record(start: $0.start, end: $0.end, bytes: $0.bytes.count), $0.bytes)
+        }
+    }
+
     fileprivate mutating func write(_ part: LogTransfer, _ bytes: [UInt8] = []) throws {
         try write { try $0.write(part) }
         try bytes.withUnsafeBytes { try write(bytes: $0) }

@@ -21,11 +21,14 @@ package final class NodeLog: Sendable {
     let bytesWritten = Atomic<Int>(0)
     /// The times that batches took to become durable.
     let writes = DurationHistogram(DurationHistogram.writesName)
+    /// The number of loaded groups, and the bytes that their next snapshots are expected to write.
+    private let snapshotCosts = Mutex((groups: 0, bytes: 0))
     private let state = Mutex(State())
     private let sleeper = Sleeper()
     private let closed = PendingReply(onCancel: .waitsOn)
 
     private static let batchBytesMax = 1 << 20
+    private static let snapshotThreadsMax = 4
     /// The time between two checks that all files are still there. Each batch checks the file that it is written to.
     private static let checkInterval = Duration.seconds(1)
 
@@ -46,6 +49,10 @@ package final class NodeLog: Sendable {
         var watch: Task<Void, any Error>?
         var isAsleep = false
         var isFillingSpare = false
+        /// The snapshots that wait for a thread, at most one of each group, and the number of those threads.
+        var snapshots: Deque<@Sendable () throws -> Void> = []
+        var snapshotThreads = 0
+        var isCompacting = false
         /// The number of times that the thread has taken work.
         var turns = 0
         /// The threads that may still create files. The directory stays locked until all have ended.
@@ -146,6 +153,67 @@ package final class NodeLog: Sendable {
         }
         if mustWake { sleeper.wake() }
         return ending
+    }
+
+    /// Changes the store on the writing thread, after all earlier work. An error ends the node.
+    func write(_ change: @escaping @Sendable (LogStore) throws -> Void, then done: @escaping Completion) {
+        apply(nil) { [self] failure in
+            if let failure { return done(failure) }
+            do {
+                try change(store)
+                done(nil)
+            } catch {
+                fail(LockstepError(storage: error))
+                done(LockstepError(storage: error))
+            }
+        }
+    }
+
+    // MARK: - Snapshots
+
+    /// Replaces a group's part in the cost of all snapshots; nil stands for a group that is not loaded.
+    func replaceSnapshotCost(_ former: Int?, by next: Int?) {
+        snapshotCosts.withLock {
+            $0.groups += (next == nil ? 0 : 1) - (former == nil ? 0 : 1)
+            $0.bytes += (next ?? 0) - (former ?? 0)
+        }
+    }
+
+    /// Returns the growth of the log that pays for a group's next snapshot: the cost of all groups' snapshots. A small group need not
+    /// wait that long, only until the log would pay for as many snapshots like its own.
+    func logBytes(perSnapshotOf cost: Int) -> Int { snapshotCosts.withLock { min($0.bytes, $0.groups * cost) } }
+
+    /// Writes a snapshot on one of a few threads. Snapshots free parts of segments, so a compaction follows the last of them.
+    func runSnapshot(_ body: @escaping @Sendable () throws -> Void) {
+        let needsThread = state.withLock { state in
+            state.snapshots.append(body)
+            guard state.snapshotThreads < Self.snapshotThreadsMax else { return false }
+            state.snapshotThreads += 1
+            return true
+        }
+        guard needsThread else { return }
+        run(named: "lockstep-state") { [self] in
+            while let snapshot = takeSnapshot() { try snapshot() }
+            try wait()
+            try compact()
+        }
+    }
+
+    private func takeSnapshot() -> (@Sendable () throws -> Void)? {
+        state.withLock { state in
+            if state.snapshots.isEmpty || state.ending != nil { state.snapshotThreads -= 1 }
+            return state.ending == nil ? state.snapshots.popFirst() : nil
+        }
+    }
+
+    private func compact() throws {
+        guard state.withLock({ $0.snapshotThreads == 0 && !exchange(&$0.isCompacting, with: true) }) else { return }
+        defer { state.withLock { $0.isCompacting = false } }
+        guard case let changes = try store.compact(), !changes.isEmpty else { return }
+        try BlockingThread.wait { done in
+            // A change would create a group anew that was deleted meanwhile.
+            write({ store in try store.apply(changes.filter { store.manifest.groups[$0.group] != nil }) }, then: done)
+        }
     }
 
     // MARK: - Threads
@@ -266,6 +334,7 @@ package final class NodeLog: Sendable {
             if isAsleep, let session = sessions.first(where: \.isBehind) {
                 apply((session.log.group.name, { _ in }), in: session)
             }
+            store.forgetIdleReads()
             // An idle writer checks its files too.
             if isAsleep, store.disk.isExposed { sleeper.wake() }
             (lastTurn, looks) = (turn, turn == lastTurn && !isAsleep ? looks + 1 : 0)
@@ -298,6 +367,7 @@ package final class NodeLog: Sendable {
         let former = state.withLock { state in
             let former = state
             (state.ending, state.queue, state.groups, state.onFailure) = (state.ending ?? error, [], [:], nil)
+            state.snapshots = []
             unlockIfDone(state)
             return former
         }

@@ -6,6 +6,7 @@ struct ReleaseCheck {
     private let schema: ActorSchema
     private let stored: StoredGroup
     private let methods: [UInt32: ActorSchema.Method]
+    private var parts = PartialMessages()
 
     init(_ schema: ActorSchema, of group: GroupID, against stored: StoredGroup) {
         (self.schema, self.group, self.stored) = (schema, group, stored)
@@ -16,7 +17,7 @@ struct ReleaseCheck {
     ///
     /// - Parameter decode: Reads a snapshot into an instance that is dropped. A migration that failed only after the recovery had raised
     ///   the group's level would lock both releases out.
-    func verify(_ reader: inout HistoryReader, decode: (LoggedState) throws -> Void) throws -> [LogError] {
+    mutating func verify(_ reader: inout HistoryReader, decode: (LoggedState) throws -> Void) throws -> [LogError] {
         if let former = stored.schema,
             let difference = schema.difference(from: former, here: "this release", there: "the disk")
         {
@@ -29,7 +30,7 @@ struct ReleaseCheck {
                 "\(flaw), behind the last snapshot; `group.takeSnapshot()` in the former release writes a later one")
         }
         guard let snapshot = reader.history.snapshots.last else { return damage }
-        let state = try LoggedState(reader.open(snapshot))
+        let state = try LoggedState(snapshot, in: reader)
         try check(level: state.header.level)
         do {
             try decode(state)
@@ -40,7 +41,7 @@ struct ReleaseCheck {
     }
 
     /// Throws if this release cannot run the entries that another member sends.
-    func check(received record: LogRecord) throws {
+    mutating func check(received record: LogRecord) throws {
         guard let flaw = flaw(of: record) else { return }
         throw LockstepError(
             .schemaMismatch,
@@ -55,7 +56,7 @@ struct ReleaseCheck {
         throw refusal("the log is of level \(level), and \(schema.type) is of level \(schema.level)")
     }
 
-    private func flaw(of record: LogRecord) -> String? {
+    private mutating func flaw(of record: LogRecord) -> String? {
         var first: String?
         record.forEach { entry, position in
             guard first == nil, !stored.skipped.contains(LogEntryID(before: position)), let flaw = flaw(of: entry)
@@ -65,19 +66,29 @@ struct ReleaseCheck {
         return first
     }
 
-    private func flaw(of entry: LogEntry) -> String? {
-        var name: String { entry.method(in: stored.schema) }
+    private mutating func flaw(of entry: LogEntry) -> String? {
+        let former = stored.schema
+        var name: String { entry.method(in: former) }
         if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(name)" }
-        guard entry.kind == .update, let header = CallHeader(entry.payload), header.method != 0 else { return nil }
-        guard let method = methods[header.method] else { return "it lacks the method \(name)" }
-        let arguments = header.arguments(in: entry.payload)
+        guard entry.kind == .update else { return nil }
+        // A call whose first parts are in the snapshot is not checked.
+        return parts.withWhole(of: entry.payload) { [methods] in Self.flaw(of: $0, name, among: methods) } ?? nil
+    }
+
+    private static func flaw(
+        of message: UnsafeRawBufferPointer, _ name: @autoclosure () -> String,
+        among methods: [UInt32: ActorSchema.Method]
+    ) -> String? {
+        guard let header = CallHeader(message), header.kind.isUpdate, header.method != 0 else { return nil }
+        guard let method = methods[header.method] else { return "it lacks the method \(name())" }
+        let arguments = header.arguments(in: message)
         // The message of a timer omits arguments that exceed its size.
         if header.kind == .timer, arguments.isEmpty { return nil }
         do {
             try method.parameters.check(arguments)
             return nil
         } catch {
-            return "it cannot decode the arguments (\(error)) of \(name)"
+            return "it cannot decode the arguments (\(error)) of \(name())"
         }
     }
 

@@ -7,6 +7,7 @@ public struct ResourceUse: Sendable {
         case backlog = "backlog_bytes"
         case transferBacklog = "transfer_backlog_bytes"
         case unapplied = "unapplied_bytes"
+        case parts = "part_bytes"
         case timers, outbox, groups, members, descriptors
         case clientSessions = "client_sessions"
         case clientConnections = "client_connections"

@@ -1,6 +1,8 @@
 /// The arguments of one call, encoded.
 public struct CallArguments: Sendable {
     @usableFromInline var room = WireRoom()
+    /// The size beyond which an argument throws, as soon as that is certain.
+    @usableFromInline var limit = WireWriter.hashElementsMax
 
     /// Makes the arguments of a call that has none yet.
     package init() {}
@@ -55,7 +57,10 @@ public struct CallArguments: Sendable {
     /// Appends an argument of a type with the fast path.
     @inlinable @inline(__always)
     public mutating func add<T: WireCodable>(_ value: T) throws {
-        try withWriter { try value.write(to: &$0) }
+        try withWriter { writer in
+            if T.self == String.self { try writer.spend(bytes: value.encodedSize ?? 0) }
+            try value.write(to: &writer)
+        }
     }
 
     /// Appends an array of elements with the fast path.
@@ -74,7 +79,7 @@ public struct CallArguments: Sendable {
     mutating func withWriter(_ body: (inout WireWriter) throws -> Void) rethrows {
         room.becomeOnlyOwner()
         let start = room.count
-        var writer = WireWriter(room: room.take())
+        var writer = WireWriter(room: room.take(), elementsLeft: WireWriter.plainFlag &+ limit)
         do {
             try body(&writer)
             room = writer.room

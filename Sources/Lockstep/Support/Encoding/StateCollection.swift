@@ -2,8 +2,13 @@
 ///
 /// Lockstep hashes a conforming value by its ``digest`` alone, also inside another value. A snapshot or a state transfer writes
 /// a property of such a type element by element. The encoding is that of the standard collection of the same ``shape``, so
-/// either type can read what the other has written.
-public protocol StateCollection: Collection, WireCodable {
+/// either type can read what the other has written. Later snapshots write only the elements that have changed.
+public protocol StateCollection: RandomAccessCollection, WireCodable, Sendable {
+    /// The part of an element that identifies it: the key in a map, the element of a set, or the index in an array.
+    associatedtype Key: Encodable
+    /// A point in the history of a collection. It should keep no element in memory.
+    associatedtype Revision: Sendable
+
     /// The standard collection whose encoding this type has.
     static var shape: StateCollectionShape { get }
 
@@ -11,14 +16,36 @@ public protocol StateCollection: Collection, WireCodable {
     /// ``StateHasher/digest(seed:_:)`` hashes one element.
     var digest: UInt64 { get }
 
+    /// The present point in the collection's history. Reading it takes constant time.
+    var revision: Revision { get }
+
     /// Creates an empty collection.
     init()
+
+    /// Returns the elements that the collection had at a revision too, in ascending order; nil if it cannot tell.
+    func unchangedRuns(since revision: Revision) -> [UnchangedRun]?
+
+    /// Returns the key of the element that has `offset` elements before it.
+    static func key(of element: Element, at offset: Int) -> Key
 
     /// Writes an element as one value; for a map, as a key and then a value.
     static func write(_ element: Element, to writer: inout WireWriter) throws
 
     /// Reads an element and adds it. Returns false if a set or a map has that element or key already.
     mutating func add(from reader: inout WireReader) throws -> Bool
+}
+
+/// Consecutive elements of a ``StateCollection`` that had the same values, and were consecutive, at an earlier revision.
+public struct UnchangedRun: Sendable, Equatable {
+    /// The offsets of the elements from the start of the collection. The range is not empty.
+    public let offsets: Range<Int>
+    /// The offset that the first element had then, in an array. The elements of a map or a set are found by their keys.
+    public let formerOffset: Int?
+
+    /// Creates a run.
+    public init(_ offsets: Range<Int>, formerOffset: Int? = nil) {
+        (self.offsets, self.formerOffset) = (offsets, formerOffset)
+    }
 }
 
 /// The encoded form of a ``StateCollection``, with the types of its contents.

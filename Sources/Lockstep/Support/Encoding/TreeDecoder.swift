@@ -66,12 +66,17 @@ struct TreeDecoder: Decoder {
     }
 }
 
+/// Returns true for Foundation's `Data`. The type is known by its name, because programs need not link Foundation.
+func isFoundationData(_ type: Any.Type) -> Bool {
+    ["Foundation.Data", "FoundationEssentials.Data"].contains(_typeName(type, qualified: true))
+}
+
 extension WireReader {
     /// Reads Foundation's `Data` with one copy, where its own `init(from:)` would ask for each byte. Returns nil for any other
-    /// type. The type is known by its name, because programs need not link Foundation.
+    /// type.
     fileprivate mutating func readData<T>() throws -> T? {
         guard peekByte() == WireTag.bytes.rawValue, let type = T.self as? any RangeReplaceableCollection.Type,
-            ["Foundation.Data", "FoundationEssentials.Data"].contains(_typeName(T.self, qualified: true)),
+            isFoundationData(T.self),
             case .bytes(let count) = try readHead()
         else { return nil }
         func make<Bytes: RangeReplaceableCollection>(_: Bytes.Type, from bytes: UnsafeRawBufferPointer) -> T? {

@@ -55,6 +55,7 @@ struct TreeElementEncoder: UnkeyedEncodingContainer {
 
     /// Appends many bytes at once, as Foundation's `Data` asks for.
     func encode<Bytes: Sequence>(contentsOf bytes: Bytes) throws where Bytes.Element == UInt8 {
+        try encoder.node.store.spend(bytes: bytes.underestimatedCount)
         encoder.node.append(contentsOf: bytes)
     }
 

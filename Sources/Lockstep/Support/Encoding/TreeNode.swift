@@ -23,6 +23,8 @@ final class TreeStore {
     /// Notes that an element or a field follows.
     func spendOne() throws { try writer.spend(1) }
 
+    func spend(bytes: Int) throws { try writer.spend(bytes: bytes) }
+
     /// The bytes written so far, valid until the next write.
     var bytes: UnsafeRawBufferPointer { writer.room.filled }
 }
@@ -146,6 +148,7 @@ extension TreeNode {
         if let single { return try emit(single, to: &writer) }
         guard kind == .array else { return try emitFields(to: &writer) }
         if !bytes.isEmpty {
+            try writer.spend(bytes: bytes.count)
             writer.writeHead(.bytes, count: bytes.count)
             return bytes.withUnsafeBytes { writer.writeRaw($0) }
         }

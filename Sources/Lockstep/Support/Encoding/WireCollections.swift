@@ -39,6 +39,7 @@ extension Array: WireWritable where Element: Encodable {
     /// Writes the elements in order, bytes without a head each.
     public func write(to writer: inout WireWriter) throws {
         if Element.self == UInt8.self {
+            try writer.spend(bytes: count)
             writer.writeHead(.bytes, count: count)
             unsafeBitCast(self, to: [UInt8].self).withUnsafeBytes { writer.writeRaw($0) }
         } else {

@@ -20,6 +20,8 @@ package enum WireError: Error, Hashable {
     case trailing(offset: Int, left: Int)
     /// There are more elements than may be written.
     case tooMany
+    /// The value exceeds the writer's limit by at least this many bytes.
+    case tooLarge(excess: Int)
     /// Two members of a dictionary or a set, though not equal, have the same bytes.
     case ambiguous(type: String)
     /// An `encode(to:)` asked for two kinds of container at one place.
@@ -50,6 +52,8 @@ extension WireError: CustomStringConvertible {
             "The end was expected at byte \(offset); \(left) bytes are left."
         case .tooMany:
             "Fewer elements were expected."
+        case .tooLarge(let excess):
+            "A value within the size limit was expected; this one has at least \(excess) bytes more."
         case .ambiguous(let type):
             "Different members were expected in \(type); two have the same encoding."
         case .conflictingContainers(let path):

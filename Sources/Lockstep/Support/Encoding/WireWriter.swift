@@ -32,14 +32,17 @@ public struct WireWriter: ~Copyable, Sendable {
     @usableFromInline var depth = 0
     /// The number of `encode(to:)` calls around the value that is written next.
     @usableFromInline var calls = 0
-    /// The number of elements and fields that may still be written: `hashElementsMax` or fewer in a hash, and as many
-    /// as there can be elsewhere.
+    /// The number of elements and fields that may still be written: `hashElementsMax` or fewer in a hash. Other writers add
+    /// `plainFlag`, and count the contents of byte arrays too, so that their count is a lower bound of the bytes.
     ///
     /// The count also encodes a flag, because the compiler passes a writer with one more field in a slower way.
     @usableFromInline var elementsLeft: Int
     /// True if all NaNs are written alike: for hashes, where a NaN's bits must not matter.
     @inlinable var unifiesNaN: Bool { elementsLeft <= Self.hashElementsMax }
-    @inlinable static var hashElementsMax: Int { .max >> 1 }
+    @inlinable static var hashElementsMax: Int { overdraftBit - 1 }
+    @inlinable static var plainFlag: Int { 1 << 62 }
+    /// The bit that is set in `elementsLeft` of either kind of writer once it has spent more than it had.
+    @inlinable static var overdraftBit: Int { 1 << 61 }
 
     // These are inlined because a writer that has just been returned, and is read at once, stalls the processor.
 
@@ -59,7 +62,7 @@ public struct WireWriter: ~Copyable, Sendable {
 
     /// Makes a writer that goes on where another one stopped.
     @inlinable @inline(__always)
-    init(room: consuming WireRoom, elementsLeft: Int = .max) {
+    init(room: consuming WireRoom, elementsLeft: Int = plainFlag + hashElementsMax) {
         self.room = room
         self.elementsLeft = elementsLeft
     }
@@ -155,10 +158,17 @@ extension WireWriter {
     @inlinable
     mutating func spend(_ elements: Int) throws {
         elementsLeft &-= elements
-        guard elementsLeft >= 0 else { throw Self.tooMany }
+        guard elementsLeft & Self.overdraftBit == 0 else { throw Self.overdraft(elementsLeft) }
     }
 
-    @usableFromInline static var tooMany: any Error { WireError.tooMany }
+    /// Counts bytes that follow in one piece; throws if they exceed the limit. In a hash, 64 of them count as one element.
+    @inlinable
+    mutating func spend(bytes: Int) throws { try spend(unifiesNaN ? bytes / 64 : bytes) }
+
+    @usableFromInline
+    static func overdraft(_ elementsLeft: Int) -> any Error {
+        elementsLeft < 0 ? WireError.tooMany : WireError.tooLarge(excess: plainFlag - elementsLeft)
+    }
 
     /// Notes that a container begins.
     @inlinable

@@ -6,19 +6,11 @@ struct LoggedArguments: Sendable {
     /// The updates whose arguments need the check, by number.
     private var methods: [UInt32: ActorSchema.Method] = [:]
 
-    /// The types that decode all that they encode.
-    private static let plainTypes: [Any.Type] = [
-        Bool.self, Int.self, Int32.self, Int64.self, UInt.self, UInt8.self, UInt32.self, UInt64.self, Double.self,
-        String.self, [UInt8].self,
-    ]
-
     /// Creates the check of a group in memory, which lets all calls pass.
     init() {}
 
     init(_ schema: ActorSchema) {
-        let isPlain: (Any.Type) -> Bool = { type in Self.plainTypes.contains { $0 == type } }
-        for method in schema.methods
-        where method.kind == .update && method.parameters.types.contains(where: { !isPlain($0) }) {
+        for method in schema.methods where method.kind == .update && !method.parameters.arePlain {
             methods[method.number] = method
         }
     }

@@ -2,6 +2,16 @@
 struct ParameterTypes: Sendable, Hashable {
     var types: [any (Decodable & Sendable).Type] = []
 
+    private static let plainTypes: [Any.Type] = [
+        Bool.self, Int.self, Int32.self, Int64.self, UInt.self, UInt8.self, UInt32.self, UInt64.self, Double.self,
+        String.self, [UInt8].self,
+    ]
+
+    /// True if all types decode all that they encode, in every build.
+    var arePlain: Bool {
+        types.allSatisfy { type in Self.plainTypes.contains { $0 == type } || isFoundationData(type) }
+    }
+
     /// Decodes the arguments of a call and drops them.
     func check(_ arguments: UnsafeRawBufferPointer) throws {
         var reader = WireReader(arguments)

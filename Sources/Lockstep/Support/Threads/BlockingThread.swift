@@ -34,6 +34,11 @@ package final class BlockingThread: Sendable {
         do { try start(named: name, body) } catch { body() }
     }
 
+    /// Returns the result of long work on a thread of its own.
+    static func value<Value: Sendable>(named name: String, _ body: @escaping @Sendable () -> Value) async -> Value {
+        await withUnsafeContinuation { done in run(named: name) { done.resume(returning: body()) } }
+    }
+
     /// Runs work on a thread of its own, real or simulated.
     static func start(named name: String, _ body: @escaping @Sendable () -> Void) throws(ThreadError) {
         if let process = simulatedSurroundings { return process.run(body) }

@@ -1,11 +1,16 @@
+import LockstepFabric
+
 /// The memory of this process, as the kernel counts and limits it.
 enum ResidentMemory {
     /// The resident bytes without the pages of files, which the kernel can drop; nil if they cannot be read.
+    ///
+    /// A ring takes its memory when its group is hosted, but the kernel lists a page for the process only after its first use.
     static var usedBytes: Int? {
-        ProcessorQuota.text(of: "/proc/self/status").map { status in
-            status.split(separator: "\n").filter { $0.hasPrefix("RssAnon:") || $0.hasPrefix("RssShmem:") }
-                .reduce(0) { $0 + 1024 * (Int(String($1.filter(\.isNumber))) ?? 0) }
+        guard let lines = ProcessorQuota.text(of: "/proc/self/status")?.split(separator: "\n") else { return nil }
+        func bytes(_ name: String) -> Int {
+            1024 * (lines.first { $0.hasPrefix(name) }.flatMap { Int(String($0.filter(\.isNumber))) } ?? 0)
         }
+        return bytes("RssAnon:") + max(bytes("RssShmem:"), SharedMemoryRegion.backedBytesOfProcess)
     }
 
     /// Returns the lowest limit of the process's control group and of the groups around it; nil if none has a limit.

@@ -1,3 +1,4 @@
+import Glibc
 import LockstepFabric
 import LockstepProtocol
 import Testing
@@ -24,15 +25,6 @@ struct ControlBoundsTests {
         #expect(try RendezvousMessage(decoding: proposal.encoded()) == proposal)
     }
 
-    @Test("The largest call to one member and the largest result fit a message of the mesh")
-    func largestCalls() {
-        let payload = [UInt8](repeating: 0, count: MemberCallBytes.payloadMax(in: GroupID(name)))
-        let call = MemberCallBytes(group: GroupID(name), view: .max, way: .local, patience: .max, payload: payload)
-        #expect(call.bytes.count <= ControlLimit.payloadBytesMax)
-        let reply = MemberReplyBytes.result(.max, [UInt8](repeating: 0, count: MemberReplyBytes.resultBytesMax))
-        #expect(reply.bytes.count <= ControlLimit.payloadBytesMax)
-    }
-
     @Test("A rendezvous message with a value out of bounds is refused")
     func valuesOutOfBounds() {
         let node = MeshNode(name: "a", incarnation: 1, process: 1, regionSize: 1)
@@ -50,6 +42,29 @@ struct ControlBoundsTests {
         }
     }
 
+    @Test("A short message passes the parts of a long one, unless both are in one lane")
+    func lanes() throws {
+        var caller = Handshake(as: .caller, at: "here", key: .test)
+        var called = Handshake(as: .called, at: "here", key: .test)
+        if let answer = try called.take(caller.greeting), let proof = try caller.take(answer) {
+            _ = try called.take(proof)
+        }
+        let incoming = try SimulatedSocket { _ in }
+        let outgoing = FullSocket(passingTo: incoming)
+        let (sender, receiver) = (
+            Connection<ClientMessage>(outgoing, called), Connection<ClientMessage>(incoming, called)
+        )
+        let long = ClientMessage.answer(
+            1, ClientAnswer(version: 0, outcome: .result(Array(repeating: 7, count: 200_000))))
+        let (follower, other) = (ClientMessage.refusal(1, code: "a", sentence: ""), ClientMessage.pong)
+        #expect([long, follower, other].allSatisfy { sender.send($0) })
+        outgoing.isFull = false
+        #expect(sender.flush() && sender.waitingBytes == 0)
+        var received: [ClientMessage] = []
+        while case .message(let message, _) = receiver.receive() { received.append(message) }
+        #expect(received == [other, long, follower])
+    }
+
     @Test("Message parts that are too early, too short or too many close the connection")
     func badParts() throws {
         let full = ControlHeader.continued + [UInt8](repeating: 0, count: ControlLimit.payloadBytesMax)
@@ -65,4 +80,23 @@ struct ControlBoundsTests {
             Issue.record("\(parts.count) parts were kept")
         }
     }
+}
+
+/// A socket that takes nothing until a test opens it.
+private final class FullSocket: ControlSocket, @unchecked Sendable {
+    var isFull = true
+    private let other: SimulatedSocket
+
+    init(passingTo other: SimulatedSocket) { self.other = other }
+
+    func send(_ bytes: [UInt8], numbers: [Int32]) -> Int32 {
+        guard !isFull else { return -EAGAIN }
+        other.arrive(bytes)
+        return 0
+    }
+
+    func receive() -> ControlArrival { .nothing }
+    func polled(forRoom wantsRoom: Bool) -> pollfd { pollfd(reading: -1) }
+    func peer() -> (user: UInt32, process: Int32) { (0, 0) }
+    var isOnOneHost: Bool { false }
 }

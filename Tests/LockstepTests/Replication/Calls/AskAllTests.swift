@@ -216,7 +216,7 @@ struct AskAllTests {
             .failure(LockstepError(.noAnswer, "")),
         ]
         for answer in answers {
-            let message = answer.message(to: 7, of: 2, method: 9, sizeMax: 100)
+            let message = answer.message(to: 7, of: 2, method: 9).bytes
             message.withUnsafeBytes { bytes in
                 #expect(CallHeader(bytes)?.answered == 7 && CallHeader(bytes)?.kind == .answer)
                 let read = EncodedAnswer.read(bytes)

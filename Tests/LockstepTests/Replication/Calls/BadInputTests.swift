@@ -256,8 +256,8 @@ struct BadInputTests {
 
     @Test("An oversized message is rejected, and the next one is delivered")
     func aMessageThatIsTooLargeIsRefusedAndTheNextOnePasses() async throws {
-        try await withLedgers(configure: { $0.ringBytes = 1 << 16 }) { ledgers in
-            let refused = await code { _ = try await ledgers[0].store([UInt8](repeating: 1, count: 1 << 15)) }
+        try await withLedgers(configure: { $0.valueLimitBytes = 1 << 16 }) { ledgers in
+            let refused = await code { _ = try await ledgers[0].store([UInt8](repeating: 1, count: 1 << 16)) }
             #expect(refused == .messageTooLarge)
             let count = try await ledgers[0].store([UInt8](repeating: 1, count: 16_000))
             #expect(count == 16_000)

@@ -272,20 +272,6 @@ struct OneMemberTests {
         }
     }
 
-    @Test("A call to one member fails if its arguments or result are too large")
-    func oversizedCallFails() async throws {
-        try await withClerks { _, clerks in
-            for member in clerks[0].group.members.prefix(2) {
-                let direct = clerks[0].on(member)
-                #expect(await code { try await direct.store(Array(repeating: 0, count: 70_000)) } == .messageTooLarge)
-                try await direct.store(Array(repeating: 0, count: 65_000))
-                #expect(try await direct.bytes(65_000).count == 65_000)
-            }
-            let other = try clerks[0].on(member(1, of: clerks[0]))
-            #expect(await code { _ = try await other.bytes(70_000) } == .noAnswer)
-        }
-    }
-
     @Test("A direct method cannot be called through an actor reference")
     func areCalledThroughTheHandleOnly() async throws {
         try await withClerks(of: 1) { nodes, clerks in

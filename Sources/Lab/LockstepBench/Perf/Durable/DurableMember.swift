@@ -1,6 +1,6 @@
 import ArgumentParser
 import DequeModule
-import Foundation
+import Glibc
 import Lockstep
 import LockstepConsole
 import LockstepFleet
@@ -23,7 +23,7 @@ struct DurableMember: AsyncParsableCommand {
     @Option var missed: UInt64
     @Option var megabytes: Int
 
-    private typealias Figures = [String: UInt64]
+    private typealias Figures = SteppedMembers.Figures
 
     /// The unanswered updates of a member: enough to go on calling while the disk writes.
     private static let window = 8192
@@ -33,19 +33,15 @@ struct DurableMember: AsyncParsableCommand {
         let node = try await member.join(
             regionBytes: 1 << 30, logLevel: .info, dataDirectory: "\(folder)/\(member.name)")
         var groups = Groups(node: node, largeBytes: megabytes << 20)
-        say(["total": try await groups.hosted(.durable).total(), "nanoseconds": start.nanoseconds])
+        SteppedMembers.say(["total": try await groups.hosted(.durable).total(), "nanoseconds": start.nanoseconds])
         for await _ in signals {
-            let name = try String(contentsOfFile: DurableStep.file(in: folder), encoding: .utf8)
-            guard let step = DurableStep(rawValue: name) else { throw ProgramFailure("There is no step \"\(name)\".") }
+            let step: DurableStep = try SteppedMembers.step(in: folder)
             let tally = try await groups.hosted(Groups.Kind(step))
             // Calls are made on the poller, as in `lockstep-lab perf calls`. Plain writes would block it.
             let executor: (any TaskExecutor)? = step == .writeToDisk ? nil : node.executor
-            say(try await Task(executorPreference: executor) { try await perform(step, on: tally) }.value)
+            SteppedMembers.say(
+                try await Task(executorPreference: executor) { try await perform(step, on: tally) }.value)
         }
-    }
-
-    private func say(_ figures: Figures) {
-        Terminal.writeLine(DurableStep.mark + figures.map { " \($0)=\($1)" }.joined())
     }
 
     private func perform(_ step: DurableStep, on tally: DurableTally.Handle) async throws -> Figures {

@@ -1,16 +1,12 @@
 import CLockstep
 import LockstepFleet
 
-/// A part of `lockstep-lab perf durable` that the parent asks of a member: it writes the name to a file, and sends SIGUSR1.
+/// A part of `lockstep-lab perf durable` that the parent asks of a member.
 enum DurableStep: String {
     case pipelineInMemory, pipeline, writeToDisk, callOneByOne, takeSnapshot, makeMissed, hostLarge, callDuringSnapshot
 
-    /// The first word of the line with a step's figures.
-    static let mark = "#lockstep-durable"
     /// The contents of each update.
     static let payload = (0..<100).map { UInt8($0) }
-
-    static func file(in folder: String) -> String { "\(folder)/step" }
 }
 
 /// Measures the time since its creation.

@@ -57,7 +57,8 @@ enum DirectoryDamage: Equatable {
     private static func files(_ target: Target, on disk: LocalDisk) throws -> [(String, Range<Int>)] {
         let history = try LogStore.open(disk, .read).reader(of: FleetWorker.group.name).history
         if target == .segment { return history.extents.map { ($0.segment.file, $0.bytes) } }
-        let names = target == .snapshot ? history.snapshots.map(\.file) : ["manifest-a", "manifest-b"]
+        let names =
+            target == .snapshot ? history.snapshots.flatMap(\.layers).map(\.file) : ["manifest-a", "manifest-b"]
         return try names.map { try ($0, 0..<disk.open($0, forWriting: false, isDirect: false).size()) }
     }
 }

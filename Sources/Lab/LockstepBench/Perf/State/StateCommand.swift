@@ -1,0 +1,42 @@
+import ArgumentParser
+import LockstepConsole
+import LockstepFleet
+
+/// Measures a large state in a `Dictionary` and in a `ReplicatedMap`.
+struct StateCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "state",
+        abstract: "Measure a durable bank with millions of accounts, in a Dictionary and in a ReplicatedMap.",
+        discussion: """
+            Starts three members on one disk, and opens the accounts. One member makes 1,000 transfers a second while all \
+            audit, take a snapshot and hash their state, and while a member with an empty directory replaces another. Then \
+            a hundredth of the accounts change, all members take a snapshot, and all are killed and started again.
+
+            With five million accounts this takes some minutes, and about 12 GiB of memory. The exit code is 0 if all \
+            members come back with the same state, whatever the figures are.
+            """)
+
+    @Option(help: "The number of accounts, 1000 to 50000000.")
+    var accounts = 5_000_000
+
+    @Option(help: "A directory on the disk to measure. Without it, $TMPDIR or /var/tmp.")
+    var directory: String?
+
+    @Flag(help: "Print the result as one line of JSON.")
+    var json = false
+
+    func validate() throws { try ValidationError.check(accounts, in: 1000...50_000_000, named: "--accounts") }
+
+    func run() throws {
+        Interruption.watch()
+        let report = StateReport(accounts: accounts, dictionary: try measure(.dictionary), map: try measure(.map))
+        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+    }
+
+    private func measure(_ collection: BankCollection) throws -> StateMeasurement.Figures {
+        let progress = ProgressLine()
+        defer { progress.clear() }
+        progress.show("Measuring the \(collection)")
+        return try StateMeasurement(collection, self).run()
+    }
+}

@@ -1,0 +1,57 @@
+/// A part of a message that is too long for a ring. The parts are ordinary updates, and the last one runs the message.
+///
+/// The ``CallHeader`` has the method of the whole message. Its baggage has three words: the ID, the offset and the size. A part of
+/// size 0 says that the sender has given the message up.
+struct MessagePart {
+    private static let baggageSize = 24
+    /// The bytes that a part takes besides its share of the message.
+    static let overhead = CallHeader.size + baggageSize
+
+    /// A random number that all parts of one message share.
+    let id: UInt64
+    let offset: Int
+    /// The size of the whole message.
+    let size: Int
+    /// Valid as long as the payload that the part was read from.
+    let bytes: UnsafeRawBufferPointer
+
+    init(id: UInt64, of message: UnsafeRawBufferPointer, _ range: Range<Int>) {
+        (self.id, offset, size) = (id, range.lowerBound, message.count)
+        bytes = UnsafeRawBufferPointer(rebasing: message[range])
+    }
+
+    /// Reads a part; nil for any other message.
+    init?(_ payload: UnsafeRawBufferPointer) {
+        guard let header = CallHeader(payload), header.kind == .part, header.baggageSize == Self.baggageSize else {
+            return nil
+        }
+        func word(_ index: Int) -> UInt64 {
+            UInt64(littleEndian: header.baggage(in: payload).loadUnaligned(fromByteOffset: 8 * index, as: UInt64.self))
+        }
+        (id, offset, size, bytes) = (
+            word(0), Int(clamping: word(1)), Int(clamping: word(2)), header.arguments(in: payload)
+        )
+        guard size <= ValueLimit.range.upperBound + ControlLimit.messageBytesMax, offset <= size - bytes.count else {
+            return nil
+        }
+    }
+
+    /// True if no other part follows.
+    var isLast: Bool { offset + bytes.count == size }
+
+    /// Returns the part as a message for the ring.
+    func message(method: UInt32, stamp: Int64) -> CallArguments {
+        var message = CallArguments()
+        message.begin(CallHeader(.part, method: method, baggageSize: Self.baggageSize, stamp: stamp))
+        message.withWriter { writer in
+            for word in [id, UInt64(offset), UInt64(size)] { writer.writeFixed(word) }
+            writer.writeRaw(bytes)
+        }
+        return message
+    }
+
+    /// Returns the message that makes the replicas drop the parts with an ID.
+    static func withdrawal(of id: UInt64) -> CallArguments {
+        MessagePart(id: id, of: UnsafeRawBufferPointer(start: nil, count: 0), 0..<0).message(method: 0, stamp: 0)
+    }
+}

@@ -1,0 +1,17 @@
+/// A call between two groups, on its way to a member that sends in the target group.
+@Wire
+struct RelayedCall: Hashable, Sendable, Codable {
+    /// The mesh's number for these messages.
+    static let kind: UInt16 = 4
+
+    /// The number by which the caller recognizes the reply.
+    let question: UInt64
+    let target: GroupID
+    /// The target's actor, as its schema spells it.
+    let type: String
+    let payload: [UInt8]
+}
+
+extension RelayedCall: ControlValue {
+    var isValid: Bool { target.name.fitsName && type.fitsSentence && !payload.isEmpty }
+}

@@ -1,0 +1,49 @@
+import LockstepLog
+
+extension GroupHistory {
+    /// Returns the oldest snapshot that a retention keeps; nil if there is no snapshot.
+    func oldestSnapshot(in retention: SnapshotPolicy.Retention) -> Snapshot? {
+        guard let last = snapshots.last else { return nil }
+        let oldest: Snapshot? =
+            switch retention {
+            case .snapshots(let count): snapshots.suffix(count).first
+            case .bytes(let limit): snapshots.first { bytes(from: $0) <= limit } ?? last
+            case .age(let age): snapshots.last { last.position.time - $0.position.time >= age.nanoseconds }
+            case .everything: nil
+            }
+        return oldest ?? snapshots.first
+    }
+
+    /// Forgets the history that need not be kept.
+    mutating func keep(_ retention: SnapshotPolicy.Retention) {
+        if let oldest = oldestSnapshot(in: retention) { removeAll(before: oldest) }
+    }
+}
+
+extension LogStore {
+    /// Removes the history before the last snapshots from the directory of an ended node. It needs no free space, and blocks.
+    ///
+    /// - Parameter group: The only group that is pruned; nil for all groups.
+    package static func prune(_ disk: any Disk, of group: String?, keepingSnapshots count: Int) throws -> Manifest {
+        // Locking would create a missing directory.
+        _ = try disk.list()
+        let store = try open(disk, .write)
+        defer { store.close() }
+        let groups = group.map { [$0] } ?? store.manifest.groups.keys.sorted()
+        for group in groups {
+            var reader = store.reader(of: group)
+            guard !reader.history.snapshots.isEmpty else {
+                throw LockstepError(
+                    .invalidConfiguration,
+                    "\"\(disk.path)\" has no group \"\(group)\". `lockstep log describe` lists its groups.")
+            }
+            // An earlier snapshot may be the only one from which the group can start.
+            if let damage = try reader.verify().first {
+                throw LockstepError(
+                    .storageFailed, "\(damage) Nothing was pruned. Prune the other groups with `--group`.")
+            }
+        }
+        try store.apply(groups.map { ($0, { @Sendable in $0.keep(.snapshots(count)) }) })
+        return store.manifest
+    }
+}

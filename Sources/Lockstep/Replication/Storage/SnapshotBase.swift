@@ -1,0 +1,41 @@
+import LockstepLog
+
+/// The last snapshot that a replica has written, as far as the next one needs it to be a delta.
+struct SnapshotBase: Sendable {
+    /// The limit of a snapshot's layers, which are all open while it is loaded.
+    private static let layersMax = 16
+
+    let layers: [Snapshot.Layer]
+    /// The revisions of the properties that are a ``StateCollection``, by name.
+    private var revisions: [String: any Sendable] = [:]
+    /// The bytes that each of the next snapshots is expected to write.
+    let cost: Int
+
+    init(_ snapshot: Snapshot, of state: CapturedState, after former: SnapshotBase?) {
+        layers = snapshot.layers
+        var (weight, trackedWeight) = (0, 0)
+        for field in state.fields {
+            let pieces = field.pieces()?.weight ?? 0
+            weight += pieces
+            guard let collection = field.collection else { continue }
+            (revisions[field.name], trackedWeight) = (collection.revision, trackedWeight + pieces)
+        }
+        // Deltas follow a whole snapshot, unless a delta was tried in vain or most of the state cannot have any.
+        let beginsChain = layers.count == 1 && former?.isFull != false && trackedWeight > weight / 2
+        cost = snapshot.top.bytes / (beginsChain ? Self.layersMax : 1)
+    }
+
+    /// True if the next snapshot is written whole, because the deltas have reached half of their base.
+    private var isFull: Bool {
+        layers.count >= Self.layersMax || layers.dropFirst().reduce(0) { $0 + $1.bytes } >= layers[0].bytes / 2
+    }
+
+    /// Returns the collections of a later state that a delta would write as changes; none if a whole snapshot is due.
+    func changes(in state: CapturedState) -> [String: CollectionChanges] {
+        guard !isFull else { return [:] }
+        return state.fields.reduce(into: [:]) { changes, field in
+            guard let collection = field.collection, let revision = revisions[field.name] else { return }
+            changes[field.name] = CollectionChanges(of: collection, since: revision)
+        }
+    }
+}

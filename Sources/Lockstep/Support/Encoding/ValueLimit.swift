@@ -1,0 +1,26 @@
+/// A node's limit on the encoded size of a call or a result: ``NodeConfiguration/valueLimitBytes``.
+struct ValueLimit: Sendable {
+    static let usual = ValueLimit(bytes: 256 << 20)
+    /// The limits that a node may have.
+    static let range = 1 << 16...1 << 30
+
+    let bytes: Int
+
+    /// Throws if a call exceeds the limit.
+    @inline(__always)
+    func check(call size: Int) throws(LockstepError) { if size > bytes { throw refusal(ofCall: "\(size)") } }
+
+    func refusal(ofCall size: String) -> LockstepError {
+        LockstepError(
+            .messageTooLarge,
+            "The call takes \(size) bytes, and was not sent: the node's `valueLimitBytes` is \(bytes). Raise that setting, or split the call."
+        )
+    }
+
+    /// Returns the reason why a result cannot be sent; nil if it is within the limit.
+    func objection(toResult size: Int) -> String? {
+        guard size > bytes else { return nil }
+        return
+            "The method has run, and its result takes \(size) bytes: the member's `valueLimitBytes` is \(bytes). Raise that setting, or return less."
+    }
+}

@@ -1,0 +1,155 @@
+import Foundation
+import LockstepLog
+import LockstepTesting
+import Synchronization
+import Testing
+
+@testable import Lockstep
+
+@Suite("The upkeep of a data directory", .timeLimit(.minutes(2)))
+struct LogUpkeepTests {
+    private func options(keeping retention: SnapshotPolicy.Retention) -> GroupOptions {
+        var options = DurableCluster.options
+        options.snapshots.retention = retention
+        return options
+    }
+
+    /// Adds five numbers and takes a snapshot, three times.
+    private func makeHistory(_ diaries: [Diary.Handle]) async throws {
+        for round in 0..<3 {
+            try await diaries[0].add(5 * round..<5 * round + 5)
+            for diary in diaries { try await diary.group.takeSnapshot() }
+        }
+    }
+
+    @Test("A quiet group does not keep the segments of a busy one, and the reported sizes add up to the directory")
+    func quietGroup() async throws {
+        try await DurableCluster.with { cluster in
+            let node = try await cluster.start("a")[0]
+            let diary = try await node.host("diary", options: options(keeping: .everything)) { Diary(actorSystem: $0) }
+            let ledger = try await node.host("ledger", options: options(keeping: .snapshots(1))) {
+                Ledger(actorSystem: $0)
+            }
+            for number in 0..<3 {
+                try await diary.add(number)
+                _ = try await ledger.store([UInt8](repeating: 1, count: 9_000_000))
+            }
+            try await ledger.group.takeSnapshot()
+            while try !cluster.history(at: "a").extents.allSatisfy({ $0.segment.file.hasPrefix("archive") }) {
+                try await Task.sleep(for: .milliseconds(5))
+            }
+            #expect(try await diary.group.status().storage?.bytes ?? .max < 100_000)
+            var difference = Int.max
+            while abs(difference) > 100_000 {
+                let report = await node.report()
+                let files = (try? cluster.files(of: "a").values.map(\.count).reduce(0, +)) ?? 0
+                difference = files - report.groups.compactMap(\.log?.bytes).reduce(report.disk?.spareBytes ?? 0, +)
+            }
+            await cluster.crash()
+            let restarted = try await cluster.startDiary(on: "a", options: options(keeping: .everything))[0]
+            #expect(try await restarted.all() == [0, 1, 2])
+            #expect(try await restarted.at(version: 1).all() == [0])
+        }
+    }
+
+    @Test("A start with a lower retention cuts the history before it writes a snapshot")
+    func lowerRetention() async throws {
+        try await DurableCluster.with { cluster in
+            try await makeHistory(cluster.startDiary(on: "a", options: options(keeping: .everything)))
+            await cluster.crash()
+            let diary = try await cluster.startDiary(on: "a", options: options(keeping: .snapshots(1)))[0]
+            #expect(try cluster.history(at: "a").snapshots.map(\.position.version) == [15])
+            #expect(try await diary.all() == Array(0..<15))
+        }
+    }
+
+    @Test("Pruning keeps the last snapshots, and refuses a running node or a damaged last snapshot")
+    func prune() async throws {
+        try await DurableCluster.with { cluster in
+            try await makeHistory(cluster.startDiary(on: "a", options: options(keeping: .everything)))
+            let disk = LocalDisk(cluster.directory(of: "a"))
+            #expect(throws: LogError.locked(disk.path)) { try LogStore.prune(disk, of: nil, keepingSnapshots: 2) }
+            await cluster.crash()
+            let kept = try #require(try LogStore.prune(disk, of: nil, keepingSnapshots: 2).groups["diary"]).snapshots
+            #expect(kept.map(\.position.version) == [10, 15])
+            try disk.remove(kept[1].top.file)
+            #expect(throws: LockstepError.self) { try LogStore.prune(disk, of: "diary", keepingSnapshots: 1) }
+            #expect(try await cluster.startDiary(on: "a")[0].all() == Array(0..<15))
+        }
+    }
+
+    @Test(
+        "A member with an empty directory receives the history that its retention asks for",
+        arguments: [
+            (SnapshotPolicy.Retention.everything, [0, 5, 10, 15]), (.snapshots(2), [10, 15]), (.bytes(1), [15]),
+        ])
+    func newMember(retention: SnapshotPolicy.Retention, versions: [UInt64]) async throws {
+        try await DurableCluster.with { cluster in
+            try await makeHistory(cluster.startDiary(on: "abc", options: options(keeping: .everything)))
+            await cluster.crash("c")
+            try FileManager.default.removeItem(atPath: cluster.directory(of: "c"))
+            let diary = try await cluster.startDiary(on: "c", options: options(keeping: retention))[0]
+            #expect(try await diary.all() == Array(0..<15))
+            #expect(try cluster.history(at: "c").snapshots.map(\.position.version) == versions)
+            for version in versions[0]...15 {
+                #expect(try await diary.at(version: version).all() == Array(0..<Int(version)))
+            }
+        }
+    }
+
+    @Test("The snapshots of many groups together cost at most twice the growth of the log")
+    func trigger() async throws {
+        try await DurableCluster.with { cluster in
+            let log = try #require(try await cluster.start("a")[0].lifecycle.incarnation.registry.pollers.log)
+            let costs = [1_000_000] + Array(repeating: 50_000, count: 20) + Array(repeating: 100, count: 100)
+            for cost in costs { log.replaceSnapshotCost(nil, by: cost) }
+            #expect(costs.map { Double($0) / Double(log.logBytes(perSnapshotOf: $0)) }.reduce(0, +) <= 2)
+            #expect(log.logBytes(perSnapshotOf: 100) < 20_000)
+        }
+    }
+
+    @Test("The status and a call that times out show the progress of a load")
+    func progress() async throws {
+        try await DurableCluster.with { cluster in
+            func host() async throws -> Turnstile.Handle {
+                try await cluster.start("a")[0].host("turnstile", options: DurableCluster.options) {
+                    Turnstile(actorSystem: $0)
+                }
+            }
+            let first = try await host()
+            try await first.put(Turnstile.Token(latch: cluster.name))
+            try await first.group.takeSnapshot()
+            await cluster.crash()
+            Turnstile.Token.closedLatch.withLock { $0 = cluster.name }
+            let second = try await host()
+            defer { Latch.named(cluster.name).open() }
+            while try await second.group.status().load == nil {}
+            let error = await #expect(throws: LockstepError.self) { try await second.within(.milliseconds(20)).count() }
+            #expect(error?.message.contains(/still loading the group from its disk: \d+ %/) == true)
+        }
+    }
+}
+
+/// An actor whose snapshot cannot be decoded until a test opens a latch.
+@Replicated
+distributed actor Turnstile {
+    struct Token: Codable {
+        static let closedLatch = Mutex<String?>(nil)
+
+        let latch: String
+
+        init(latch: String) { self.latch = latch }
+
+        init(from decoder: any Decoder) throws {
+            let latch = try decoder.container(keyedBy: CodingKeys.self).decode(String.self, forKey: .latch)
+            if Self.closedLatch.withLock({ $0 == latch }) { Latch.named(latch).pass() }
+            self.latch = latch
+        }
+    }
+
+    private var tokens: [Token] = []
+
+    distributed func put(_ token: Token) { tokens.append(token) }
+
+    @Query distributed func count() -> Int { tokens.count }
+}
