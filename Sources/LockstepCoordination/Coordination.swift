@@ -24,9 +24,8 @@ public final class Coordination: Sendable {
         /// member cannot tell a view change from being cut off until the change is over. Each member keeps its holds for its
         /// own value, so a release may change the value one member at a time.
         public var grace: Duration?
-        /// The options of this node for the two groups behind all that is shared: a value, an item or a message takes
-        /// up to a quarter of `ringBytes`, and with `.dedicatedThread` heavy use does not hold up the node's other
-        /// groups. `usesCanary` has no effect: these groups run no code of yours, and must not lose an update with a
+        /// The options of this node for the two groups behind all that is shared. With `.dedicatedThread`, heavy use does not hold up
+        /// the node's other groups. `usesCanary` has no effect: these groups run no code of yours, and must not lose an update with a
         /// canary.
         ///
         /// With `durability` set to `.everyMember`, maps, registers, counters, latches and queues outlive a restart of all nodes, and

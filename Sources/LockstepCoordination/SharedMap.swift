@@ -20,15 +20,14 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
         try await store.entry(at: key, on: shelf).map(Self.decode)
     }
 
-    /// Returns the values whose keys begin with `prefix`. A client receives at most 16 MiB at once.
+    /// Returns the values whose keys begin with `prefix`.
     public func all(prefix: String = "") async throws -> [String: Versioned<Value>] {
         try Self.decode(try await store.entries(of: shelf, prefix: prefix))
     }
 
     /// Replaces a value, or removes it with nil, and returns its version.
     ///
-    /// - Throws: `LockstepError` with `messageTooLarge` if the value exceeds a quarter of the ring of ``Coordination/Options/group``, or
-    ///   16 MiB in a client.
+    /// - Throws: `LockstepError` with `messageTooLarge` if the value exceeds `NodeConfiguration.valueLimitBytes`.
     @discardableResult
     public func set(_ value: Value?, for key: String) async throws -> UInt64 {
         let version = try await put(value, at: key, replacing: nil)
@@ -47,8 +46,6 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
     }
 
     /// Watches the keys that begin with `prefix`: first their current values, then every change, in order.
-    ///
-    /// In a client the current values may take at most 16 MiB together.
     public func watch(prefix: String = "") -> Watch {
         Watch(store: store, shelf: shelf, prefix: prefix)
     }

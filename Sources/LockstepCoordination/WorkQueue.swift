@@ -154,7 +154,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
                     refusal.withLock { $0 = error }
                 }
             }
-            // A result that does not fit into the ring counts as a failed attempt.
+            // A result that is too large counts as a failed attempt.
             if let error = refusal.withLock({ $0 }) { throw error }
             guard isDone else { throw CoordinationError.lost(key) }
             return value

@@ -12,6 +12,7 @@ struct Example: Sendable, CustomTestStringConvertible {
         try [
             "WritingReplicatedActors.md", "Determinism.md", "EffectsAndTimers.md", "Evolution.md", "MembersAndViews.md",
             "WaitingForChanges.md", "Clients.md", "Failures.md", "DurableGroups.md", "ModelingData.md",
+            "LargeValues.md",
         ].map { try Article($0, of: "Lockstep") }
             + [
                 "LockstepCoordination.md", "LocksAndSemaphores.md", "BarriersAndLatches.md", "Elections.md",

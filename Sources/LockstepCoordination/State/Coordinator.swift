@@ -1,5 +1,6 @@
 import Distributed
 import Lockstep
+import LockstepCollections
 
 /// The replicated state of everything that tasks of a cluster hold or wait for, by its key.
 @Replicated
@@ -25,8 +26,9 @@ distributed actor Coordinator: ViewAware, ClientAware {
     private var gates: [String: Gate] = [:]
     private var gatherings: [String: Gathering] = [:]
     private var assemblies: [String: Assembly] = [:]
-    private var latches: [String: Latch] = [:]
-    private var queues: [String: ItemQueue] = [:]
+    // Latches and queues outlive the tasks that use them, so only these can become large.
+    private var latches = ReplicatedMap<String, Latch>()
+    private var queues = ReplicatedMap<String, ItemQueue>()
 
     // MARK: - Gates
 
@@ -259,8 +261,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     @Query
     distributed func items(of key: String, _ state: WorkState, after number: UInt64, max: Int) -> [ItemQueue.Item] {
-        let items = queues[key]?.items(state).drop { $0.number <= number } ?? []
-        return Array(items.prefix(Swift.max(max, 0)))
+        queues[key]?.items(state, after: number, max: Swift.max(max, 0)) ?? []
     }
 
     distributed func finish(_ key: String, ticket: Ticket, with result: [UInt8]?) {
@@ -356,7 +357,9 @@ distributed actor Coordinator: ViewAware, ClientAware {
         for key in gates.keys.sorted() where gates[key]?.remove(where: isGone) == true { _ = admit(key) }
         for key in gatherings.keys.sorted() { departGathering(key, where: isGone) }
         for key in assemblies.keys.sorted() { quitAssembly(key, where: isGone) }
-        for key in latches.keys.sorted() { leaveLatch(key, where: isGone) }
+        for (key, latch) in latches where latch.waiting.contains(where: { isGone($0.party) }) {
+            leaveLatch(key, where: isGone)
+        }
         for key in queues.keys.sorted() { handBack(of: key, isFailure: true, where: isGone) }
     }
 }

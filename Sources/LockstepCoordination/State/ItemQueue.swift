@@ -1,4 +1,5 @@
 import DequeModule
+import LockstepCollections
 
 /// Items that are handed out one by one, each to the consumer that has waited longest, until they are done or dead.
 struct ItemQueue: Codable, Sendable, Equatable {
@@ -36,11 +37,12 @@ struct ItemQueue: Codable, Sendable, Equatable {
         case dead(Party?)
     }
 
-    private(set) var items: Deque<Item> = []
-    private(set) var paused: [UInt64: Item] = [:]
-    private(set) var handed: [Handed] = []
-    private(set) var dead: [Item] = []
-    private(set) var outcomes: [Outcome] = []
+    /// The items that wait for a consumer, in the order of their numbers.
+    private(set) var items = ReplicatedArray<Item>()
+    private(set) var paused = ReplicatedSortedMap<UInt64, Item>()
+    private(set) var handed = ReplicatedArray<Handed>()
+    private(set) var dead = ReplicatedArray<Item>()
+    private(set) var outcomes = ReplicatedArray<Outcome>()
     private var waiting: Deque<Party> = []
 
     /// True if no item is left but dead ones, and no party waits.
@@ -48,13 +50,16 @@ struct ItemQueue: Codable, Sendable, Equatable {
         items.isEmpty && paused.isEmpty && handed.isEmpty && outcomes.isEmpty && waiting.isEmpty
     }
 
-    /// The items in a state, in their order.
-    func items(_ state: WorkState) -> [Item] {
-        switch state {
-        case .waiting: Array(items)
-        case .paused: paused.values.sorted { $0.number < $1.number }
-        case .handedOut: handed.map(\.item).sorted { $0.number < $1.number }
-        case .dead: dead.sorted { $0.number < $1.number }
+    /// Returns the first items in a state whose numbers are above `number`, in their order.
+    func items(_ state: WorkState, after number: UInt64 = 0, max: Int = .max) -> [Item] {
+        func first(of sorted: some Sequence<Item>) -> [Item] {
+            Array(sorted.lazy.drop { $0.number <= number }.prefix(max))
+        }
+        return switch state {
+        case .waiting: first(of: items[place(of: number)...])
+        case .paused: first(of: paused[number...].lazy.map(\.value))
+        case .handedOut: first(of: handed.map(\.item).sorted { $0.number < $1.number })
+        case .dead: first(of: dead.sorted { $0.number < $1.number })
         }
     }
 
@@ -138,27 +143,26 @@ struct ItemQueue: Codable, Sendable, Equatable {
 
     /// Forgets parties that wait for results. Their items stay.
     mutating func forgetCallers(where isGone: (Party) -> Bool) {
-        func forget(_ item: inout Item) { if item.caller.map(isGone) == true { item.caller = nil } }
-        outcomes.removeAll { isGone($0.caller) }
-        for index in items.indices { forget(&items[index]) }
-        for index in handed.indices { forget(&handed[index].item) }
-        for number in paused.keys.sorted() { if var item = paused[number] { forget(&item); paused[number] = item } }
+        func isForgotten(_ item: Item) -> Bool { item.caller.map(isGone) == true }
+        outcomes.take { isGone($0.caller) }
+        for (index, item) in items.enumerated() where isForgotten(item) { items[index].caller = nil }
+        for (index, one) in handed.enumerated() where isForgotten(one.item) { handed[index].item.caller = nil }
+        for (number, item) in paused where isForgotten(item) { paused[number]?.caller = nil }
     }
 
     /// Lets a dead item be tried again, as if it was new.
     mutating func revive(_ number: UInt64) {
-        let found = dead.filter { $0.number == number }.map { item in
-            Item(number: item.number, bytes: item.bytes, retries: item.retries)
-        }
-        dead.removeAll { $0.number == number }
-        takeBack(found)
+        let found = dead.take { $0.number == number }
+        takeBack(found.map { Item(number: $0.number, bytes: $0.bytes, retries: $0.retries) })
     }
 
     /// Removes an item that is not handed out; false if there is none.
     mutating func discard(_ number: UInt64) -> Bool {
         let count = items.count + paused.count + dead.count
-        items.removeAll { $0.number == number }
-        dead.removeAll { $0.number == number }
+        if case let place = place(of: number), place < items.count, items[place].number == number {
+            items.remove(at: place)
+        }
+        dead.take { $0.number == number }
         paused[number] = nil
         return items.count + paused.count + dead.count < count
     }
@@ -166,13 +170,21 @@ struct ItemQueue: Codable, Sendable, Equatable {
     // MARK: -
 
     private mutating func takeHanded(where isWanted: (Handed) -> Bool) -> [Item] {
-        let taken = handed.filter(isWanted).map(\.item)
-        if !taken.isEmpty { handed.removeAll(where: isWanted) }
-        return taken
+        handed.take(where: isWanted).map(\.item)
+    }
+
+    /// Returns the index of the first waiting item whose number is not below `number`.
+    private func place(of number: UInt64) -> Int {
+        var range = items.indices
+        while !range.isEmpty {
+            let middle = range.lowerBound + range.count / 2
+            range = items[middle].number < number ? middle + 1..<range.upperBound : range.lowerBound..<middle
+        }
+        return range.lowerBound
     }
 
     private mutating func takeBack(_ back: [Item]) {
-        if !back.isEmpty { items = Deque((back + items).sorted { $0.number < $1.number }) }
+        for item in back { items.insert(item, at: place(of: item.number)) }
     }
 
     private mutating func bury(_ item: Item) -> Party? {
@@ -184,5 +196,13 @@ struct ItemQueue: Codable, Sendable, Equatable {
         guard let caller = item.caller else { return nil }
         outcomes.append(Outcome(caller: caller, result: result, failure: failure))
         return caller
+    }
+}
+
+extension ReplicatedArray {
+    /// Removes and returns the elements that match.
+    @discardableResult
+    fileprivate mutating func take(where isWanted: (Element) -> Bool) -> [Element] {
+        enumerated().filter { isWanted($0.element) }.reversed().map { remove(at: $0.offset) }.reversed()
     }
 }

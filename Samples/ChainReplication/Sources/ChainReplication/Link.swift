@@ -85,7 +85,7 @@ final class Link: Sendable {
 final class Outbox<Item: Sendable>: Sendable {
     private let items = Mutex<[Item]>([])
     private let (signals, signal) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-    /// A call to one member has at most 64 KiB.
+    /// Keeps each call short enough to travel in one piece.
     private let atOnce = 250
 
     func put(_ more: [Item]) {
