@@ -39,7 +39,7 @@ public struct ReplicatedArray<Element: Codable & Sendable>: Sendable {
     @inlinable
     public mutating func append(_ element: Element) {
         sum &+= Self.term(element, at: count)
-        tree.insert(element, for: (), at: ByRank(count))
+        tree.insert(element, for: (), at: AtEnd())
     }
 
     /// Adds an element at the beginning.
@@ -153,6 +153,7 @@ extension ReplicatedArray: StateCollection {
     public static func key(of element: Element, at offset: Int) -> Int { offset }
 
     /// Writes one element for a snapshot.
+    @inlinable
     public static func write(_ element: Element, to writer: inout WireWriter) throws { try writer.write(element) }
 
     /// Reads one element of a snapshot, appends it, and returns true.

@@ -75,6 +75,7 @@ extension ReplicatedMapProtocol {
     public static var shape: StateCollectionShape { .map(key: Key.self, value: Value.self) }
 
     /// Writes one entry for a snapshot.
+    @inlinable
     public static func write(_ element: Element, to writer: inout WireWriter) throws {
         try writer.write(element.key)
         try writer.write(element.value)

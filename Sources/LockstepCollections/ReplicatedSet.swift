@@ -137,6 +137,7 @@ extension ReplicatedSet: StateCollection {
     public static func key(of element: Element, at offset: Int) -> Element { element }
 
     /// Writes one element for a snapshot.
+    @inlinable
     public static func write(_ element: Element, to writer: inout WireWriter) throws { try writer.write(element) }
 
     /// Reads one element of a snapshot and adds it. Returns false if it was already present.

@@ -37,6 +37,8 @@ struct ByKey<Key: TreeKey>: Locator {
             }
             return start
         }
+        // A snapshot adds its keys in ascending order, for which interpolation would be far off.
+        if high == .max, start < end, !isAbove(end - 1) { return end }
         // Digests are spread evenly, so interpolation is a few slots off. A binary search would miss the cache at each step.
         let fraction = Double(key.digest &- low) / (Double(high &- low) + 1)
         var slot = start + Int(min(fraction, 1) * Double(end - start))
@@ -85,5 +87,22 @@ struct ByRank<Key: Sendable>: Locator {
     @inlinable
     func slot<Value>(in entries: ContiguousArray<TreeNode<Key, Value>.Entry>) -> (slot: Int, isPresent: Bool) {
         (rank, entries.indices.contains(rank))
+    }
+}
+
+/// Locates the place after the last entry, without counting entries.
+@usableFromInline
+struct AtEnd<Key: Sendable>: Locator {
+    @inlinable init() {}
+
+    @inlinable var findsKeys: Bool { false }
+
+    @inlinable func descend<Value>(in children: ContiguousArray<TreeNode<Key, Value>.Child>) -> Int {
+        children.count - 1
+    }
+
+    @inlinable
+    func slot<Value>(in entries: ContiguousArray<TreeNode<Key, Value>.Entry>) -> (slot: Int, isPresent: Bool) {
+        (entries.count, false)
     }
 }

@@ -1,19 +1,23 @@
-/// A collection that can be written and read piece by piece, so that sender and receiver work at the same time.
+/// A collection that can be written piece by piece, so that sender and receiver work at the same time.
 ///
 /// Unlike in the encoding of one value, the members of sets and maps come in any order: these bytes are never compared,
 /// and sorting is most of the work.
-protocol Piecewise {
+protocol Pieces {
     /// The collection's approximate size in memory.
     var weight: Int { get }
     var head: PieceHead { get }
     /// Writes the collection's contents, after its head.
     func writePieces(to chunks: inout StateChunkWriter) throws
+}
+
+/// A standard collection, which can be written and read piece by piece.
+protocol Piecewise: Pieces {
     /// Reads the contents after a head; nil if that is another kind of collection.
     init?(head: PieceHead, pieces: inout StateChunkReader) throws
 }
 
 /// The kind and element count of a collection that is sent in pieces.
-struct PieceHead: Equatable {
+struct PieceHead: Equatable, Sendable {
     let tag: WireTag
     let count: Int
 
@@ -40,7 +44,7 @@ struct PieceHead: Equatable {
     }
 }
 
-extension Array: Piecewise where Element: Codable {
+extension Array: Pieces, Piecewise where Element: Codable {
     var weight: Int { count * MemoryLayout<Element>.stride }
 
     var head: PieceHead { PieceHead(tag: Element.self == UInt8.self ? .bytes : .array, count: count) }
@@ -69,7 +73,7 @@ extension Array: Piecewise where Element: Codable {
     }
 }
 
-extension Set: Piecewise where Element: Codable {
+extension Set: Pieces, Piecewise where Element: Codable {
     var weight: Int { count * MemoryLayout<Element>.stride }
 
     var head: PieceHead { PieceHead(tag: .set, count: count) }
@@ -90,7 +94,7 @@ extension Set: Piecewise where Element: Codable {
     }
 }
 
-extension Dictionary: Piecewise where Key: Codable, Value: Codable {
+extension Dictionary: Pieces, Piecewise where Key: Codable, Value: Codable {
     private static var entrySize: Int { MemoryLayout<(Key, Value)>.stride }
 
     var weight: Int { count * Self.entrySize }
@@ -119,33 +123,17 @@ extension Dictionary: Piecewise where Key: Codable, Value: Codable {
     }
 }
 
-/// A ``StateCollection``, as it is written and read in pieces.
-struct CollectionPieces<Base: StateCollection>: Piecewise {
-    let base: Base
+/// The elements of a ``StateCollection``, as they are written in pieces.
+struct CollectionPieces: Pieces, Sendable {
+    let head: PieceHead
+    let elementSize: Int
+    /// Returns a function that writes the next element each time that it is called.
+    let begin: @Sendable () -> (inout WireWriter) throws -> Void
 
-    var weight: Int { base.count * MemoryLayout<Base.Element>.stride }
-
-    var head: PieceHead { PieceHead(tag: Base.shape.tag, count: base.count) }
-
-    init(_ base: Base) { self.base = base }
+    var weight: Int { head.count * elementSize }
 
     func writePieces(to chunks: inout StateChunkWriter) throws {
-        try chunks.write(each: base, weighing: MemoryLayout<Base.Element>.stride) { try Base.write($1, to: &$0) }
-    }
-
-    init?(head: PieceHead, pieces: inout StateChunkReader) throws {
-        guard head.tag == Base.shape.tag else { return nil }
-        var base = Base()
-        try pieces.read(head.count) { try base.addNew(from: &$0) }
-        self.base = base
-    }
-}
-
-extension StateCollection {
-    var pieces: any Piecewise { CollectionPieces(self) }
-
-    /// Reads the contents after a head; nil if that is another kind of collection.
-    static func read(head: PieceHead, pieces: inout StateChunkReader) throws -> Self? {
-        try CollectionPieces<Self>(head: head, pieces: &pieces)?.base
+        let writeNext = begin()
+        try chunks.write(each: 0..<head.count, weighing: elementSize) { writer, _ in try writeNext(&writer) }
     }
 }

@@ -51,20 +51,14 @@ struct StateFields {
         return next != nil
     }
 
+    /// Reads the contents of a collection after its head; nil if that is another kind of collection.
+    typealias PieceReader<Value> = (PieceHead, inout StateChunkReader) throws -> Value?
+
     /// Reads the property that comes next.
-    mutating func readValue<Value: Decodable>() throws -> Value {
+    mutating func readValue<Value: Decodable>(inPieces readPieces: PieceReader<Value>) throws -> Value {
         try take { field, chunks in
             guard let head = field.head else { return try chunks.read { try $0.read() } }
-            if let type = Value.self as? any Piecewise.Type,
-                let value = try type.init(head: head, pieces: &chunks) as? Value
-            {
-                return value
-            }
-            if let type = Value.self as? any StateCollection.Type,
-                let value = try type.read(head: head, pieces: &chunks) as? Value
-            {
-                return value
-            }
+            if let value = try readPieces(head, &chunks) { return value }
             return try WireReader.value(in: try chunks.readEncoded(head))
         }
     }

@@ -72,10 +72,45 @@ public struct StateReader: Sendable {
     ///
     /// - Throws: ``LockstepError/Code/decodingFailed``, which names the property.
     public func read<Value: Codable & Sendable>(_ name: String, or current: Value) throws -> Value {
+        try read(name, or: current) { (head, chunks: inout StateChunkReader) -> Value? in
+            guard let value = try (Value.self as? any Piecewise.Type)?.init(head: head, pieces: &chunks) else {
+                return nil
+            }
+            return value as? Value
+        }
+    }
+
+    /// Returns the value of a property that is a ``StateCollection``, or `current` if the snapshot lacks it.
+    ///
+    /// - Throws: ``LockstepError/Code/decodingFailed``, which names the property.
+    @inlinable
+    public func read<Value: StateCollection>(_ name: String, or current: Value) throws -> Value {
+        // The compiler specializes this closure for the caller's types, which makes it many times faster.
+        try read(name, or: current, adding: { try $0.add(from: &$1) })
+    }
+
+    @usableFromInline
+    func read<Value: StateCollection>(
+        _ name: String, or current: Value, adding add: (inout Value, inout WireReader) throws -> Bool
+    ) throws -> Value {
+        try read(name, or: current) { (head, chunks: inout StateChunkReader) -> Value? in
+            guard head.tag == Value.shape.tag else { return nil }
+            var value = Value()
+            try chunks.read(head.count) { reader in
+                let start = reader.offset
+                guard try add(&value, &reader) else { throw WireError.unordered(offset: start) }
+            }
+            return value
+        }
+    }
+
+    private func read<Value: Decodable & Sendable>(
+        _ name: String, or current: Value, inPieces readPieces: StateFields.PieceReader<Value>
+    ) throws -> Value {
         let value: Value? =
             switch source {
             case .saved(let saved): try saved.read(name)
-            case .stream(let stream): try stream.read(name)
+            case .stream(let stream): try stream.read(name, inPieces: readPieces)
             }
         return value ?? current
     }

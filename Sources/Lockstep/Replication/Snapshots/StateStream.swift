@@ -9,11 +9,15 @@ final class StateStream: Sendable {
     init(_ incoming: IncomingState) { state = Mutex(StateFields(StateChunkReader(incoming))) }
 
     /// Returns the value of a property, or nil if there is no such property.
-    func read<Value: Decodable>(_ name: String, as type: Value.Type = Value.self) throws -> Value? {
+    func read<Value: Decodable & Sendable>(
+        _ name: String, inPieces readPieces: StateFields.PieceReader<Value> = { _, _ in nil }
+    )
+        throws -> Value?
+    {
         try state.withLock { state in
             guard try state.find(name) else { return try state.kept.read(name) }
             // Reading it as an optional would be another type, and take a slower path.
-            let value: Value = try state.readValue()
+            let value: Value = try state.readValue(inPieces: readPieces)
             return value
         }
     }

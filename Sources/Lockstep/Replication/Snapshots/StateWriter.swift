@@ -10,12 +10,31 @@ public struct StateWriter: ~Copyable, Sendable {
 
     /// Adds a property.
     public mutating func write<Value: Codable & Sendable>(_ value: Value, named name: String) {
-        // The type is tested first, because casting the value would unwrap an optional.
-        let collection = Value.self is any StateCollection.Type ? value as? any StateCollection : nil
         fields.append(
-            CapturedState.Field(name: name, collection: collection, write: { try $0.write(value) }) {
-                collection?.pieces ?? (Value.self is any Piecewise.Type ? value as? any Piecewise : nil)
+            CapturedState.Field(name: name, collection: nil, write: { try $0.write(value) }) {
+                // The type is tested first, because casting the value would unwrap an optional.
+                Value.self is any Piecewise.Type ? value as? any Piecewise : nil
             })
+    }
+
+    /// Adds a property that is a ``StateCollection``.
+    @inlinable
+    public mutating func write<Value: StateCollection>(_ value: Value, named name: String) {
+        // The compiler specializes this closure for the caller's types.
+        write(value, named: name) {
+            var elements = value.makeIterator()
+            return { if let element = elements.next() { try Value.write(element, to: &$0) } }
+        }
+    }
+
+    @usableFromInline
+    mutating func write<Value: StateCollection>(
+        _ value: Value, named name: String, by begin: @escaping @Sendable () -> (inout WireWriter) throws -> Void
+    ) {
+        let pieces = CollectionPieces(
+            head: PieceHead(tag: Value.shape.tag, count: value.count), elementSize: MemoryLayout<Value.Element>.stride,
+            begin: begin)
+        fields.append(CapturedState.Field(name: name, collection: value, write: { try $0.write(value) }) { pieces })
     }
 
     /// Records the level of the release that writes the snapshot, for levels above 1.
@@ -35,7 +54,7 @@ package struct CapturedState: Sendable {
         let collection: (any StateCollection)?
         let write: @Sendable (inout WireWriter) throws -> Void
         /// The value, if it can be written in pieces.
-        let pieces: @Sendable () -> (any Piecewise)?
+        let pieces: @Sendable () -> (any Pieces)?
 
         /// The type of `LockstepCollections` that should replace the value, if that is a large standard collection. An update
         /// copies such a collection whole while it is captured.

@@ -1,6 +1,6 @@
 /// The first byte of a value with a code of its own; `WireWriter` specifies the format.
 @usableFromInline
-enum WireTag: UInt8 {
+enum WireTag: UInt8, Sendable {
     case absent = 0xC0
     case some, no, yes
     case unsigned, negative, wideUnsigned, wideNegative
