@@ -1,5 +1,4 @@
 import Lockstep
-import Synchronization
 
 /// A queue that hands each item to one consumer, on any member.
 ///
@@ -146,16 +145,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
             let (value, result) = try await coordination.scopes.run(ticket, of: key) {
                 try await body(try decoded(found.bytes), found.caller != nil)
             }
-            let refusal = Mutex<LockstepError?>(nil)
-            let isDone = await coordination.giveBack {
-                do {
-                    try await coordinator.finish(key, ticket: ticket, with: result)
-                } catch let error as LockstepError where error.code == .messageTooLarge {
-                    refusal.withLock { $0 = error }
-                }
-            }
-            // A result that is too large counts as a failed attempt.
-            if let error = refusal.withLock({ $0 }) { throw error }
+            let isDone = await coordination.giveBack { try await coordinator.finish(key, ticket: ticket, with: result) }
             guard isDone else { throw CoordinationError.lost(key) }
             return value
         } catch {

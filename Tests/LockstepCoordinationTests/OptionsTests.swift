@@ -59,11 +59,11 @@ struct OptionsTests {
     func aResultThatIsTooLargeCountsAsAnAttempt() async throws {
         try await withCoordinations(of: 1) { shared, _ in
             let jobs = shared[0].queue("jobs", of: Int.self, retries: RetryPolicy(attemptsMax: 1))
-            async let outcome = code { _ = try await jobs.perform(257 << 20, returning: [UInt8].self) }
-            let error = await #expect(throws: LockstepError.self) {
+            async let outcome = code { _ = try await jobs.perform(40_000, returning: [UInt8].self) }
+            let error = await #expect(throws: CoordinationError.self) {
                 try await jobs.withNext { [UInt8](repeating: 1, count: $0) }
             }
-            try #require(error?.code == .messageTooLarge)
+            try #require(error?.code == .invalid)
             #expect(await outcome == .failed)
         }
     }

@@ -53,7 +53,10 @@ struct SignedHistoryTests {
             }
         }
         try await logs.expect("backup @b --to @backup")
-        try await logs.expect("verify @a @backup --keys @k.pub", says: "3 to 5 are intact, and signed up to version 5")
+        // The new member has received both snapshots, as its retention asks.
+        try await logs.expect(
+            "verify @backup @a --keys @k.pub",
+            says: "backup, \"notes\": versions 2 to 5 are intact, and signed up to version 5")
     }
 
     @Test(

@@ -104,11 +104,8 @@ struct ClientAskAllTests {
             let askers = Set(try await panel.all.asker().map { try $0.value })
             #expect(askers.count == 1 && askers.isSubset(of: policy == .named("b") ? ["b"] : ["a", "b", "c"]))
             #expect(try await panels[0].group.status().updates == before)
-            // Each may be as large as that of one member.
-            #expect(try await panel.all.bytes(200_000).map { try $0.value.count } == [200_000, 200_000, 200_000])
-            // An answer that goes through the order fits in a ring. The member that is asked need not send its own.
-            let failed = try await panel.all.bytes(300_000).filter { answer in (try? answer.value) == nil }
-            #expect(failed.count == 2)
+            // Each answer is too long for a ring, and travels in parts.
+            #expect(try await panel.all.bytes(300_000).map { try $0.value.count } == [300_000, 300_000, 300_000])
             for answer in try await panel.all.refuse() {
                 let error = #expect(throws: LockstepError.self) { try answer.value }
                 #expect(error?.code == .methodThrew && error?.message.contains("CancellationError") == true)

@@ -107,8 +107,8 @@ struct AskAllTests {
         }
     }
 
-    @Test("A result too large for its member's ring fails only that answer")
-    func refusesResultsThatFitInNoRing() async throws {
+    @Test("A result too large for its member's ring arrives in parts")
+    func carriesResultsThatFitInNoRing() async throws {
         let small: @Sendable (Int) -> GroupOptions = { place in
             var options = GroupOptions()
             if place == 1 { options.ringBytes = 4096 }
@@ -116,9 +116,7 @@ struct AskAllTests {
         }
         try await withOracles(options: small) { _, oracles in
             let answers = try await oracles[0].all.bytes(3000)
-            #expect(try answers[0].value.count == 3000)
-            #expect(throws: LockstepError.self) { try answers[1].value }
-            #expect(try answers[2].value.count == 3000)
+            #expect(try answers.map { try $0.value.count } == [3000, 3000, 3000])
         }
     }
 
