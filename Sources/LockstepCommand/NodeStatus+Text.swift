@@ -120,6 +120,8 @@ extension NodeStatus.Group {
                 "waits for \(status.missing.joined(separator: ", "))"
             } else if status.storage?.isRecovering == true {
                 "recovering"
+            } else if status.load != nil {
+                "loading"
             } else if status.placement.suspension != nil {
                 "suspended"
             } else if status.placement.restoring.contains(node) {
@@ -140,7 +142,7 @@ extension NodeStatus.Group {
             ("with replicas on", placement.replicas), ("restoring", placement.restoring), ("spares", placement.spares),
         ]
         let places = parts.filter { !$1.isEmpty }.map { "\($0) \($1.joined(separator: ", "))" }.joined(separator: "; ")
-        let transfers = [status.transfer].compactMap {
+        let transfers = [status.load == nil ? status.transfer : nil].compactMap {
             $0.map {
                 "the state comes from \($0.source): \($0.bytes.grouped) bytes, \(Int($0.fraction * 100)) %, for \(time($0.duration))"
             }
@@ -150,7 +152,7 @@ extension NodeStatus.Group {
             "placement \(placement.name)\(places.isEmpty ? "" : ", \(places)")", status.storage?.text,
             placement.suspension.map { "calls wait: \($0)" },
             status.load.map {
-                "the state is loaded from the disk: \(Int($0.fraction * 100)) % of \($0.bytes.grouped) bytes, for \(time($0.duration))"
+                "the state is being loaded from the disk: \(Int($0.fraction * 100)) % of \($0.bytes.grouped) bytes, for \(time($0.duration))"
             },
         ]
         return head.compactMap(\.self)

@@ -65,9 +65,8 @@ package struct HistoryReader: Sendable {
 
     /// Reads all that a replica would load, and shortens ``history`` to the part that is intact. No file changes.
     ///
-    /// - Parameter body: Receives the records behind the last intact snapshot.
     /// - Returns: The damage that was found.
-    package mutating func verify(_ body: (LogRecord) throws -> Void = { _ in }) throws -> [LogError] {
+    package mutating func verify() throws -> [LogError] {
         var damage: [LogError] = []
         func isIntact(_ read: () throws -> Void) throws -> Bool {
             do {
@@ -87,10 +86,7 @@ package struct HistoryReader: Sendable {
         var end = history.snapshots.last?.position ?? LogPosition()
         if !history.snapshots.isEmpty {
             _ = try isIntact {
-                try forEachRecord(from: end.index) { record in
-                    try body(record)
-                    end = record.end
-                }
+                try forEachRecord(from: end.index) { end = $0.end }
             }
         }
         if end != history.end {

@@ -32,7 +32,8 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
                 have lost their files too, restore a backup.
                 """
         case .locked(let path):
-            return "Another node uses the data directory \"\(path)\". End it, or give each node a directory of its own."
+            return
+                "Another node uses the data directory \"\(path)\". Stop that node first, or give each node a directory of its own."
         case .newerFormat(let path, let format):
             return
                 "The data directory \"\(path)\" has format \(format); this release reads up to \(Manifest.format). Run a newer release."

@@ -42,6 +42,11 @@ distributed actor Warehouse {
         }
     }
 
+    distributed func clear(_ count: Int) {
+        for number in 0..<count { (stock["item \(number) with a long name"], prices[number]) = (nil, nil) }
+        orders.removeFirst(count)
+    }
+
     distributed func rebuildStock() { stock = stock.filter { $0.value % 2 == 0 } }
 }
 
@@ -90,6 +95,34 @@ struct DeltaTests {
             let (path, kept) = try snapshots(of: "a", in: cluster)
             #expect(kept.map(\.layers.count) == [1, 2])
             #expect(try LocalDisk(path).list().count { $0.hasPrefix("snapshot") } == 2)
+        }
+    }
+
+    @Test("A snapshot is whole on request, and after most entries were removed", arguments: [false, true])
+    func whole(isRequested: Bool) async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let warehouse = try await host(in: cluster, deltas: 1)["a"]
+            try await warehouse.clear(isRequested ? 1 : 1800)
+            try await warehouse.group.takeSnapshot(whole: isRequested)
+            #expect(try snapshots(of: "a", in: cluster).all.last?.layers.count == 1)
+        }
+    }
+
+    @Test("No delta is written over a damaged base, and deltas go on after the next whole snapshot")
+    func damagedBase() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let warehouse = try await host(in: cluster, deltas: 1)
+            let (path, kept) = try snapshots(of: "a", in: cluster)
+            let file = try FileHandle(forWritingTo: URL(filePath: "\(path)/\(kept[0].layers[0].file)"))
+            try file.write(contentsOf: Data("damage".utf8))
+            for layers in 1...2 {
+                try await warehouse["a"].change(20, seed: 7)
+                try await warehouse["a"].group.takeSnapshot()
+                #expect(try snapshots(of: "a", in: cluster).all.last?.layers.count == layers)
+            }
+            let before = try await hash(of: warehouse, at: "a")
+            try await cluster.restart()
+            #expect(try await hash(of: warehouse, at: "a") == before)
         }
     }
 

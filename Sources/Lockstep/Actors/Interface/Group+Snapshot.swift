@@ -4,10 +4,11 @@ extension Group {
     /// A restart runs only the updates after the last snapshot. So take one on each member before a release that
     /// removes a method.
     ///
+    /// - Parameter whole: True to write the whole state instead of a delta, which frees the space of removed entries sooner.
     /// - Throws: ``LockstepError``: ``LockstepError/Code/unsupported`` if the group is not durable,
     ///   ``LockstepError/Code/encodingFailed``, or ``LockstepError/Code/timedOut``.
     @discardableResult
-    public func takeSnapshot() async throws -> UInt64 {
+    public func takeSnapshot(whole: Bool = false) async throws -> UInt64 {
         let (channel, reply) = (try channel, PendingReply(onCancel: .ends))
         guard channel.options.durability != .inMemory else { throw LockstepError.notDurable(id) }
         let limit = timeout == .max ? channel.timeout : .nanoseconds(timeout)
@@ -17,7 +18,7 @@ extension Group {
             // The snapshot has every update that any caller has seen.
             try await channel.look(StateWaiter { $1.succeed(()) }, .linearizable, deadline: limit.deadline)
             try await channel.onPoller { loop, shard in
-                (loop.replica(shard: shard) as? DurableReplica)?.requestSnapshot(reply)
+                (loop.replica(shard: shard) as? DurableReplica)?.requestSnapshot(reply, whole: whole)
             }
         }
     }

@@ -51,7 +51,7 @@ extension ActorReplica {
     ) {
         let system = actor.actorSystem
         switch header.kind {
-        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search: break
+        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search, .readPart: break
         case .part:
             // Only the last part runs any of the user's code, so the others are kept.
             guard let part = MessagePart(payload), case let sender = system.member(place).incarnation,

@@ -13,7 +13,8 @@ extension ActorReplica {
             case .forwarded: executeForwarded(header, payload, try header.origin(of: payload), pending, on: actor)
             case .timer: executeTimer(try header.origin(of: payload), on: actor)
             case .done: noteDone(try header.content(of: payload), on: actor)
-            case .call, .report, .askedUpdate, .askedQuery, .answer, .clientCall, .session, .tick, .part, .search:
+            case .call, .report, .askedUpdate, .askedQuery, .answer, .clientCall, .session, .tick, .part, .search,
+                .readPart:
                 preconditionFailure("a call is no effect")
             }
         } catch {

@@ -10,7 +10,7 @@ extension ActorReplica {
             history.value.note(epoch.view, epoch.replicas, counts.value)
             history.value.begin(view)
         }
-        epoch = (view, replicas, level)
+        (epoch, readParts) = ((view, replicas, level), PartialMessages())
         (counts.value.executed, counts.value.skipped) = (Array(repeating: 0, count: replicas.count), [])
         counts.value.shown = counts.value.executed
         system.enter(view, replicas, at: level)

@@ -34,6 +34,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     let history = ThreadBound(CallHistory())
     /// The answers of a canary to its own node's calls to all members, until they may be shown.
     let heldAnswers = ThreadBound([(answer: EncodedAnswer, question: UInt64)]())
+    /// The long queries and answers that have arrived in part. A question ends with its view, and so do these.
+    var readParts = PartialMessages()
     private let execution: GroupOptions.Execution
     let progress: PollerProgress
     let logger: Logger
@@ -113,7 +115,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     @inline(__always)
     private func isShort(_ call: CallHeader) -> Bool {
         if audit.value.isDue(updates + 1), audit.value.delay > MethodPace.limit { return false }
-        return call.kind != .part && pace.value.isShort(call.method)
+        return call.kind != .part && call.kind != .readPart && pace.value.isShort(call.method)
     }
 
     func isShort(_ query: OutgoingQuery) -> Bool {
@@ -305,6 +307,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         switch header.kind {
         case .call, .askedUpdate, .forwarded, .timer, .done, .clientCall, .session, .tick: break
         case .part: return run(part: header, message, pending, on: actor)
+        case .readPart: return run(readPart: message, on: actor)
         case .report: return compare(message, on: actor)
         case .search: return followSearch(header, message, on: actor)
         case .askedQuery: return answerAsked(header, message, on: actor)
@@ -323,29 +326,40 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         noteUpdate(header.method, on: actor)
     }
 
-    /// Keeps a part of a long message, and runs the message after its last part. Each part has a version.
+    /// Keeps a part of a long update, and runs the update after its last part. Each part has a version.
     private func run(
         part header: CallHeader, _ message: OrderedMulticast.Message, _ pending: PendingReply?, on actor: isolated Actor
     ) {
         let (part, sender) = (MessagePart(message.payload), system.member(message.sender).incarnation)
-        let whole = part.flatMap { part in system.withEffects { $0.parts.add(part, from: sender) } }
+        if let part, let whole = system.withEffects({ $0.parts.add(part, from: sender) }) {
+            return run(whole, after: message, pending, stampedBy: header, on: actor)
+        }
+        system.begin(header, position: message.position, from: message.sender)
+        noteUpdate(header.method, on: actor)
+        guard part?.isLast != false else { return }
+        counts.value.noteSkipped(of: message.sender)
+        pending?.fail(
+            LockstepError(
+                .notExecuted,
+                "The call did not run, because a recovery of the group has dropped its first parts. Call again."))
+    }
+
+    private func run(readPart message: OrderedMulticast.Message, on actor: isolated Actor) {
+        guard let part = MessagePart(message.payload), let whole = readParts.add(part, from: 0) else { return }
+        run(whole, after: message, nil, stampedBy: CallHeader(.readPart), on: actor)
+    }
+
+    /// Runs a long message at the position of its last part.
+    private func run(
+        _ whole: WireRoom, after last: OrderedMulticast.Message, _ pending: PendingReply?,
+        stampedBy carrier: CallHeader,
+        on actor: isolated Actor
+    ) {
         defer { withExtendedLifetime(whole) {} }
-        let inner = whole.flatMap { CallHeader($0.filled) }
-        if inner?.kind.isUpdate != true {
-            system.begin(header, position: message.position, from: message.sender)
-            noteUpdate(header.method, on: actor)
-        }
-        if let whole, let inner {
-            let message = OrderedMulticast.Message(
-                sender: message.sender, position: message.position, payload: whole.filled)
-            run(inner, message, pending, stampedBy: header, on: actor)
-        } else if part?.isLast != false {
-            counts.value.noteSkipped(of: message.sender)
-            pending?.fail(
-                LockstepError(
-                    .notExecuted,
-                    "The call did not run, because a recovery of the group has dropped its first parts. Call again."))
-        }
+        // A message of an unknown kind only takes the version of its last part.
+        let header = CallHeader(whole.filled) ?? CallHeader(carrier.kind.isUpdate ? .tick : .report)
+        let message = OrderedMulticast.Message(sender: last.sender, position: last.position, payload: whole.filled)
+        run(header, message, pending, stampedBy: carrier, on: actor)
     }
 
     /// Runs an update, and adds its result or its error to the hash of the results.

@@ -144,7 +144,7 @@ package final class ClientLoop: SocketLoop {
             let due = link.calls.values.filter { $0.deadline <= now || $0.reply.isAnswered }
             for call in due.sorted(by: { $0.number < $1.number }) {
                 call.mayHaveRun = true
-                fail(call, Self.unanswered(call))
+                fail(call, (call.changesSomething ? nil : call.refusal) ?? Self.unanswered(call))
             }
         }
         waiting.removeAll { call in

@@ -37,8 +37,7 @@ package enum ClientOutcome: Codable, Sendable, Hashable {
 
     /// Returns the outcome, with an error in place of a result that exceeds a limit.
     func limited(to limit: ValueLimit) -> ClientOutcome {
-        limit.objection(toResult: byteCount).map { .failed(code: LockstepError.Code.noAnswer.description, message: $0) }
-            ?? self
+        limit.refusal(ofResult: byteCount).map { .failed(code: $0.code.description, message: $0.message) } ?? self
     }
 
     var isValid: Bool {

@@ -16,6 +16,7 @@ package struct ClientRequestHandler: Sendable {
             case .open(let group, let nonce, let timeout, let schema):
                 let channel = try registry.channel(to: group)
                 try check(schema, channel)
+                try await checkLoaded(channel)
                 try await order(.open(nonce: nonce, timeout: timeout), channel, number, reply)
             case .update(let group, let id, let patience, let method, let baggage, let arguments):
                 let channel = try registry.channel(to: group)
@@ -60,7 +61,7 @@ package struct ClientRequestHandler: Sendable {
     private func order(
         _ message: CallArguments, _ channel: CallChannel, patience: Int64, _ number: UInt64, _ reply: @escaping Reply
     ) async throws {
-        let deadline = min(channel.deadline, now().deadline(after: patience))
+        let deadline = channel.deadline(forClientWith: patience, bytes: message.byteCount)
         let pending = try await channel.queue.send(message, for: .pipelining(deadline: deadline))
         Task {
             do {
@@ -117,6 +118,18 @@ package struct ClientRequestHandler: Sendable {
             } catch {
                 reply(.refusal(number, because: error))
             }
+        }
+    }
+
+    /// Refuses a new session while the replica loads, so that the client can report the reason at its deadline.
+    private func checkLoaded(_ channel: CallChannel) async throws {
+        guard channel.options.durability != .inMemory else { return }
+        let progress: String? = try await channel.onPoller { loop, shard in
+            .some(
+                (loop.replica(shard: shard) as? DurableReplica)?.load.flatMap { _ in loop.progress(of: channel.group) })
+        }
+        if let progress {
+            throw LockstepError(.notExecuted, "The member \"\(node)\" has opened no session. \(progress)")
         }
     }
 

@@ -111,6 +111,12 @@ package final class ClientServerLoop: SocketLoop {
             )
             return send(.refusal(number, because: error), on: guest)
         }
+        if case .update = request, guest.waitingBytes > ClientLimit.waitingBytesMax(valueLimit) {
+            let reason =
+                "\(guest.waitingBytes) bytes of earlier results wait for this client. Ask for fewer large results at once."
+            return send(
+                .refusal(number, because: LockstepError(.notExecuted, "The update did not run: \(reason)")), on: guest)
+        }
         guest.unanswered += 1
         do {
             // Looked up first, so that a client has queues only for groups that exist.
@@ -222,6 +228,11 @@ package final class ClientServerLoop: SocketLoop {
             return tell(.said(number, rank: rank, node, outcome.limited(to: valueLimit)), to: guest)
         case .answer(let number, let answer):
             guest.longRequests.remove(number)
+            // The result of an update cannot be asked for again, so it never closes the connection. Further updates are refused instead.
+            if answer.version > 0 {
+                guest.waitingBytesMax =
+                    guest.waitingBytes + answer.outcome.byteCount + ClientLimit.waitingBytesMax(valueLimit)
+            }
             tell(limited(answer, to: number, for: guest), to: guest)
         case .refusal(let number, _, _):
             guest.longRequests.remove(number)

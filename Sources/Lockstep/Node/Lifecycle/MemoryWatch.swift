@@ -64,7 +64,8 @@ final class MemoryWatch: Sendable {
             .overloaded,
             """
             The node "\(registry.view.me.name)" uses \(usedBytes) bytes of memory; its limit is \(limitBytes). Remove state with \
-            an update of `allowedAtMemoryLimit`, or restart the node with a higher `memoryLimitBytes`.
+            an update of `allowedAtMemoryLimit`, or restart the node with a higher `memoryLimitBytes`. If you have removed \
+            state already, a restart frees the gaps that it has left.
             """)
         for channel in registry.hosted {
             let names = channel.options.allowedAtMemoryLimit

@@ -29,7 +29,7 @@ extension CallChannel {
         }
         return try await beginAsking(
             method.number, baggage: payload.withUnsafeBytes { Array(header.baggage(in: $0)) },
-            deadline: min(deadline, now().deadline(after: bytes.patience))
+            deadline: deadline(forClientWith: bytes.patience, bytes: payload.count)
         ) { call in
             call.add(encodedBytes: payload.withUnsafeBytes { Array(header.arguments(in: $0)) })
         }

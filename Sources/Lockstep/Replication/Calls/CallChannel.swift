@@ -82,6 +82,12 @@ package final class CallChannel: Sendable {
     /// The deadline of a call that begins now.
     var deadline: Int64 { coarseDeadline(after: timeoutNanoseconds) }
 
+    /// Returns the deadline of a client's call. A client sends a short call again when this node gives up. A long call would begin with
+    /// its first part again, so it gets all the time that the client has.
+    func deadline(forClientWith patience: Int64, bytes: Int) -> Int64 {
+        min(bytes > ControlLimit.payloadBytesMax ? .max : deadline, now().deadline(after: patience))
+    }
+
     /// Returns the deadline of a call that begins now. `timeout` is in nanoseconds; `Int64.max` means the node's limit.
     func deadline(within timeout: Int64) -> Int64 {
         timeout == .max ? deadline : now().deadline(after: timeout)

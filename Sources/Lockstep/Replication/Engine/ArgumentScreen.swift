@@ -37,9 +37,7 @@ final class ArgumentScreen: Sendable {
     private func flaw(ofPart payload: UnsafeRawBufferPointer, from place: Int, calling method: ActorSchema.Method?)
         -> String?
     {
-        guard let part = MessagePart(payload), method?.parameters.arePlain != true,
-            method?.kind ?? .update == .update
-        else { return nil }
+        guard let part = MessagePart(payload), method?.parameters.arePlain != true else { return nil }
         let whole = state.withLock { $0.parts.add(part, from: $0.replicas[place].incarnation) }
         guard part.isLast, part.size > 0 else { return nil }
         guard let whole else { return "cannot check a long call whose first parts came before the builds differed" }
@@ -51,7 +49,7 @@ final class ArgumentScreen: Sendable {
         switch header.kind {
         case .call, .askedUpdate, .forwarded, .clientCall, .timer: break
         case .part: return flaw(ofPart: payload, from: place, calling: methods[header.method])
-        case .askedQuery, .answer, .report, .done, .session, .tick, .search: return nil
+        case .askedQuery, .answer, .report, .done, .session, .tick, .search, .readPart: return nil
         }
         guard let method = methods[header.method] else {
             return "has no method \(ActorSchema.text(ofNumber: header.method))"

@@ -181,6 +181,7 @@ package final class Catalogue: Replica, ReplicaState {
     /// Logs, on every member, that a member cannot serve a group.
     private func note(_ what: String, _ group: String, _ member: View.Member, _ reason: String) {
         logger.warning(
-            "a member \(what) a group", metadata: ["member": "\(member)", "group": "\(group)", "reason": "\(reason)"])
+            "a member \(what) a group",
+            metadata: ["member": "\(member.name)", "group": "\(group)", "reason": "\(reason)"])
     }
 }

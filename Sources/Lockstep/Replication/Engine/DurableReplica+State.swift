@@ -73,8 +73,9 @@ extension DurableReplica {
     // MARK: - Snapshots
 
     /// Answers a reply with the version of a snapshot that has not begun yet.
-    func requestSnapshot(_ reply: PendingReply) {
+    func requestSnapshot(_ reply: PendingReply, whole: Bool) {
         snapshotRequests.append(reply)
+        nextSnapshot = max(nextSnapshot, whole ? .requestedWhole : .requested)
         snapshotIfDue()
     }
 
@@ -84,11 +85,12 @@ extension DurableReplica {
             !snapshotRequests.isEmpty || log.isSnapshotDue(at: applied.index)
         else { return }
         snapshotInProgress = exchange(&snapshotRequests, with: [])
+        let cause = exchange(&nextSnapshot, with: .due)
         // Touched only on the poller.
         nonisolated(unsafe) let replica = self
         runner.command { [log, applied, poller = queue.poller] runner in
             guard let runner, !session.hasEnded else { return }
-            log.save(runner.captureLogged(), at: applied, in: session) { failure in
+            log.save(runner.captureLogged(), at: applied, because: cause, in: session) { failure in
                 poller.run { _ in
                     guard !session.hasEnded else { return }
                     for reply in replica.snapshotInProgress.take() ?? [] {

@@ -36,6 +36,7 @@ final class DurableReplica: Replica {
     private var catchUpEnd: UInt64?
     /// The callers that wait for the next snapshot, and those of the one that is being written.
     var snapshotRequests: [PendingReply] = []
+    var nextSnapshot = GroupLog.SnapshotCause.due
     var snapshotInProgress: [PendingReply]?
 
     /// The limit of bytes that wait for the disks or the actor. At the limit no more messages are taken, and the

@@ -8,12 +8,10 @@ extension SendQueue {
         try message.withBytes(unavailableMethods.check)
         try await budget.take(size, by: caller.deadline)
         defer { budget.giveBack(size) }
-        let (id, step, header) = (randomNumber(), payloadMax - MessagePart.overhead, message.withBytes(CallHeader.init))
+        let (id, step) = (randomNumber(), payloadMax - MessagePart.overhead)
+        let header = message.withBytes(CallHeader.init) ?? CallHeader(.call)
         func part(at offset: Int) -> CallArguments {
-            message.withBytes { bytes in
-                MessagePart(id: id, of: bytes, offset..<min(offset + step, size))
-                    .message(method: header?.method ?? 0, stamp: header?.kind.isUpdate == true ? header?.stamp ?? 0 : 0)
-            }
+            message.withBytes { MessagePart(id: id, of: $0, offset..<min(offset + step, size)).message(of: header) }
         }
         var offset = 0
         do {
@@ -25,7 +23,7 @@ extension SendQueue {
             return try await send(part(at: offset), for: caller)
         } catch {
             // If this cannot be sent, the node has lost its replica, and the others drop its parts anyway.
-            if offset > 0 { Task { try await send(MessagePart.withdrawal(of: id), for: .none) } }
+            if offset > 0 { Task { try await send(MessagePart.withdrawal(of: id, kind: header.kind), for: .none) } }
             throw error
         }
     }

@@ -43,7 +43,7 @@ extension ShardEngine {
             do {
                 try await reply.value(as: Void.self)
             } catch {
-                call.refuse("\(error)")
+                call.refuse((error as? LockstepError)?.message ?? "\(error)")
             }
         }
     }

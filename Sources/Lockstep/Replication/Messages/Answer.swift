@@ -49,6 +49,7 @@ extension EncodedAnswer {
         case result
         case thrown
         case none
+        case tooLarge
     }
 
     /// Creates an answer from a closure that encodes a method's result.
@@ -74,7 +75,7 @@ extension EncodedAnswer {
 
     /// Returns the answer, with an error in place of a result that exceeds a limit.
     func limited(to limit: ValueLimit) -> EncodedAnswer {
-        flatMap { bytes in limit.objection(toResult: bytes.count).map { .failure(LockstepError(.noAnswer, $0)) } ?? self
+        flatMap { bytes in limit.refusal(ofResult: bytes.count).map { .failure($0) } ?? self
         }
     }
 
@@ -87,7 +88,10 @@ extension EncodedAnswer {
             switch self {
             case .success(let bytes): (.result, bytes)
             case .failure(let error):
-                (error.code == .methodThrew ? .thrown : .none, Array(error.message.cutToSentence.utf8))
+                (
+                    [.methodThrew: .thrown, .resultTooLarge: .tooLarge][error.code] ?? Kind.none,
+                    Array(error.message.cutToSentence.utf8)
+                )
             }
         writer.writeByte(kind.rawValue)
         content.withUnsafeBytes { writer.writeRaw($0) }
@@ -106,6 +110,7 @@ extension EncodedAnswer {
             switch kind {
             case .result: .success(Array(content))
             case .thrown: .failure(LockstepError(.methodThrew, String(decoding: content, as: UTF8.self)))
+            case .tooLarge: .failure(LockstepError(.resultTooLarge, String(decoding: content, as: UTF8.self)))
             case .none: .failure(LockstepError(.noAnswer, String(decoding: content, as: UTF8.self)))
             }
         return (Int(clamping: rank), answer)

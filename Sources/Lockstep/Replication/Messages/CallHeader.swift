@@ -48,14 +48,16 @@ struct CallHeader {
         case session = 9
         /// An update that only advances the time of a durable group.
         case tick = 10
-        /// A part of a message that is too long for the ring: ``MessagePart``. It has the method of that message.
+        /// A part of an update that is too long for the ring: ``MessagePart``. It has the method of that message.
         case part = 11
         /// A step in the search for a key at which replicas differ: ``KeySearch``.
         case search = 12
+        /// A part of a query or of an answer. It is neither logged nor kept in the state.
+        case readPart = 13
 
         /// True if the message may change the state, and so has a version.
         @inline(__always) var isUpdate: Bool {
-            self != .report && self != .askedQuery && self != .answer && self != .search
+            self != .report && self != .askedQuery && self != .answer && self != .search && self != .readPart
         }
 
         /// True if every member sends the method's result or error.

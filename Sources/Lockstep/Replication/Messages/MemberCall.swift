@@ -66,6 +66,7 @@ enum MemberReplyBytes: Codable {
     case result(UInt64, [UInt8])
     case failed(UInt64, threw: Bool, String)
     case refused(UInt64, String)
+    case tooLarge(UInt64, String)
 
     /// The mesh's number for these messages.
     static let kind: UInt16 = 3
@@ -73,6 +74,8 @@ enum MemberReplyBytes: Codable {
     init(question: UInt64, _ reply: MemberReply) {
         switch reply {
         case .answered(.success(let bytes)): self = .result(question, bytes)
+        case .answered(.failure(let error)) where error.code == .resultTooLarge:
+            self = .tooLarge(question, error.message.cutToSentence)
         case .answered(.failure(let error)):
             self = .failed(question, threw: error.code == .methodThrew, error.message.cutToSentence)
         case .refused(let reason): self = .refused(question, reason.cutToSentence)
@@ -81,7 +84,9 @@ enum MemberReplyBytes: Codable {
 
     var question: UInt64 {
         switch self {
-        case .result(let question, _), .failed(let question, _, _), .refused(let question, _): question
+        case .result(let question, _), .failed(let question, _, _), .refused(let question, _),
+            .tooLarge(let question, _):
+            question
         }
     }
 
@@ -90,6 +95,7 @@ enum MemberReplyBytes: Codable {
         case .result(_, let bytes): .answered(.success(bytes))
         case .failed(_, let threw, let text): .answered(.failure(LockstepError(threw ? .methodThrew : .noAnswer, text)))
         case .refused(_, let reason): .refused(reason)
+        case .tooLarge(_, let text): .answered(.failure(LockstepError(.resultTooLarge, text)))
         }
     }
 }

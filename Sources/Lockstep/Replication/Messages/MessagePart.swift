@@ -1,4 +1,5 @@
-/// A part of a message that is too long for a ring. The parts are ordinary updates, and the last one runs the message.
+/// A part of a message that is too long for a ring. The parts of an update are updates themselves, and the last part runs
+/// the message.
 ///
 /// The ``CallHeader`` has the method of the whole message. Its baggage has three words: the ID, the offset and the size. A part of
 /// size 0 says that the sender has given the message up.
@@ -22,7 +23,9 @@ struct MessagePart {
 
     /// Reads a part; nil for any other message.
     init?(_ payload: UnsafeRawBufferPointer) {
-        guard let header = CallHeader(payload), header.kind == .part, header.baggageSize == Self.baggageSize else {
+        guard let header = CallHeader(payload), header.kind == .part || header.kind == .readPart,
+            header.baggageSize == Self.baggageSize
+        else {
             return nil
         }
         func word(_ index: Int) -> UInt64 {
@@ -40,9 +43,12 @@ struct MessagePart {
     var isLast: Bool { offset + bytes.count == size }
 
     /// Returns the part as a message for the ring.
-    func message(method: UInt32, stamp: Int64) -> CallArguments {
+    ///
+    /// - Parameter whole: The header of the whole message.
+    func message(of whole: CallHeader) -> CallArguments {
         var message = CallArguments()
-        message.begin(CallHeader(.part, method: method, baggageSize: Self.baggageSize, stamp: stamp))
+        let (kind, stamp): (CallHeader.Kind, Int64) = whole.kind.isUpdate ? (.part, whole.stamp) : (.readPart, 0)
+        message.begin(CallHeader(kind, method: whole.method, baggageSize: Self.baggageSize, stamp: stamp))
         message.withWriter { writer in
             for word in [id, UInt64(offset), UInt64(size)] { writer.writeFixed(word) }
             writer.writeRaw(bytes)
@@ -51,7 +57,7 @@ struct MessagePart {
     }
 
     /// Returns the message that makes the replicas drop the parts with an ID.
-    static func withdrawal(of id: UInt64) -> CallArguments {
-        MessagePart(id: id, of: UnsafeRawBufferPointer(start: nil, count: 0), 0..<0).message(method: 0, stamp: 0)
+    static func withdrawal(of id: UInt64, kind: CallHeader.Kind = .part) -> CallArguments {
+        MessagePart(id: id, of: UnsafeRawBufferPointer(start: nil, count: 0), 0..<0).message(of: CallHeader(kind))
     }
 }

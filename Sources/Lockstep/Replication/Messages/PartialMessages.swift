@@ -1,6 +1,7 @@
 /// The long messages of which some parts have been delivered. In a replica this is replicated state.
 struct PartialMessages {
-    private static let name = "lockstep.parts"
+    /// The name of the property in a snapshot.
+    static let name = "lockstep.parts"
 
     fileprivate struct Message: Sendable {
         /// The incarnation of the member that sends the parts.
@@ -29,15 +30,6 @@ struct PartialMessages {
         return nil
     }
 
-    /// Lends a message to `body`: at once, or for a part, when the message is whole. Returns nil if `body` was not called.
-    @discardableResult
-    mutating func withWhole<Result>(of payload: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Result)
-        -> Result?
-    {
-        guard let part = MessagePart(payload) else { return body(payload) }
-        return add(part, from: 0).map { whole in withExtendedLifetime(whole) { body(whole.filled) } }
-    }
-
     /// Drops the messages of senders that have no replica any more.
     mutating func keep(from replicas: [View.Member]) {
         guard !messages.isEmpty else { return }
@@ -51,6 +43,9 @@ struct PartialMessages {
     }
 
     func write(to writer: inout StateWriter) { if !messages.isEmpty { writer.write(messages, named: Self.name) } }
+
+    /// Reads the value of the property ``name``.
+    init(encoded bytes: [UInt8]) throws { messages = try WireReader.value(in: bytes) }
 
     init(from reader: StateReader) throws { messages = try reader.read(Self.name, or: [:]) }
 }

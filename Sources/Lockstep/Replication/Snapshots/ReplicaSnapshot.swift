@@ -10,6 +10,8 @@ package struct LogRequest: Codable, Sendable {
     var poison: LogEntryID?
     /// The history that the member wants, if it has to begin anew with a snapshot.
     var retention = SnapshotPolicy.Retention.snapshots(1)
+    /// True once the member has asked all others in vain. Until then, a source refuses if it lacks a part of that history.
+    var acceptsLess = false
 }
 
 /// Everything that another replica needs to go on from where this one is.

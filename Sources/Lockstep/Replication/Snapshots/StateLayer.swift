@@ -42,6 +42,15 @@ final class StateLayer {
         try merged.finish()
     }
 
+    /// Goes on to a property that is no delta, and returns its encoding; nil if there is no such property.
+    func encodedValue(of name: String) throws -> [UInt8]? {
+        while let field = try nextField() {
+            if field.name == name { return try chunks.readEncoded(field.head) }
+            try skipField()
+        }
+        return nil
+    }
+
     private func nextField() throws -> StateFields.Field? {
         field = try chunks.read(StateFields.Field.read)
         (offset, unchanged, isRunNext, anchor) = (0, 0, false, nil)

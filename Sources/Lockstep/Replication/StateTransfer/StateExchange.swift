@@ -104,7 +104,7 @@ package final class StateExchange: Sendable {
             mesh.send(
                 .giveState(
                     group: question.group.name, request: question.request, view: question.view,
-                    log: pollers.log?[question.group]?.request),
+                    log: pollers.log?[question.group]?.request(acceptingLess: question.isRepeated)),
                 to: question.source
             )
         case .isHopeless(let view, let reasons):

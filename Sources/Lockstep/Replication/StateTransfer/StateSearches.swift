@@ -27,6 +27,8 @@ struct StateSearches {
         let source: UInt64
         let group: GroupID
         let view: UInt64
+        /// True if every source has been asked before.
+        let isRepeated: Bool
     }
 
     /// The next step of a search.
@@ -66,7 +68,9 @@ struct StateSearches {
             search.request = lastRequest
             searches[shard] = search
             return .ask(
-                Question(request: lastRequest, source: search.source, group: search.group, view: search.view))
+                Question(
+                    request: lastRequest, source: search.source, group: search.group, view: search.view,
+                    isRepeated: search.next > search.sources.count))
         }
         return .isHopeless(view: search.view, reasons: Set(search.failures.values).sorted())
     }

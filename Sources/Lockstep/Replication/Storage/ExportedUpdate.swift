@@ -31,7 +31,7 @@ extension HistoryReader {
         let end = snapshots.first { $0.position.version >= versions.upperBound }?.position ?? history.end
         let names = Dictionary(history.stored.schema?.methods.map { ($0.number, $0.name) } ?? []) { first, _ in first }
         var senders = try LoggedState(first, in: self).header.view?.replicas ?? []
-        var parts = PartialMessages()
+        var parts = try LoggedParts(after: first, in: self)
         try forEachRecord(from: first.position.index, to: end.index) { record in
             try record.forEach { entry, position in
                 if entry.kind != .update { senders = try (WireReader.value(in: entry.payload) as LoggedView).replicas }
@@ -40,7 +40,7 @@ extension HistoryReader {
                 let isExported = versions.contains(position.version)
                 if entry.kind == .update {
                     (update.kind, update.sender) = ("part", senders.dropFirst(entry.sender).first?.name)
-                    parts.withWhole(of: entry.payload) { if isExported { update.read($0, names: names) } }
+                    parts.withWhole(of: entry, at: position) { isExported ? update.read($0, names: names) : nil }
                 }
                 guard isExported else { return }
                 try body(update)

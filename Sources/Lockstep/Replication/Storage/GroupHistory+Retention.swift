@@ -14,6 +14,16 @@ extension GroupHistory {
         return oldest ?? snapshots.first
     }
 
+    /// Returns true if a retention asks for a time before a snapshot.
+    func lacksPast(before snapshot: Snapshot, for retention: SnapshotPolicy.Retention) -> Bool {
+        guard snapshot.position.index > 0, let last = snapshots.last else { return false }
+        return switch retention {
+        case .snapshots, .bytes: false
+        case .age(let age): last.position.time - snapshot.position.time < age.nanoseconds
+        case .everything: true
+        }
+    }
+
     /// Forgets the history that need not be kept.
     mutating func keep(_ retention: SnapshotPolicy.Retention) {
         if let oldest = oldestSnapshot(in: retention) { removeAll(before: oldest) }

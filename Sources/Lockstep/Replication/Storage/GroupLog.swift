@@ -32,8 +32,8 @@ final class GroupLog: Sendable {
         var snapshot: (index: UInt64, bytes: Int, time: Int64) = (.max, 0, .max)
         /// The bytes that the next snapshot is expected to write; nil until the group is loaded.
         var snapshotCost: Int?
-        /// True if damage was found after the start, so that only the last snapshot is trusted.
-        var isSuspect = false
+        /// The index of the first snapshot after the damage that was found since the start; nil until that snapshot is written.
+        var firstTrusted: UInt64? = 0
     }
 
     /// Reads and checks the stored history, and writes nothing. It blocks.
@@ -194,9 +194,13 @@ final class GroupLog: Sendable {
         node.replaceSnapshotCost(former, by: cost ?? last.bytes)
     }
 
+    enum SnapshotCause: Comparable {
+        case due, requested, requestedWhole
+    }
+
     /// Writes a snapshot beside the replica, and cuts the history behind it. `done` must not block.
     func save(
-        _ captured: LoggedState, at position: LogPosition, in session: LogSession,
+        _ captured: LoggedState, at position: LogPosition, because cause: SnapshotCause, in session: LogSession,
         then done: @escaping NodeLog.Completion
     ) {
         node.runSnapshot { [self] in
@@ -204,8 +208,7 @@ final class GroupLog: Sendable {
             do {
                 // Taken first: once the signed head has passed the position, the chain must be computed again.
                 var former = signer.map { _ in reader }
-                // The layers of the last snapshot may be the damaged files.
-                let base = isSuspect ? nil : session.snapshotBase.withLock { $0 }
+                let base = cause == .requestedWhole ? nil : intactBase(in: session, isRequested: cause == .requested)
                 let (file, next) = try captured.write(at: position, to: node.store, after: base)
                 let notes = try former.take().flatMap { try signer?.sign(file.snapshot, in: $0) }
                 let add: @Sendable (inout GroupHistory) -> Void = { [policy] history in
@@ -216,7 +219,8 @@ final class GroupLog: Sendable {
                 node.apply((group.name, add), in: session) { [self] failure in
                     session.snapshotBase.withLock { $0 = next }
                     // A delta that was begun before the damage was found repairs nothing.
-                    if !isSuspect || next.layers.count == 1 { planSnapshot(countingLog: false, cost: next.cost) }
+                    if next.layers.count == 1 { state.withLock { $0.firstTrusted = $0.firstTrusted ?? position.index } }
+                    if !isSuspect { planSnapshot(countingLog: false, cost: next.cost) }
                     done(failure)
                 }
             } catch let error as LockstepError where error.code == .encodingFailed {
@@ -229,13 +233,32 @@ final class GroupLog: Sendable {
         }
     }
 
-    var isSuspect: Bool { state.withLock(\.isSuspect) }
+    /// Returns the base for a delta, unless its files are damaged. All kept snapshots may depend on those files, and a delta would
+    /// let the log go that could still replace them.
+    private func intactBase(in session: LogSession, isRequested: Bool) -> SnapshotBase? {
+        guard !isSuspect, var base = session.snapshotBase.withLock({ $0 }) else { return nil }
+        do {
+            if isRequested || base.isCheckDue { try base.check(in: reader) }
+            return base
+        } catch {
+            noteDamage(error)
+            return nil
+        }
+    }
+
+    /// True from the discovery of damage until the next whole snapshot.
+    var isSuspect: Bool { state.withLock { $0.firstTrusted == nil } }
+
+    /// Returns the oldest snapshot of a history that has no known damage after it; nil if there is none.
+    func firstTrustedSnapshot(of history: GroupHistory) -> Snapshot? {
+        state.withLock(\.firstTrusted).flatMap { index in history.snapshots.first { $0.position.index >= index } }
+    }
 
     /// Notes damage in the history of a running replica, which then writes a new snapshot.
     func noteDamage(_ error: LogError) {
         node.logger.warning(
             "a log is damaged, and gets a new snapshot", metadata: ["group": "\(group)", "reason": "\(error)"])
-        state.withLock { ($0.isSuspect, $0.snapshot) = (true, (0, 0, 0)) }
+        state.withLock { ($0.firstTrusted, $0.snapshot) = (nil, (0, 0, 0)) }
         session?.wake()
     }
 }

@@ -3,7 +3,7 @@ import LockstepProtocol
 import Logging
 
 /// The state transfer of a durable group, from disk to disk: the entries that the receiver lacks. If the sender no longer has all of
-/// them, the receiver begins anew with the snapshots that its retention asks for, and the entries between them.
+/// them, or if they are too many, the receiver begins anew with the snapshots that its retention asks for, and the entries between them.
 private enum LogTransfer: Codable {
     /// A snapshot, which shares its first layers with the snapshot before it. Its other layers follow.
     case snapshot(LogPosition, sharedLayers: Int, isLast: Bool)
@@ -22,12 +22,12 @@ private struct LogSender: Codable {
 }
 
 extension GroupLog {
-    /// The part of a request for the state that tells which entries this node has.
-    var request: LogRequest {
+    /// Returns the part of a request for the state that tells which entries this node has.
+    func request(acceptingLess: Bool) -> LogRequest {
         let history = reader.history
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
-            skips: history.skips, poison: poison?.entry, retention: policy.retention)
+            skips: history.skips, poison: poison?.entry, retention: policy.retention, acceptsLess: acceptingLess)
     }
 
     /// Throws if catching up with another log would cut marked entries, which may have been answered.
@@ -51,9 +51,10 @@ extension GroupLog {
     func send(upTo end: LogPosition, for request: LogRequest, to open: (_ bytes: Int) throws -> OutgoingState) throws {
         let reader = sharingReader
         let history = reader.history
-        guard let first = history.snapshots.first,
-            let last = history.snapshots.last(where: { $0.position.index <= end.index })
-        else { throw StateInterruption.isNotReady }
+        guard let last = history.snapshots.last(where: { $0.position.index <= end.index }) else {
+            throw StateInterruption.isNotReady
+        }
+        let first = firstTrustedSnapshot(of: history) ?? last
         let common =
             node.rules.contains(.voidBeyondTrim)
             ? history.outline.commonPrefix(with: request.outline) : request.outline.end.index
@@ -62,14 +63,16 @@ extension GroupLog {
         let needsSnapshot =
             !request.skips.agrees(with: skips.entries)
             || request.poison.map { skips.hasRun($0) && !request.skips.avoids($0) } == true
+        let oldest = max(first.position, (history.oldestSnapshot(in: request.retention) ?? last).position)
+        let snapshots = history.snapshots.filter { (min(oldest, last.position)...last.position).contains($0.position) }
+        // More entries than the receiver's retention asks for might not fit on its disk.
         let isEnough =
-            !needsSnapshot && common > 0
-            && common >= max(request.firstSnapshot, (isSuspect ? last : first).position.index)
-        let start = isEnough ? min(common, end.index) : last.position.index
-        let oldest = isSuspect ? last : history.oldestSnapshot(in: request.retention) ?? last
-        let snapshots = history.snapshots.filter {
-            (min(oldest.position, last.position)...last.position).contains($0.position)
+            !needsSnapshot && common > 0 && common >= max(request.firstSnapshot, first.position.index)
+            && history.logBytes(after: common) <= history.bytes(from: snapshots[0])
+        guard isEnough || request.acceptsLess || !history.lacksPast(before: first, for: request.retention) else {
+            throw StateInterruption.isNotReady
         }
+        let start = isEnough ? min(common, end.index) : last.position.index
         let weight = isEnough ? history.logBytes(after: start) : history.bytes(from: snapshots[0])
         var chunks = try StateChunkWriter(to: open(weight), weight: weight)
         try chunks.write { try $0.write(LogSender(build: build, skipped: skips.entries, outline: history.outline)) }
@@ -115,6 +118,7 @@ extension LogSession {
         var release =
             log.isNewRelease || sender.build != log.build
             ? ReleaseCheck(log.schema, of: log.group, against: log.reader.history.stored) : nil
+        try release?.begin(after: log.sharingReader)
         var (end, queued) = (start, 0)
         while case .record(end, let next, let count) = part {
             let record = LogRecord(start: end, end: next, bytes: try chunks.readBytes(count))
@@ -168,6 +172,11 @@ extension LogSession {
             }
         }
         reader.history.replace(with: snapshots, and: archives, of: sender.outline)
+        if reader.history.lacksPast(before: snapshots[0], for: log.policy.retention) {
+            log.node.logger.warning(
+                "a history begins later than its retention asks, because no other member has more",
+                metadata: ["group": "\(log.group)", "version": "\(snapshots[0].position.version)"])
+        }
         try log.signer?.signSnapshots(&reader)
         try wait { [log, received = reader.history, archives] history in
             // Entries behind the snapshot may have run, and are missing until the rest has come.

@@ -43,6 +43,14 @@ package struct LoggedState: Sendable {
         return ReplicaSnapshot(updates: header.updates, executed: [], state: state)
     }
 
+    /// Returns a property of a stored state that is written in one piece; nil if there is none. It reads the top layer only.
+    func encodedValue(of name: String) throws -> [UInt8]? {
+        guard case .stored(let layers, _) = source, let top = layers.last else { return nil }
+        let chunks = ChunkSource(top, nil).begin()
+        defer { chunks.finish() }
+        return try StateLayer(chunks, over: nil).encodedValue(of: name)
+    }
+
     /// Returns the chunks of the whole state. Several layers are merged on a thread of their own, as the chunks are taken.
     private static func merge(_ layers: [IncomingState]) throws -> IncomingState {
         guard layers.count > 1 else { return layers[0] }

@@ -6,7 +6,7 @@ struct ReleaseCheck {
     private let schema: ActorSchema
     private let stored: StoredGroup
     private let methods: [UInt32: ActorSchema.Method]
-    private var parts = PartialMessages()
+    private var parts = LoggedParts()
 
     init(_ schema: ActorSchema, of group: GroupID, against stored: StoredGroup) {
         (self.schema, self.group, self.stored) = (schema, group, stored)
@@ -24,12 +24,14 @@ struct ReleaseCheck {
             throw refusal(difference)
         }
         try check(level: stored.vote.level)
-        let damage = try reader.verify { record in
+        let damage = try reader.verify()
+        guard let snapshot = reader.history.snapshots.last else { return damage }
+        parts = try LoggedParts(after: snapshot, in: reader)
+        try reader.forEachRecord(from: snapshot.position.index) { record in
             guard let flaw = flaw(of: record) else { return }
             throw refusal(
                 "\(flaw), behind the last snapshot; `group.takeSnapshot()` in the former release writes a later one")
         }
-        guard let snapshot = reader.history.snapshots.last else { return damage }
         let state = try LoggedState(snapshot, in: reader)
         try check(level: state.header.level)
         do {
@@ -38,6 +40,15 @@ struct ReleaseCheck {
             throw refusal("it cannot decode the snapshot of version \(snapshot.position.version) (\(error.message))")
         }
         return damage
+    }
+
+    /// Prepares for the entries that follow a history, whose last call may still lack parts. It blocks.
+    mutating func begin(after reader: HistoryReader) throws {
+        guard let snapshot = reader.history.snapshots.last else { return }
+        parts = try LoggedParts(after: snapshot, in: reader)
+        try reader.forEachRecord(from: snapshot.position.index) { record in
+            record.forEach { entry, position in parts.withWhole(of: entry, at: position) { _ in () } }
+        }
     }
 
     /// Throws if this release cannot run the entries that another member sends.
@@ -59,20 +70,19 @@ struct ReleaseCheck {
     private mutating func flaw(of record: LogRecord) -> String? {
         var first: String?
         record.forEach { entry, position in
-            guard first == nil, !stored.skipped.contains(LogEntryID(before: position)), let flaw = flaw(of: entry)
+            guard first == nil, !stored.skipped.contains(LogEntryID(before: position)),
+                let flaw = flaw(of: entry, at: position)
             else { return }
             first = "\(flaw), which version \(position.version) calls"
         }
         return first
     }
 
-    private mutating func flaw(of entry: LogEntry) -> String? {
+    private mutating func flaw(of entry: LogEntry, at position: LogPosition) -> String? {
         let former = stored.schema
         var name: String { entry.method(in: former) }
         if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(name)" }
-        guard entry.kind == .update else { return nil }
-        // A call whose first parts are in the snapshot is not checked.
-        return parts.withWhole(of: entry.payload) { [methods] in Self.flaw(of: $0, name, among: methods) } ?? nil
+        return parts.withWhole(of: entry, at: position) { [methods] in Self.flaw(of: $0, name, among: methods) }
     }
 
     private static func flaw(

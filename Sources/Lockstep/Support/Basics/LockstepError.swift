@@ -71,6 +71,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let schemaMismatch = Code("schemaMismatch")
         /// The arguments do not fit into the ring. The call was not executed.
         public static let messageTooLarge = Code("messageTooLarge")
+        /// The method has run, but its result exceeds ``NodeConfiguration/valueLimitBytes`` and cannot be sent.
+        public static let resultTooLarge = Code("resultTooLarge")
         /// An argument could not be encoded, and the call was not executed; or a replica's state could not be encoded.
         public static let encodingFailed = Code("encodingFailed")
         /// The arguments could not be decoded at some replica, and the call was executed on none; or a replica's

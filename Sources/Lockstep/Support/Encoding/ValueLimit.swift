@@ -17,10 +17,12 @@ struct ValueLimit: Sendable {
         )
     }
 
-    /// Returns the reason why a result cannot be sent; nil if it is within the limit.
-    func objection(toResult size: Int) -> String? {
+    /// Returns the error for a result that cannot be sent; nil if it is within the limit.
+    func refusal(ofResult size: Int) -> LockstepError? {
         guard size > bytes else { return nil }
-        return
+        return LockstepError(
+            .resultTooLarge,
             "The method has run, and its result takes \(size) bytes: the member's `valueLimitBytes` is \(bytes). Raise that setting, or return less."
+        )
     }
 }

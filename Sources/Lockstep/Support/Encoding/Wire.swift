@@ -93,9 +93,18 @@ extension WireWriter {
     /// Writes a value through its `encode(to:)`.
     private mutating func writeTree<T: Encodable>(_ value: T) throws {
         guard calls < WireLimit.calls else { throw WireError.tooDeep(limit: WireLimit.calls) }
+        if try writeData(value) { return }
         let node = TreeNode(TreeStore(nestedIn: self), depth: depth)
         try value.encode(to: TreeEncoder(node: node, calls: calls + 1, codingPath: []))
         try node.emit(to: &self)
+    }
+
+    /// Writes Foundation's `Data` without a copy in a tree. Returns false for any other value, and for empty data.
+    private mutating func writeData<T>(_ value: T) throws -> Bool {
+        guard T.self is any RangeReplaceableCollection.Type, isFoundationData(T.self),
+            let data = value as? any Collection<UInt8>, !data.isEmpty
+        else { return false }
+        return try data.withContiguousStorageIfAvailable { try writeByteArray(UnsafeRawBufferPointer($0)) } != nil
     }
 
     /// Writes the elements of an array, for which the path is chosen once.

@@ -165,6 +165,13 @@ extension WireWriter {
     @inlinable
     mutating func spend(bytes: Int) throws { try spend(unifiesNaN ? bytes / 64 : bytes) }
 
+    /// Writes an array of bytes. A hash takes many bytes by their own hash, instead of copying them.
+    mutating func writeByteArray(_ bytes: UnsafeRawBufferPointer) throws {
+        try spend(bytes: bytes.count)
+        writeHead(.bytes, count: bytes.count)
+        if unifiesNaN, bytes.count > 4096 { writeFixed(StableHash.of(bytes)) } else { writeRaw(bytes) }
+    }
+
     @usableFromInline
     static func overdraft(_ elementsLeft: Int) -> any Error {
         elementsLeft < 0 ? WireError.tooMany : WireError.tooLarge(excess: plainFlag - elementsLeft)

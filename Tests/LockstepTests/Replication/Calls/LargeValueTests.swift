@@ -28,9 +28,21 @@ distributed actor Vault {
         return calls
     }
 
+    distributed func make(_ count: Int) -> Data { Data(count: count) }
+
     @Query distributed func get() -> Data { value }
     @Query distributed func has(_ value: Data) -> Bool { self.value == value }
     @Query distributed func zeros(_ count: Int) -> Data { Data(count: count) }
+}
+
+enum NextRelease {
+    @Replicated
+    distributed actor Vault {
+        private var value = Data()
+        private var calls = 0
+
+        distributed func store(_ value: Data) { self.value = value }
+    }
 }
 
 /// A megabyte that counts how often it is encoded.
@@ -100,6 +112,28 @@ struct LargeValueTests {
         }
     }
 
+    @Test("Long queries and answers of all members get no versions")
+    func readsAreNoUpdates() async throws {
+        try await withTestCluster(of: 2, durable: true) { cluster in
+            let vault = try await cluster.host("vault") { Vault(actorSystem: $0) }["a"]
+            #expect(try await vault.all.has(value(1_000_000)).map { try $0.value } == [false, false])
+            #expect(try await vault.all.zeros(1_000_000).map { try $0.value.count } == [1_000_000, 1_000_000])
+            #expect(try await vault.pipeline.count().receipt.version == 1)
+        }
+    }
+
+    @Test("A client gets the large results of all its concurrent updates")
+    func manyResults() async throws {
+        try await withCluster(of: 1, configure: { $0.valueLimitBytes = 8 << 20 }) { nodes in
+            _ = try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }
+            try await withClient(of: nodes[0]) { client in
+                var calls: [Call<Data>] = []
+                for _ in 0..<20 { calls.append(try await client.pipeline.make(7_000_000)) }
+                for call in calls { #expect(try await call.value.count == 7_000_000) }
+            }
+        }
+    }
+
     @Test("Each size around the limit of a part arrives whole")
     func sizes() async throws {
         try await withCluster(of: 2, configure: { $0.ringBytes = 4096 }) { nodes in
@@ -153,10 +187,30 @@ struct LargeValueTests {
             try await cluster.restart()
             #expect(try await vault["a"].get() == large)
             var calls: [String] = []
-            try reader.export(1...UInt64.max) {
+            try reader.export(reader.history.end.version...UInt64.max) {
                 if $0.kind != "part" { calls.append("\($0.kind) \($0.arguments?.count ?? 0)") }
             }
             #expect(calls == ["call 1"])
+        }
+    }
+
+    @Test(
+        "A release that lacks the method of a long call is refused, also if the call's first parts are in the snapshot")
+    func releaseWithoutMethod() async throws {
+        try await DurableCluster.with { cluster in
+            let node = try await cluster.start("a") { $0.ringBytes = 4096 }[0]
+            let vault = try await node.host("vault", options: DurableCluster.options) { Vault(actorSystem: $0) }
+            let long = Task { try await vault.put(value(20_000_000)) }
+            while try await partBytes(of: vault) == 0 {}
+            let version = try await vault.group.takeSnapshot()
+            _ = try await long.value
+            try #require(try await vault.group.status().updates > version)
+            await cluster.crash()
+            let next = try await cluster.start("a")[0]
+            let error = await #expect(throws: LockstepError.self) {
+                try await next.host("vault", options: DurableCluster.options) { NextRelease.Vault(actorSystem: $0) }
+            }
+            #expect(error?.message.contains("it lacks the method") == true)
         }
     }
 
@@ -178,6 +232,7 @@ struct LargeValueTests {
                     #expect(Parcel.encodings.load(ordering: .relaxed) - before == 3)
                     let other = vault.on(vaults[1].group.members[nodes[1].membership.view.rank])
                     let result = await #expect(throws: LockstepError.self) { try await other.zeros(4_000_000) }
+                    #expect(result?.code == .resultTooLarge)
                     #expect(result?.message.contains("`valueLimitBytes` is 3000000") == true)
                 }
             }

@@ -97,6 +97,35 @@ struct LogUpkeepTests {
         }
     }
 
+    @Test("A member takes its history from a member that has all of it", arguments: ["a", "b"])
+    func prunedSource(pruned: String) async throws {
+        try await DurableCluster.with { cluster in
+            let options = options(keeping: .everything)
+            try await makeHistory(cluster.startDiary(on: "abc", options: options))
+            await cluster.crash()
+            _ = try LogStore.prune(LocalDisk(cluster.directory(of: pruned)), of: nil, keepingSnapshots: 1)
+            for diary in try await cluster.startDiary(on: "abc", options: options) { _ = try await diary.all() }
+            await cluster.crash("c")
+            try FileManager.default.removeItem(atPath: cluster.directory(of: "c"))
+            let diary = try await cluster.startDiary(on: "c", options: options)[0]
+            #expect(try await diary.all() == Array(0..<15))
+            #expect(try await diary.at(version: 1).all() == [0])
+        }
+    }
+
+    @Test("A member that has missed more than its retention keeps receives a snapshot")
+    func missedMuch() async throws {
+        try await DurableCluster.with { cluster in
+            let diaries = try await cluster.startDiary(on: "abc", options: options(keeping: .everything))
+            try await diaries[2].add(-1)
+            await cluster.crash("c")
+            try await makeHistory(Array(diaries[..<2]))
+            let diary = try await cluster.startDiary(on: "c", options: options(keeping: .snapshots(1)))[0]
+            #expect(try await diary.all() == Array(-1..<15))
+            #expect(try cluster.history(at: "c").snapshots.map(\.position.version) == [16])
+        }
+    }
+
     @Test("The snapshots of many groups together cost at most twice the growth of the log")
     func trigger() async throws {
         try await DurableCluster.with { cluster in
@@ -126,6 +155,16 @@ struct LogUpkeepTests {
             while try await second.group.status().load == nil {}
             let error = await #expect(throws: LockstepError.self) { try await second.within(.milliseconds(20)).count() }
             #expect(error?.message.contains(/still loading the group from its disk: \d+ %/) == true)
+            var configuration = ClientConfiguration(cluster: cluster.name)
+            (configuration.key, configuration.callTimeout) = (
+                cluster.configuration(of: "a", expecting: 1).key, .seconds(1)
+            )
+            let client = try await Client.connect(configuration)
+            let refusal = await #expect(throws: LockstepError.self) {
+                try await client.group(Turnstile.self, "turnstile")
+            }
+            #expect(refusal?.message.contains("still loading the group") == true)
+            await client.close()
         }
     }
 }
