@@ -116,13 +116,20 @@ struct LogUpkeepTests {
     @Test("A member that has missed more than its retention keeps receives a snapshot")
     func missedMuch() async throws {
         try await DurableCluster.with { cluster in
-            let diaries = try await cluster.startDiary(on: "abc", options: options(keeping: .everything))
-            try await diaries[2].add(-1)
+            let nodes = try await cluster.start("abc")
+            let vaults = try await hostEverywhere("vault", on: nodes, options: options(keeping: .everything)) {
+                Vault(actorSystem: $0)
+            }
+            try await vaults[2].count()
             await cluster.crash("c")
-            try await makeHistory(Array(diaries[..<2]))
-            let diary = try await cluster.startDiary(on: "c", options: options(keeping: .snapshots(1)))[0]
-            #expect(try await diary.all() == Array(-1..<15))
-            #expect(try cluster.history(at: "c").snapshots.map(\.position.version) == [16])
+            for size in [20_000_000, 0] { try await vaults[0].put(Data(count: size)) }
+            var version: UInt64 = 0
+            for vault in vaults[..<2] { version = try await vault.group.takeSnapshot() }
+            let vault = try await cluster.start("c")[0].host("vault", options: options(keeping: .snapshots(1))) {
+                Vault(actorSystem: $0)
+            }
+            #expect(try await vault.count() == 4)
+            #expect(try cluster.history(of: "vault", at: "c").snapshots.map(\.position.version) == [version])
         }
     }
 
