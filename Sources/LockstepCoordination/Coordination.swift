@@ -78,8 +78,8 @@ public final class Coordination: Sendable {
             throw CoordinationError(.invalid, "`grace` is \(grace); it must be 10 milliseconds or more.")
         }
         var group = options.group
-        group.usesCanary = false
-        // These placements never take a replica from a member, which could not give back its locks then.
+        // A member that lost its replica could not give back its locks.
+        (group.usesCanary, group.needsReplica) = (false, true)
         let placement = options.replicas.map { ReplicaPlacement.replicas($0, atLeast: 1) } ?? .everyone
         try await self.init(on: node, grace: grace, patience: grace * 4 / 5, placement: placement, group)
     }

@@ -20,7 +20,7 @@ package struct DeletedHistory: Sendable, Hashable, Codable {
 /// The table of contents of a data directory. Only the batches behind ``tail`` are newer.
 package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files.
-    package static let format: UInt64 = 3
+    package static let format: UInt64 = 4
 
     package let owner: LogOwner
     /// A random number: a directory that was lost and made anew is another one.

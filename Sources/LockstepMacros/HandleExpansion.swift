@@ -10,7 +10,7 @@ extension ActorDescription {
             """
         let body =
             [group] + methods.flatMap { $0.lines { $0.kind == .direct ? [] : ["", $0.handleMethod] } }
-            + ["", pipelineMembers, "", allMembers, "", onMemberMembers]
+            + ["", pipelineMembers, "", batchMembers, "", allMembers, "", onMemberMembers]
         return """
             /// The typed way to call a group of ``\(name.withoutBackticks)``.
             \(body.inBraces(after: "\(access)struct Handle: Lockstep.ReplicatedHandle"))
@@ -36,15 +36,17 @@ extension MethodDescription {
     /// - Parameters:
     ///   - summary: The doc comment for a method that has none.
     func encoding(
-        for receiver: String, effects: String, returning result: String?, summary: String, attributes: [String] = []
+        for receiver: String, effects: String, returning result: String?, summary: String, attributes: [String] = [],
+        isMutating: Bool = false
     ) -> String {
         declaring(
-            encode(for: receiver), effects: effects, returning: result, summary: summary, attributes: attributes)
+            encode(for: receiver), effects: effects, returning: result, summary: summary, attributes: attributes, isMutating: isMutating)
     }
 
     /// A method of the same parameters with another body.
     func declaring(
-        _ content: String, effects: String, returning result: String?, summary: String, attributes: [String] = []
+        _ content: String, effects: String, returning result: String?, summary: String, attributes: [String] = [],
+        isMutating: Bool = false
     ) -> String {
         let isDocumented = preamble.contains { $0.hasPrefix("//") || $0.hasPrefix("/*") }
         let added = attributes.filter { !preamble.contains($0) }
@@ -54,7 +56,7 @@ extension MethodDescription {
             isProperty
             ? [[content].inBraces(after: "get\(effects.afterSpace)")].inBraces(
                 after: "\(access)\(isolation(effects))var \(name): \(result ?? "Void")")
-            : [content].inBraces(after: "\(access)\(isolation(effects))\(heading)\(effects.afterSpace)\(returned)")
+            : [content].inBraces(after: "\(access)\(isMutating ? "mutating " : isolation(effects))\(heading)\(effects.afterSpace)\(returned)")
         return (lines + [body]).joined(separator: "\n")
     }
 

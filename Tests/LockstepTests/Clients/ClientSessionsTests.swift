@@ -241,7 +241,7 @@ struct ClientSessionsTests {
         var runs: [UInt64: Int] = [:]
         var members = [[ClientCallID]](repeating: [], count: 3)
         var (next, awaited, settled) = (0 as UInt64, [] as [UInt64], 0 as UInt64)
-        var answers: [UInt64: ClientOutcome] = [:]
+        var answers: [UInt64: EncodedOutcome] = [:]
         for step in 0..<2000 {
             switch random.pick(0...9) {
             case 0...2 where next - (awaited.first ?? next) < ClientSessions.windowMax:
@@ -263,7 +263,7 @@ struct ClientSessionsTests {
                 switch admissions[0] {
                 case .runs:
                     runs[call.sequence, default: 0] += 1
-                    let outcome = ClientOutcome.result([UInt8(truncatingIfNeeded: step)])
+                    let outcome = EncodedOutcome.result([UInt8(truncatingIfNeeded: step)])
                     for place in replicas.indices { replicas[place].note(outcome, of: call) }
                     answers[call.sequence] = outcome
                 case .known(let outcome): #expect(outcome == answers[call.sequence])

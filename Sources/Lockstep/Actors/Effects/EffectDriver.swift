@@ -12,8 +12,9 @@ final class EffectDriver {
     private let loggedArguments: LoggedArguments
     /// True while this member runs the group's effects.
     private(set) var runsEffects = false
-    /// The outbox's effects that this member has begun.
-    private var begun: [EffectID.Place: Task<Void, Never>] = [:]
+    /// The outbox's jobs that this member has begun, each with its number.
+    private var begun: [Outbox.Job.Key: (number: Int, task: Task<Void, Never>)] = [:]
+    private var begunEver = 0
     /// The pause before a full ring is tried again, in nanoseconds.
     private let retryPause: Int64 = 1_000_000
     /// True if the log has said in this view that timers wait.
@@ -80,22 +81,21 @@ final class EffectDriver {
         return effects.sessions.nextDue().map { min($0, timer) } ?? timer
     }
 
-    /// Cancels the task of an effect that has left the outbox.
-    func noteDone(_ place: EffectID.Place) { begun.removeValue(forKey: place)?.cancel() }
+    /// Cancels the task of a job whose work has left the outbox.
+    func noteDone(_ job: Outbox.Job.Key) { begun.removeValue(forKey: job)?.task.cancel() }
 
     /// Cancels the running effects. Another member runs them, or this member in a later view.
     func stop() {
-        for (_, task) in begun.sorted(by: { $0.key < $1.key }) { task.cancel() }
+        for (_, task) in begun.values.sorted(by: { $0.number < $1.number }) { task.cancel() }
         begun = [:]
     }
 
-    private func begin(_ ready: [(EffectID.Place, Outbox.Entry)]) {
-        for (place, entry) in ready {
-            let worker = worker
+    private func begin(_ ready: [Outbox.Job]) {
+        for job in ready {
             // An external effect may block its thread, which must not be the poller's.
-            begun[place] = Task(executorPreference: entry.target == nil ? globalConcurrentExecutor : tasks) {
-                await worker.work(on: entry, at: place)
-            }
+            let executor: any TaskExecutor = if case .effect = job { globalConcurrentExecutor } else { tasks }
+            begunEver += 1
+            begun[job.key] = (begunEver, Task(executorPreference: executor) { [worker] in await worker.work(on: job) })
         }
     }
 

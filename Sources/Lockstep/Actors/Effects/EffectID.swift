@@ -2,6 +2,7 @@
 ///
 /// No other effect gets the same identifier, not even after a restore or in a new cluster. So a receiver can use the
 /// identifier to detect an effect that arrives twice.
+@Wire
 public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
     /// The group whose update requested the effect.
     public let group: GroupID
@@ -18,6 +19,7 @@ public struct EffectID: Sendable, Hashable, Codable, CustomStringConvertible {
     public var description: String { "\(group)/\(place)" }
 
     /// The point in its group's history at which an effect was requested.
+    @Wire
     struct Place: Sendable, Hashable, Codable, Comparable, CustomStringConvertible {
         let version: UInt64
         let index: Int
@@ -39,9 +41,61 @@ public struct EffectFailure: Sendable, Hashable, Codable, CustomStringConvertibl
     /// The error's description, cut to 512 bytes.
     public let reason: String
 
+    /// The error that the called method threw, if its type is `Codable`; otherwise nil.
+    ///
+    /// ```swift
+    /// func effectFailed(_ failure: EffectFailure) {
+    ///     if case PaymentError.declined? = failure.error { release(order: orders[failure.id]) }
+    /// }
+    /// ```
+    public var error: (any Error)? { thrown?.value }
+    private let thrown: ThrownError?
+
+    /// Returns nil unless the outcome is a failure.
+    init?(_ id: EffectID, _ outcome: EncodedOutcome) {
+        switch outcome {
+        case .result, .redirected: return nil
+        case .threw(let error, let message): (reason, thrown) = (message, error)
+        case .failed(let code, let message):
+            (reason, thrown) = (LockstepError.Code(code) == .methodThrew ? message : "\(code): \(message)", nil)
+        }
+        self.id = id
+    }
+
     /// A text form, such as `orders/3f2504e04f8941d3/812/0: insufficientFunds`.
     public var description: String { "\(id): \(reason)" }
 
-    /// Returns the error's description, cut so that the smallest ring can carry it.
-    static func reason(of error: any Error) -> String { String(decoding: "\(error)".utf8.prefix(512), as: UTF8.self) }
+}
+
+/// The result of a call of another group.
+public struct EffectResult: Sendable {
+    /// The identifier that the call returned when an update left it.
+    public let id: EffectID
+    let bytes: [UInt8]
+
+    /// Returns the result of the called method.
+    ///
+    /// - Throws: An error if the method returns nothing, or a value of another type.
+    public func value<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value { try WireReader.value(in: bytes) }
+}
+
+extension EncodedOutcome {
+    /// Creates the outcome of a failed effect. Its description is cut, so that the smallest ring can carry it.
+    init(reason: String, thrown: ThrownError? = nil, code: LockstepError.Code = .methodThrew) {
+        let message = String(decoding: reason.utf8.prefix(512), as: UTF8.self)
+        self = thrown.map { .threw($0, message: message) } ?? .failed(code: code.description, message: message)
+    }
+
+    /// Creates the outcome of a call that is not answered by the replica that its caller has asked.
+    init(ofDeferred answer: EncodedAnswer) {
+        self.init(answer)
+        guard case .failure(let error) = answer else { return }
+        switch self {
+        case .result, .redirected: break
+        case .threw(let thrown, _): self.init(reason: "\(error.cause ?? error)", thrown: thrown)
+        case .failed(let code, let message):
+            let isThrown = error.code == .methodThrew
+            self.init(reason: isThrown ? "\(error.cause ?? error)" : message, code: LockstepError.Code(code))
+        }
+    }
 }

@@ -1,7 +1,7 @@
 // The messages about a group's effects that its members send in the group's order.
 
 extension CallArguments {
-    /// Begins a call that an update has left: a timer, or a call of another group.
+    /// Begins the message for work that an update has left: a timer, or calls of another group.
     mutating func begin(_ kind: CallHeader.Kind, _ method: UInt32, origin: some Codable & Sendable, stamp: Int64) throws
     {
         var baggage = WireWriter()
@@ -26,7 +26,26 @@ extension CallArguments {
         return message
     }
 
-    /// Returns the message that a call of another group, or an external effect, is done or has failed for good.
+    /// Returns the message with the next calls of one group to another. A single call needs no batch.
+    static func ofForwarded(_ calls: [Outbox.Call], from group: GroupID, wantsResults: Bool) throws -> CallArguments {
+        let (first, later) = (calls[0], calls.dropFirst())
+        let origin = ForwardedCalls.Origin(
+            id: EffectID(group: group, place: first.place), incarnation: first.incarnation,
+            later: later.isEmpty ? nil : later.flatMap { [$0.place.version - first.place.version, UInt64($0.place.index)] },
+            wantsResults: wantsResults ? true : nil)
+        var message = CallArguments()
+        try message.begin(
+            .forwarded, later.isEmpty ? first.call.method : RuntimeMethod.batch, origin: origin,
+            stamp: calls[calls.count - 1].time)
+        if later.isEmpty {
+            message.add(encodedBytes: first.call.arguments)
+        } else {
+            message.add(encoded: calls.reduce(into: CallList()) { $0.append($1.call) }.calls)
+        }
+        return message
+    }
+
+    /// Returns the message that calls of another group, or an external effect, are done or have failed for good.
     static func ofDone(_ done: DoneEffect, stamp: Int64) throws -> CallArguments {
         var message = CallArguments()
         message.begin(CallHeader(.done, stamp: stamp))
@@ -35,11 +54,38 @@ extension CallArguments {
     }
 }
 
-/// The outcome of an outbox entry.
+/// The end of an external effect, or of the calls to one group up to a place.
+@Wire
 struct DoneEffect: Codable, Sendable {
     let place: EffectID.Place
-    /// The reason why the effect did not run, or the target's error; nil on success.
-    let failure: String?
+    /// The reason why the effect at `place` has failed; nil on success.
+    var failure: String?
+    /// The group that was called. It is nil for an external effect, and for a call in a log of format 3 or earlier.
+    var target: GroupID?
+    /// The outcomes of the calls, except for those that have returned nothing that the source wants.
+    var outcomes: [PlacedOutcome]?
+}
+
+/// The outcome of a call of another group.
+@Wire
+struct PlacedOutcome: Codable, Sendable, Equatable {
+    let place: EffectID.Place
+    let outcome: EncodedOutcome
+}
+
+/// The group that waits for the outcome of a call which a shard has postponed.
+@Wire
+package struct ReturnAddress: Codable, Sendable {
+    let id: EffectID
+    let wantsResult: Bool
+}
+
+/// The caller of the running update.
+package enum CallOrigin {
+    /// A task of a member or a client.
+    case task
+    case timer
+    case group(ReturnAddress)
 }
 
 extension CallHeader {

@@ -1,24 +1,41 @@
-/// The last call from each other group that has run here. This is replicated state, equal on all replicas.
+/// The last calls from each other group that have run here. This is replicated state, equal on all replicas.
 ///
-/// The calls of one group come in the order of their places, the next one when the one before is done. So the last
-/// one tells a call that comes again from a new one.
+/// A message has the first calls in its source's outbox, in the order of their places. So the last place that has run tells a call
+/// that comes again from a new one, and the outcomes before the first call of a message are no longer needed.
 struct ForwardedCalls {
-    /// The identity of a call from another group.
+    /// The identities of the calls in one message.
+    @Wire
     struct Origin: Codable, Sendable {
+        /// The first call.
         let id: EffectID
-        /// The incarnation of that group's first replica when the call was left. Places are compared only under one incarnation: a
+        /// The incarnation of that group's first replica when the calls were left. Places are compared only under one incarnation: a
         /// group in memory counts from 1 again in each cluster, and a durable target remembers the earlier ones.
         var incarnation: UInt64 = 0
+        /// For each further call, the distance of its version from that of the first call, and its index.
+        var later: [UInt64]?
+        /// True if the source is ``ResultAware``.
+        var wantsResults: Bool?
+
+        var places: [EffectID.Place] {
+            let (first, later) = (id.place, later ?? [])
+            return [first]
+                + stride(from: 1, to: later.count, by: 2).map {
+                    .init(version: first.version &+ later[$0 - 1], index: Int(clamping: later[$0]), history: first.history)
+                }
+        }
     }
 
-    /// The outcome of a call from another group.
-    struct Outcome: Codable, Sendable {
+    /// The calls of one group that have run.
+    struct Record: Codable, Sendable {
         let incarnation: UInt64
-        let place: EffectID.Place
-        /// The reason why the call failed. The text of an error may differ from replica to replica.
-        let failure: String?
+        /// The last call.
+        var place: EffectID.Place
+        /// The reason why the last call failed, in a snapshot of format 3 or earlier.
+        var failure: String?
+        /// The outcomes that the source may not have recorded. The text of an error may differ from replica to replica.
+        var outcomes: [PlacedOutcome]?
 
-        /// Returns true if the places of the two calls can be compared. Two histories of a group may share an incarnation.
+        /// Returns true if the places of the calls can be compared. Two histories of a group may share an incarnation.
         fileprivate func isComparable(with call: Origin) -> Bool {
             incarnation == call.incarnation && place.history == call.id.place.history
         }
@@ -29,29 +46,37 @@ struct ForwardedCalls {
     private static let incarnationsMax = 64
 
     /// For each group, the last call under each of its latest incarnations, oldest first.
-    private var last: [String: [Outcome]]
+    private var last: [String: [Record]]
 
     init() { last = [:] }
 
-    /// Returns a call's outcome, or nil if it has not run. If a later call has run, returns that one's outcome: the
-    /// source group then knows about this call and no longer waits for it.
-    func outcome(of call: Origin) -> Outcome? {
-        last[call.id.group.name]?.last { $0.isComparable(with: call) && $0.place >= call.id.place }
+    /// Returns the last call of a message's source that has run; nil if there is none.
+    func lastPlace(of origin: Origin) -> EffectID.Place? {
+        last[origin.id.group.name]?.last { $0.isComparable(with: origin) }?.place
     }
 
-    mutating func note(_ call: Origin, failure: String?) {
-        let earlier = last[call.id.group.name, default: []].filter { !$0.isComparable(with: call) }
-        last[call.id.group.name] =
-            earlier.suffix(Self.incarnationsMax - 1) + [
-                Outcome(incarnation: call.incarnation, place: call.id.place, failure: failure)
-            ]
+    /// Records that the calls of a message have run up to `end`, and returns the outcomes of all of them.
+    ///
+    /// - Parameter outcomes: The outcomes of the calls that had not run before.
+    mutating func note(_ origin: Origin, upTo end: EffectID.Place, _ outcomes: [PlacedOutcome]) -> [PlacedOutcome] {
+        var records = last.removeValue(forKey: origin.id.group.name) ?? []
+        let former = records.lastIndex { $0.isComparable(with: origin) }.map { records.remove(at: $0) }
+        let known = former.map { record in
+            record.outcomes ?? record.failure.map { [PlacedOutcome(place: record.place, outcome: .init(reason: $0))] } ?? []
+        }
+        let kept = (known ?? []).filter { $0.place >= origin.id.place } + outcomes
+        if records.count >= Self.incarnationsMax { records.removeFirst() }
+        records.append(Record(incarnation: origin.incarnation, place: max(former?.place ?? end, end), outcomes: kept))
+        last[origin.id.group.name] = records
+        return kept.filter { $0.place <= end }
     }
 
-    /// Passes over an attempt at a call, because a canary was lost at it. Returns the call's failure; nil if it has run before.
-    mutating func skip(_ call: Origin, because reason: String) -> String? {
-        if let known = outcome(of: call) { return known.failure }
-        note(call, failure: reason)
-        return reason
+    /// Passes over a message, because a canary was lost at it or an operator has skipped it. Returns the outcomes of its calls: those
+    /// that have not run before fail.
+    mutating func skip(_ origin: Origin, because reason: String) -> [PlacedOutcome] {
+        let (places, last) = (origin.places, lastPlace(of: origin))
+        let new = places.filter { place in last.map { place > $0 } ?? true }
+        return note(origin, upTo: places[places.count - 1], new.map { .init(place: $0, outcome: .init(reason: reason)) })
     }
 
     // MARK: - As state of the replica

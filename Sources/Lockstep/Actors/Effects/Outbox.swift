@@ -2,85 +2,221 @@ import DequeModule
 
 /// The work that updates have left outside their group. This is replicated state, equal on all replicas.
 struct Outbox {
-    /// A call of another group, or an external effect.
+    /// An external effect. In a snapshot of format 3 or earlier it may also be a call of another group.
     struct Entry: Codable, Sendable {
-        /// The group that is called, nil for an external effect.
-        let target: Target?
-        /// The message of the call, or the effect, encoded.
+        var target: Target?
+        /// The encoded effect, or the message of the call.
         let bytes: [UInt8]
     }
 
     struct Target: Codable, Sendable, Hashable {
         let group: GroupID
-        /// The target's actor, as its schema spells it.
-        let type: String
+        /// The target's actor, as its schema spells it; nil for any actor.
+        let type: String?
     }
 
-    static let countMax = 1 << 14
-    /// The most external effects that run at once. Calls to one group are made one after the other, in their order.
-    private static let outsideMax = 16
-    private static let name = "lockstep.outbox"
+    /// A call of another group.
+    @Wire
+    struct Call: Codable, Sendable {
+        let place: EffectID.Place
+        /// See ``ForwardedCalls/Origin/incarnation``.
+        let incarnation: UInt64
+        /// The time of the update that has left the call, in nanoseconds.
+        let time: Int64
+        /// See ``Target/type``.
+        let type: String?
+        /// True for a message of Lockstep's own, such as one between shards. The outbox always has room for it, only the deletion of
+        /// its target fails it, and the actor does not hear of it.
+        let isOfRuntime: Bool
+        let call: EncodedCall
 
-    private var pending: PendingEffects<Entry>
-    /// The places of the pending effects, in order: one queue for each target group, and one for external effects.
-    private var queues: [GroupID?: Deque<EffectID.Place>] = [:]
-    /// True if an effect may have become ready to begin.
-    private(set) var hasNews = false
-
-    init() { pending = PendingEffects() }
-
-    var count: Int { pending.count }
-
-    mutating func add(_ entry: Entry, at place: EffectID.Place) throws(LockstepError) {
-        guard count < Self.countMax else {
-            throw LockstepError(
-                .outboxFull,
-                """
-                The group's outbox has \(count) effects, which is the limit. Its target does not keep up, or cannot be \
-                reached; the log says why.
-                """
-            )
+        /// The arguments of the runtime's calls may have the text of an error, which may differ from replica to replica.
+        fileprivate var digest: UInt64 {
+            let seed = StableHash.mix(StableHash.mix(place.version, UInt64(place.index)), UInt64(call.method))
+            return isOfRuntime ? seed : call.arguments.withUnsafeBytes { StableHash.of($0, seed: seed) }
         }
-        pending.add(entry, at: place)
-        queues[entry.target?.group, default: []].append(place)
-        hasNews = true
+
+        fileprivate func travels(with other: Call) -> Bool {
+            incarnation == other.incarnation && place.history == other.place.history && type == other.type
+        }
     }
 
-    /// Removes a completed effect; returns false if it is no longer pending.
-    mutating func remove(_ place: EffectID.Place) -> Bool {
-        guard let entry = pending.remove(place) else { return false }
-        let target = entry.target?.group
-        // The effect is near the front, since effects begin in order.
-        if let index = queues[target]?.firstIndex(of: place) { queues[target]?.remove(at: index) }
-        if queues[target]?.isEmpty == true { queues[target] = nil }
-        hasNews = true
-        return true
-    }
+    /// Work that one task does, until it reports the outcome in the group's order.
+    enum Job {
+        case effect(EffectID.Place, [UInt8])
+        /// The first calls for a target. There is at least one.
+        case calls(GroupID, [Call])
 
-    /// Returns the entries that may begin now and have not begun.
-    mutating func takeReady(unless isBegun: (EffectID.Place) -> Bool) -> [(EffectID.Place, Entry)] {
-        hasNews = false
-        return queues.flatMap { target, places in
-            places.prefix(target == nil ? Self.outsideMax : 1).compactMap { place in
-                isBegun(place) ? nil : pending[place].map { (place, $0) }
+        enum Key: Hashable {
+            case effect(EffectID.Place)
+            case calls(GroupID)
+        }
+
+        var key: Key {
+            switch self {
+            case .effect(let place, _): .effect(place)
+            case .calls(let target, _): .calls(target)
             }
         }
     }
 
-    /// Allows every pending effect to begin again.
-    mutating func beginAgain() { hasNews = true }
+    /// The most external effects.
+    static let effectsMax = 1 << 14
+    /// The most calls. A ``Throttle`` keeps their number far below this, unless a target is down.
+    static let callsMax = 1 << 18
+    /// The most external effects that run at once.
+    private static let runningMax = 16
+    /// The most calls in one message, and the size after which no further call is added.
+    private static let (batchMax, batchBytes) = (1024, 48 << 10)
+    private static let (name, callsName) = ("lockstep.outbox", "lockstep.calls")
+
+    private var effects = PendingEffects<Entry>()
+    private var effectOrder: Deque<EffectID.Place> = []
+    private var calls: [GroupID: Deque<Call>] = [:]
+    private(set) var callCount = 0
+    /// The sum of the calls' hashes.
+    private var digest: UInt64 = 0
+    /// The number of calls that this replica has removed: no part of the state.
+    private(set) var callsDone: UInt64 = 0
+    /// The targets whose first calls may be ready to begin.
+    private var news: [GroupID] = []
+    /// True if a job may have become ready to begin.
+    private(set) var hasNews = false
+
+    init() {}
+
+    var count: Int { effects.count + callCount }
+
+    /// The fuller of the two parts.
+    var use: ResourceUse {
+        callCount * Self.effectsMax > effects.count * Self.callsMax
+            ? ResourceUse(.outbox, callCount, of: Self.callsMax) : ResourceUse(.outbox, effects.count, of: Self.effectsMax)
+    }
+
+    // MARK: - In the order
+
+    mutating func add(effect: [UInt8], at place: EffectID.Place) throws(LockstepError) {
+        guard effects.count < Self.effectsMax else { throw Self.full(effects.count, "effects") }
+        effects.add(Entry(bytes: effect), at: place)
+        effectOrder.append(place)
+        hasNews = true
+    }
+
+    mutating func add(_ call: Call, to target: GroupID) throws(LockstepError) {
+        guard callCount < Self.callsMax || call.isOfRuntime else { throw Self.full(callCount, "calls") }
+        append(call, to: target)
+    }
+
+    private mutating func append(_ call: Call, to target: GroupID) {
+        (callCount, digest) = (callCount + 1, digest &+ call.digest)
+        guard calls[target]?.append(call) == nil else { return }
+        calls[target] = [call]
+        noteNews(of: target)
+    }
+
+    private static func full(_ count: Int, _ things: String) -> LockstepError {
+        LockstepError(
+            .outboxFull,
+            """
+            The group's outbox has \(count) \(things), which is the limit. Its target does not keep up, or cannot be \
+            reached; the log says why.
+            """)
+    }
+
+    /// Removes the work that a job has done.
+    ///
+    /// - Returns: The job, and the places of the effect or of the actor's calls that were still pending; nil if nothing was.
+    mutating func remove(_ done: DoneEffect) -> (job: Job.Key, places: [EffectID.Place])? {
+        if done.target == nil, effects.remove(done.place) != nil {
+            // The effect is near the front, since effects begin in order.
+            if let index = effectOrder.firstIndex(of: done.place) { effectOrder.remove(at: index) }
+            hasNews = true
+            return (.effect(done.place), [done.place])
+        }
+        guard let target = done.target ?? calls.first(where: { $0.value.first?.place == done.place })?.key,
+            var queue = calls.removeValue(forKey: target)
+        else { return nil }
+        var places: [EffectID.Place] = []
+        let before = callCount
+        while let call = queue.first, call.place <= done.place, call.place.history == done.place.history {
+            if !call.isOfRuntime { places.append(call.place) }
+            (callCount, digest, callsDone) = (callCount - 1, digest &- call.digest, callsDone + 1)
+            queue.removeFirst()
+        }
+        if !queue.isEmpty { calls[target] = queue }
+        guard callCount < before else { return nil }
+        noteNews(of: target)
+        return (.calls(target), places)
+    }
+
+    // MARK: - Beginning jobs
+
+    private mutating func noteNews(of target: GroupID) {
+        hasNews = true
+        news.append(target)
+        // Only the member that runs the effects takes the news.
+        if news.count > 2 * calls.count + 64 { beginAgain() }
+    }
+
+    /// Returns the jobs that may begin now and have not begun.
+    mutating func takeReady(unless isBegun: (Job.Key) -> Bool) -> [Job] {
+        hasNews = false
+        var jobs: [Job] = effectOrder.prefix(Self.runningMax).compactMap { place in
+            isBegun(.effect(place)) ? nil : effects[place].map { .effect(place, $0.bytes) }
+        }
+        var seen: Set<GroupID> = []
+        for target in exchange(&news, with: []) where !isBegun(.calls(target)) && seen.insert(target).inserted {
+            guard let queue = calls[target], let first = queue.first else { continue }
+            var bytes = 0
+            let batch = queue.prefix(Self.batchMax).prefix { call in
+                defer { bytes += call.call.arguments.count + CallList.overhead }
+                return bytes == 0 || bytes + call.call.arguments.count < Self.batchBytes && call.travels(with: first)
+            }
+            jobs.append(.calls(target, Array(batch)))
+        }
+        return jobs
+    }
+
+    /// Allows every job to begin again.
+    mutating func beginAgain() { (hasNews, news) = (true, calls.keys.sorted { $0.name < $1.name }) }
 
     // MARK: - As state of the replica
 
-    func hash(into hasher: inout StateHasher) { pending.hash(into: &hasher, as: Self.name) }
+    func hash(into hasher: inout StateHasher) {
+        effects.hash(into: &hasher, as: Self.name)
+        if callCount > 0 { hasher.combine(digest, named: Self.callsName) }
+    }
 
-    func write(to writer: inout StateWriter) { pending.write(to: &writer, as: Self.name) }
+    func write(to writer: inout StateWriter) {
+        effects.write(to: &writer, as: Self.name)
+        writer.write(calls, named: Self.callsName)
+    }
 
     init(from reader: StateReader) throws {
-        pending = try PendingEffects(from: reader, as: Self.name)
-        for (place, entry) in pending.values.sorted(by: { $0.key < $1.key }) {
-            queues[entry.target?.group, default: []].append(place)
+        let entries = try reader.read(Self.name, or: [EffectID.Place: Entry]())
+        for (place, entry) in entries.sorted(by: { $0.key < $1.key }) {
+            if let target = entry.target {
+                append(try Call(ofFormat3: entry.bytes, at: place, type: target.type), to: target.group)
+            } else {
+                try add(effect: entry.bytes, at: place)
+            }
         }
-        hasNews = true
+        for (target, queue) in try reader.read(Self.callsName, or: [GroupID: Deque<Call>]()) {
+            for call in queue { append(call, to: target) }
+        }
+        beginAgain()
+    }
+}
+
+extension Outbox.Call {
+    /// Reads a call that an earlier release has kept as a whole message.
+    fileprivate init(ofFormat3 message: [UInt8], at place: EffectID.Place, type: String?) throws {
+        self = try message.withUnsafeBytes { bytes in
+            guard let header = CallHeader(bytes) else { throw WireError.malformed(offset: 0, reason: "a call has no header") }
+            let origin: ForwardedCalls.Origin = try header.origin(of: bytes)
+            return Self(
+                place: place, incarnation: origin.incarnation, time: header.stamp, type: type, isOfRuntime: false,
+                call: EncodedCall(method: header.method, arguments: Array(header.arguments(in: bytes))))
+        }
     }
 }

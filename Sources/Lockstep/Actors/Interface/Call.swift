@@ -13,12 +13,16 @@ public struct Call<Value>: Sendable {
 
     private enum Way: Sendable {
         case member(SendQueue)
+        /// A call by key, which a task of `LockstepShards` answers.
+        case routed
         /// A client's call, whose result arrives encoded.
         case client(ClientResults<Value>)
     }
 
     @usableFromInline
     init(_ reply: PendingReply, through queue: SendQueue) { (self.reply, way) = (reply, .member(queue)) }
+
+    package init(routed reply: PendingReply) { (self.reply, way) = (reply, .routed) }
 
     init(_ update: ClientUpdate, decode: @escaping @Sendable ([UInt8]) throws -> Value) {
         (reply, way) = (update.reply, .client(ClientResults(update, decode)))
@@ -41,7 +45,7 @@ extension Call where Value: Sendable {
     @inlinable
     public nonisolated(nonsending) var value: Value {
         get async throws {
-            if reply.isAnswered, isOfMember { return try reply.outcome() }
+            if reply.isAnswered, hasOwnResult { return try reply.outcome() }
             return try await awaited
         }
     }
@@ -53,22 +57,24 @@ extension Call where Value: Sendable {
     /// let before = try await inventory.at(version: receipt.version - 1).quantity(of: "bolt")
     /// ```
     ///
-    /// - Throws: The errors of ``value``, or ``LockstepError/Code/unsupported`` on a client and for a group in memory.
+    /// - Throws: The errors of ``value``, or ``LockstepError/Code/unsupported`` without a local replica, for a group in memory and for a
+    ///   call by key.
     public nonisolated(nonsending) var receipt: UpdateReceipt {
         get async throws {
             _ = try await value
-            guard case .member(let queue) = way, queue.clock != nil else {
+            guard case .member(let queue) = way, queue.clock != nil, reply.receipt.version > 0 else {
                 throw LockstepError(
                     .unsupported,
-                    "The update has run, but `receipt` is available only on a node, for a durable group. Let the method return `context.version` and `context.now`."
+                    "The update has run, but `receipt` is available only on a node with a replica, for a durable group that has no shards. Let the method return `context.version` and `context.now`."
                 )
             }
             return reply.receipt
         }
     }
 
-    @usableFromInline var isOfMember: Bool {
-        if case .member = way { true } else { false }
+    /// True if the reply holds the result itself, instead of a client's answer.
+    @usableFromInline var hasOwnResult: Bool {
+        if case .client = way { false } else { true }
     }
 
     @usableFromInline
@@ -76,6 +82,7 @@ extension Call where Value: Sendable {
         get async throws {
             switch way {
             case .member(let queue): try await queue.outcome(of: reply)
+            case .routed: try await reply.value()
             case .client(let results): try results.decode(try await results.update.result())
             }
         }

@@ -5,7 +5,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     public internal(set) var consistency: Consistency
     /// The time limit of a call through this handle, in nanoseconds. `Int64.max` means the time that the node or the
     /// client allows: an optional would make each copy of a handle slower.
-    var timeout = Int64.max
+    package var timeout = Int64.max
     /// The member's channel for its present incarnation. Throws in a client and for a handle of the past.
     var channel: CallChannel { get throws(LockstepError) { try way.channel } }
 
@@ -30,6 +30,15 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         case .member(let channel): .nanoseconds(channel.current.registry.pollers.lease.age)
         case .client(let client): .nanoseconds(client.session.silence)
         case .past(let present, _): Group(present, consistency).timeSinceLeaseExpired
+        }
+    }
+
+    /// The time limit of the node's or the client's calls.
+    package var usualTimeout: Duration {
+        switch way {
+        case .member(let channel): channel.timeout
+        case .client(let client): client.core.configuration.callTimeout
+        case .past(let present, _): Group(present, consistency).usualTimeout
         }
     }
 

@@ -43,6 +43,7 @@ public final class LockstepSystem: DistributedActorSystem {
         var leftCount = 0
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
+        var origin = CallOrigin.task
         var isReplaying = false
         /// The replicas of the group, and this node's place among them.
         var replicas: [View.Member]
@@ -140,6 +141,12 @@ public final class LockstepSystem: DistributedActorSystem {
     var isReplaying: Bool {
         get { running.value.isReplaying }
         set { running.value.isReplaying = newValue }
+    }
+
+    /// The caller of the running update.
+    package var origin: CallOrigin {
+        get { running.value.origin }
+        set { running.value.origin = newValue }
     }
 
     /// The incarnation of this node.

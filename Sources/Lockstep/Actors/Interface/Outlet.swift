@@ -2,7 +2,8 @@
 public struct Outlet: Sendable {
     private enum Destination {
         case timer(LockstepSystem, due: Timestamp)
-        case group(LockstepSystem, Outbox.Target)
+        case group(LockstepSystem, Outbox.Target, isOfRuntime: Bool)
+        case chosen(LockstepSystem, type: String, @Sendable (EncodedCall) throws -> GroupID)
     }
 
     private let destination: Destination
@@ -10,7 +11,23 @@ public struct Outlet: Sendable {
     init(_ system: LockstepSystem, due: Timestamp) { destination = .timer(system, due: due) }
 
     init<Target: ReplicatedActor>(_ system: LockstepSystem, _ target: GroupReference<Target>) {
-        destination = .group(system, Outbox.Target(group: target.group, type: Target.schema.type))
+        self.init(system, target, isOfRuntime: false)
+    }
+
+    /// - Parameter isOfRuntime: See ``Outbox/Call/isOfRuntime``.
+    package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ target: GroupReference<Target>, isOfRuntime: Bool) {
+        self.init(system, target.group, of: Target.typeName, isOfRuntime: isOfRuntime)
+    }
+
+    package init(_ system: LockstepSystem, _ group: GroupID, of type: String?, isOfRuntime: Bool) {
+        destination = .group(system, Outbox.Target(group: group, type: type), isOfRuntime: isOfRuntime)
+    }
+
+    /// Creates an outlet that chooses the group for each call.
+    package init<Target: ReplicatedActor>(
+        _ system: LockstepSystem, _ type: Target.Type, choosing group: @escaping @Sendable (EncodedCall) throws -> GroupID
+    ) {
+        destination = .chosen(system, type: Target.typeName, group)
     }
 
     /// Leaves the call of a method, by its number in ``ActorSchema``.
@@ -19,26 +36,40 @@ public struct Outlet: Sendable {
     public func leave(
         _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> EffectID {
-        var call = CallArguments()
         switch destination {
         case .timer(let system, let due):
             return try system.leave { id, now, effects in
+                var call = CallArguments()
                 call.begin(CallHeader(.call, method: method, stamp: now.nanoseconds))
                 try call.addAll(arguments)
                 try effects.timers.set(Timers.Timer(due: due, call: call.bytes), at: id.place, present: now)
             }
-        case .group(let system, let target):
-            system.checkIsolated()
-            let incarnation = system.member(0).incarnation
-            return try system.leave { id, now, effects in
-                try call.begin(
-                    .forwarded, method, origin: ForwardedCalls.Origin(id: id, incarnation: incarnation),
-                    stamp: now.nanoseconds)
-                try call.addAll(arguments)
-                try effects.outbox.add(Outbox.Entry(target: target, bytes: call.bytes), at: id.place)
-            }
+        case .group(let system, let target, let isOfRuntime):
+            return try system.leave(EncodedCall(method, arguments), to: target, isOfRuntime: isOfRuntime)
+        case .chosen(let system, let type, let group):
+            let call = try EncodedCall(method, arguments)
+            return try system.leave(call, to: Outbox.Target(group: group(call), type: type), isOfRuntime: false)
         }
     }
+}
+
+extension LockstepSystem {
+    /// Lets an update leave a call of another group.
+    @discardableResult
+    func leave(_ call: EncodedCall, to target: Outbox.Target, isOfRuntime: Bool) throws -> EffectID {
+        checkIsolated()
+        let incarnation = member(0).incarnation
+        return try leave { id, now, effects in
+            let call = Outbox.Call(
+                place: id.place, incarnation: incarnation, time: now.nanoseconds, type: target.type, isOfRuntime: isOfRuntime, call: call)
+            try effects.outbox.add(call, to: target.group)
+        }
+    }
+}
+
+extension ReplicatedActor {
+    /// The name of the type in the schema, without the work of making the schema.
+    fileprivate static var typeName: String { _typeName(Self.self, qualified: false) }
 }
 
 /// The interface through which an update leaves an actor's updates for later. ``Replicated(level:)`` generates the

@@ -26,8 +26,8 @@ extension ReplicatedActor {
     /// try call(ledger).post(amount)
     /// ```
     ///
-    /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here. Only an update may
-    /// leave a call.
+    /// The result is not awaited. If the call throws there, ``effectFailed(_:)`` is called here; a ``ResultAware`` actor also gets
+    /// the result. Only an update may leave a call.
     public func call<Target: ReplicatedActor>(_ group: GroupReference<Target>) -> Target.Deferred {
         Target.Deferred(Outlet(actorSystem, group))
     }
@@ -43,12 +43,33 @@ extension ReplicatedActor {
         try actorSystem.leave { id, _, effects in
             var bytes = CallArguments()
             try bytes.addAll { try $0.add(effect) }
-            try effects.outbox.add(Outbox.Entry(target: nil, bytes: bytes.bytes), at: id.place)
+            try effects.outbox.add(effect: bytes.bytes, at: id.place)
         }
     }
 
     /// Does nothing: the failure is logged.
     public func effectFailed(_ failure: EffectFailure) {}
+}
+
+// The means with which a shard postpones a call, runs it later, and returns its outcome.
+extension ReplicatedActor {
+    /// Runs a call within the running update or query.
+    package func run(_ call: EncodedCall) -> EncodedOutcome {
+        call.arguments.withUnsafeBytes { run(call.method, $0) }
+    }
+
+    func run(_ method: UInt32, _ arguments: UnsafeRawBufferPointer) -> EncodedOutcome {
+        var delivery = Delivery(encoding: method, arguments)
+        deliver(&delivery)
+        return EncodedOutcome(ofDeferred: delivery.answer ?? .success([]))
+    }
+
+    /// Sends the outcome of a postponed call to the group that has made it, unless that group has no use for it.
+    package func complete(_ address: ReturnAddress, with outcome: EncodedOutcome) throws {
+        if case .result = outcome, !address.wantsResult { return }
+        let call = try EncodedCall(RuntimeMethod.completion) { try $0.add(PlacedOutcome(place: address.id.place, outcome: outcome)) }
+        try actorSystem.leave(call, to: Outbox.Target(group: address.id.group, type: nil), isOfRuntime: true)
+    }
 }
 
 extension Timestamp {

@@ -65,13 +65,11 @@ extension ActorReplica {
                 _ = system.withEffects { $0.timers.take(timer) }
             }
         case .done:
-            guard let done: DoneEffect = try? header.content(of: payload) else { break }
-            driver.noteDone(done.place)
-            _ = system.withEffects { $0.outbox.remove(done.place) }
+            if let done: DoneEffect = try? header.content(of: payload) { remove(done) }
         case .forwarded:
-            guard let id: ForwardedCalls.Origin = try? header.origin(of: payload) else { break }
-            let failure = system.withEffects { $0.forwarded.skip(id, because: error.message) }
-            if let failure { reply?.fail(ForwardedFailure(description: failure)) } else { reply?.succeed(()) }
+            guard let origin: ForwardedCalls.Origin = try? header.origin(of: payload) else { break }
+            let outcomes = system.withEffects { $0.forwarded.skip(origin, because: error.message) }
+            reply?.succeed(WireWriter.bytes(ofPlain: outcomes))
         case .session:
             switch try? header.content(of: payload) as SessionRecord {
             case .due(let key, let heard): _ = system.withEffects { $0.sessions.expire(key, heard: heard) }
@@ -80,7 +78,7 @@ extension ActorReplica {
             }
         case .clientCall:
             guard let id = ClientCallID(header.baggage(in: payload)) else { break }
-            let outcome = system.withEffects { $0.sessions.skip(id, with: ClientOutcome(.failure(error)), at: now()) }
+            let outcome = system.withEffects { $0.sessions.skip(id, with: EncodedOutcome(.failure(error)), at: now()) }
             if let outcome { reply?.succeed(ClientAnswer(version: system.version, outcome: outcome)) }
         }
     }

@@ -26,13 +26,13 @@ extension ActorReplica {
     ) {
         let system = actor.actorSystem
         let version = system.version
-        let outcome: ClientOutcome
+        let outcome: EncodedOutcome
         switch system.withEffects({ $0.sessions.admit(id, at: lockstep_monotonic_coarse_ns()) }) {
         case .runs:
             system.context.client = id.session
             let baggage = header.baggage(in: payload).dropFirst(ClientCallID.size)
             let answer = execute(header, payload, nil, tracedBy: baggage, on: actor)
-            outcome = ClientOutcome(answer ?? .success([]))
+            outcome = EncodedOutcome(answer ?? .success([]))
             system.withEffects { $0.sessions.note(outcome, of: id) }
         case .known(let known): outcome = known
         case .settled: return pending?.fail(Self.isSettled) ?? ()
@@ -65,10 +65,8 @@ extension ActorReplica {
         if let ended { (actor as? any ClientAware)?.note(ended: ended) }
         if let failure {
             pending?.fail(failure)
-        } else if let outcome {
-            pending?.succeed(outcome)
         } else {
-            pending?.succeed(ClientAnswer(version: version, outcome: .result([])))
+            pending?.succeed(ClientAnswer(version: version, outcome: .result(outcome.map(WireWriter.bytes(ofPlain:)) ?? [])))
         }
     }
 

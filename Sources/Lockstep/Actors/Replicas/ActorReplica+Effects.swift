@@ -4,7 +4,7 @@ import Logging
 // Runs the effects that updates have left, in the group's order.
 
 extension ActorReplica {
-    /// Runs a call of another group or a timer, or records a completed effect.
+    /// Runs calls of another group or a timer, or records a completed effect.
     func executeEffect(
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?, on actor: isolated Actor
     ) {
@@ -22,53 +22,76 @@ extension ActorReplica {
         }
     }
 
-    /// Runs a call of another group unless it has run before: then it reports the earlier outcome.
+    /// Runs the calls of another group that have not run before, and reports the outcomes of all.
     private func executeForwarded(
-        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ id: ForwardedCalls.Origin, _ pending: PendingReply?,
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ origin: ForwardedCalls.Origin, _ pending: PendingReply?,
         on actor: isolated Actor
     ) {
-        let system = actor.actorSystem
-        let known = system.withEffects { $0.forwarded.outcome(of: id) }
-        let failure: String?
-        if let known {
-            failure = known.failure
-        } else {
-            failure = run(header, payload, on: actor).map(EffectFailure.reason(of:))
-            system.withEffects { $0.forwarded.note(id, failure: failure) }
+        let (all, wantsResults) = (origin.places, origin.wantsResults == true)
+        let last = system.withEffects { $0.forwarded.lastPlace(of: origin) }
+        var (places, outcomes) = (all[...], [PlacedOutcome]())
+        defer { system.origin = .task }
+        CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
+            guard let place = places.popFirst(), last.map({ place > $0 }) != false else { return }
+            guard method != RuntimeMethod.completion else {
+                if let call: PlacedOutcome = try? WireReader.value(in: arguments) { note(call.outcome, of: call.place, on: actor) }
+                return
+            }
+            system.origin = .group(ReturnAddress(id: EffectID(group: origin.id.group, place: place), wantsResult: wantsResults))
+            let outcome = actor.run(method, arguments)
+            if case .result(let bytes) = outcome, !wantsResults || bytes.isEmpty { return }
+            outcomes.append(PlacedOutcome(place: place, outcome: outcome))
         }
-        if let failure {
-            pending?.fail(ForwardedFailure(description: failure))
-        } else {
-            pending?.succeed(())
-        }
+        let known = system.withEffects { $0.forwarded.note(origin, upTo: all[all.count - 1], outcomes) }
+        pending?.succeed(WireWriter.bytes(ofPlain: known))
     }
 
     /// Runs a timer, unless it has run or was cancelled before.
     private func executeTimer(_ place: EffectID.Place, on actor: isolated Actor) {
-        guard let timer = actor.actorSystem.withEffects({ $0.timers.take(place) }) else { return }
-        let failure = timer.call.withUnsafeBytes { payload in
-            CallHeader(payload).flatMap { run($0, payload, on: actor) }
+        guard let timer = system.withEffects({ $0.timers.take(place) }) else { return }
+        let outcome = PendingReply()
+        system.origin = .timer
+        defer { system.origin = .task }
+        timer.call.withUnsafeBytes { payload in
+            guard let header = CallHeader(payload) else { return }
+            var delivery = Delivery(header, payload, pending: outcome)
+            actor.deliver(&delivery)
         }
-        guard let failure, driver.runsEffects else { return }
+        guard let failure = outcome.failure, !(failure is Redirection), driver.runsEffects else { return }
         logger.error("a timer's method has thrown", metadata: ["timer": "\(place)", "error": "\(failure)"])
     }
 
-    private func noteDone(_ done: DoneEffect, on actor: isolated Actor) {
-        driver.noteDone(done.place)
-        guard actor.actorSystem.withEffects({ $0.outbox.remove(done.place) }), let reason = done.failure else { return }
-        let failure = EffectFailure(id: EffectID(group: actor.id, place: done.place), reason: reason)
-        if driver.runsEffects { logger.error("an effect has failed", metadata: ["effect": "\(failure)"]) }
-        actor.effectFailed(failure)
+    /// Removes finished work from the outbox, and ends its task.
+    @discardableResult
+    func remove(_ done: DoneEffect) -> (job: Outbox.Job.Key, places: [EffectID.Place])? {
+        let removed = system.withEffects { $0.outbox.remove(done) }
+        if let removed { driver.noteDone(removed.job) }
+        return removed
     }
 
-    /// Runs a call whose result is not awaited, and returns its error, if any.
-    private func run(
-        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, on actor: isolated Actor
-    ) -> (any Error)? {
-        let outcome = PendingReply()
-        var delivery = Delivery(header, payload, pending: outcome)
-        actor.deliver(&delivery)
-        return outcome.failure
+    private func noteDone(_ done: DoneEffect, on actor: isolated Actor) {
+        guard let (job, places) = remove(done) else { return }
+        if let reason = done.failure { return note(EncodedOutcome(reason: reason), of: done.place, on: actor) }
+        guard case .calls = job else { return }
+        var outcomes = (done.outcomes ?? [])[...]
+        let hearsOfAll = actor is any ResultAware
+        for place in places where hearsOfAll || !outcomes.isEmpty {
+            outcomes = outcomes.drop { $0.place < place }
+            let outcome = outcomes.first?.place == place ? outcomes.removeFirst().outcome : nil
+            if let outcome = outcome ?? (hearsOfAll ? .result([]) : nil) { note(outcome, of: place, on: actor) }
+        }
+    }
+
+    /// Tells the actor the outcome of an effect. The outcome of a postponed call comes later.
+    private func note(_ outcome: EncodedOutcome, of place: EffectID.Place, on actor: isolated Actor) {
+        let id = EffectID(group: actor.id, place: place)
+        if case .result(let bytes) = outcome { (actor as? any ResultAware)?.note(EffectResult(id: id, bytes: bytes)) }
+        guard let failure = EffectFailure(id, outcome) else { return }
+        if driver.runsEffects {
+            // A typed error is an answer that the actor may expect.
+            logger.log(level: failure.error == nil ? .error : .debug, "an effect has failed", metadata: ["effect": "\(failure)"])
+        }
+        actor.effectFailed(failure)
     }
 
     // MARK: - Driving effects
@@ -78,6 +101,10 @@ extension ActorReplica {
     }
 
     func driveEffects() -> Int64? {
+        system.withEffects { effects in
+            guard effects.outbox.callCount >= Throttle.callsMax || queue.throttle.isClosed else { return }
+            queue.throttle.note(calls: effects.outbox.callCount, progress: effects.outbox.callsDone)
+        }
         guard driver.runsEffects, !counts.value.isHeld else { return nil }
         return system.withEffects { $0.isIdle ? nil : driver.drive(&$0) }
     }

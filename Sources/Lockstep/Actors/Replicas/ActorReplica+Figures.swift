@@ -12,7 +12,7 @@ extension ActorReplica {
         system.withEffects { effects in
             [
                 ResourceUse(.timers, effects.timers.count, of: Timers.countMax),
-                ResourceUse(.outbox, effects.outbox.count, of: Outbox.countMax),
+                effects.outbox.use,
                 ResourceUse(.clientSessions, effects.sessions.count, of: ClientSessions.countMax),
                 ResourceUse(.sessionResults, effects.sessions.keptBytes, of: ClientSessions.keptBytesMax),
                 ResourceUse(

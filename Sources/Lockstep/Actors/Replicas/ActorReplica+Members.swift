@@ -11,18 +11,18 @@ extension ActorReplica {
 
     /// Runs a call to this member alone, when the replica has executed the updates that the call has to see.
     func serve(_ call: MemberCall, on actor: isolated Actor) {
-        guard let place = epoch?.replicas.firstIndex(where: { $0.incarnation == call.caller }) else {
-            return call.refuse(
-                "The calling member has no replica of the group any more. Call from a member that has one.")
-        }
+        let place = epoch?.replicas.firstIndex { $0.incarnation == call.caller }
         call.payload.withUnsafeBytes { payload in
             // An update runs on every replica or on none, whatever a caller sends.
             guard let header = CallHeader(payload), header.kind == .askedQuery,
                 let kind = kindsToMembers[header.method]
             else { return call.refuse(Self.unreadable.message) }
+            guard place != nil || kind == .query else {
+                return call.refuse("The calling member has no replica of the group any more. Call from a member that has one.")
+            }
             progress.begin(method: header.method)
             watch.value.begin()
-            call.reply(.answered(answer(header, payload, from: place, kind, on: actor)))
+            call.reply(.answered(answer(header, payload, from: place ?? system.place, kind, on: actor)))
             if watch.value.isSlow { reportSlow(header.method) }
             // A direct method may have made a waiter's condition true.
             if kind == .direct { noteChange(on: actor) }

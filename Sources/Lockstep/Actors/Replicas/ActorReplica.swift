@@ -19,6 +19,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private let auditsResults: Bool
     private var resultsHash: UInt64 = 0
     let watch: ThreadBound<TurnWatch>
+    /// Takes the outcome of each call in a batch of this node.
+    let batchReply = PendingReply()
     private let copies = ThreadBound(CopyWatch())
     private let pace = ThreadBound(MethodPace())
     let metrics: GroupMetrics
@@ -115,7 +117,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     @inline(__always)
     private func isShort(_ call: CallHeader) -> Bool {
         if audit.value.isDue(updates + 1), audit.value.delay > MethodPace.limit { return false }
-        return call.kind != .part && call.kind != .readPart && pace.value.isShort(call.method)
+        return call.kind != .part && call.kind != .readPart && call.method != RuntimeMethod.batch && pace.value.isShort(call.method)
     }
 
     func isShort(_ query: OutgoingQuery) -> Bool {
@@ -220,6 +222,13 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     /// Replaces the actor by another instance.
     func use(_ other: Actor) { (actor, system) = (other, other.actorSystem) }
 
+    func discardState() {
+        guard let empty = try? makeAnother() else { return }
+        // Freeing a large state takes long.
+        BlockingThread.run(named: "lockstep-state") { [former = actor] in withExtendedLifetime(former) {} }
+        use(empty)
+    }
+
     /// The error that kept the replica from being restored, if any.
     var restoringFailure: (any Error)? { restoring.value.failure }
 
@@ -286,7 +295,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         progress.begin(method: header.method, size: message.payload.count)
         let start = pace.value.begin(header.method)
         defer { if let start { pace.value.end(header.method, begunAt: start) } }
-        guard header.kind == .call, header.baggageSize == 0, !auditsResults else {
+        guard header.kind == .call, header.baggageSize == 0, header.method != RuntimeMethod.batch, !auditsResults else {
             return run(header, message, pending, stampedBy: header, on: actor)
         }
         // Nearly all messages are such calls, so they take the shortest path.
@@ -367,7 +376,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ pending: PendingReply?, on actor: isolated Actor
     ) {
         var delivery = Delivery(header, payload, pending: pending, encodesResult: true)
-        actor.deliver(&delivery)
+        deliver(&delivery, on: actor)
         switch delivery.answer {
         case .success(let bytes)?: resultsHash = bytes.withUnsafeBytes { StableHash.of($0, seed: resultsHash) }
         case .failure(let error)?:
@@ -451,9 +460,9 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     ) -> EncodedAnswer? {
         var delivery = Delivery(header, payload, pending: pending)
         if baggage.isEmpty {
-            actor.deliver(&delivery)
+            deliver(&delivery, on: actor)
         } else {
-            CallBaggage.with(UnsafeRawBufferPointer(rebasing: baggage)) { actor.deliver(&delivery) }
+            CallBaggage.with(UnsafeRawBufferPointer(rebasing: baggage)) { deliver(&delivery, on: actor) }
         }
         // Copying an absent answer takes longer than many methods do.
         return header.kind.isEncoded ? delivery.answer : nil
@@ -481,7 +490,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
             case .update: "an update"
             case .query: "a query"
             case .direct: "a direct method"
-            case nil: "a message of a client's session"
+            case nil: method == 0 ? "a message of a client's session" : "an update"
             }
         logger.warning(
             "\(what) took long; \(who) delivers nothing else meanwhile",

@@ -94,6 +94,8 @@ package final class ClientSession: @unchecked Sendable {
     /// The error that prevents all further calls.
     var failure: LockstepError?
     var turn = 0
+    /// The members that had the group's replicas when a member without one was last called; empty before that.
+    var replicas: Set<UInt64> = []
     /// The updates that were sent and whose outcomes are awaited, in ascending order.
     private(set) var awaited: [UInt64] = []
     /// The time at which the group was last told that the client is alive.

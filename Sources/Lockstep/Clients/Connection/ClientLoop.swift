@@ -270,7 +270,12 @@ package final class ClientLoop: SocketLoop {
         // A member that is called by name need not be one that the policy would choose.
         let policy = call.target != nil ? .first : session.policy
         var cutOff: ClientLink?
-        for place in policy.order(candidates, turn: session.turn) {
+        var places = policy.order(candidates, turn: session.turn)
+        // The other members come last, because the replicas may have moved.
+        if !session.replicas.isEmpty {
+            places = [true, false].flatMap { isReplica in places.filter { session.replicas.contains(able[$0].incarnation) == isReplica } }
+        }
+        for place in places {
             switch reach(able[place]) {
             case .ready(let link) where link.serves: return link
             case .ready(let link): cutOff = cutOff ?? link
@@ -395,6 +400,8 @@ package final class ClientLoop: SocketLoop {
                 number: number, speaker: speaker, hasMajority: hasMajority, valueLimit: ValueLimit(bytes: limit),
                 nodes: nodes)
             note(view, on: link)
+        case .replicas(let group, let members):
+            for call in link.calls.values where call.session?.group == group { call.session?.replicas = Set(members) }
         case .answer(let number, let answer):
             if let call = link.end(number) { finish(call, answer, link) }
         case .refusal(let number, let code, let sentence):

@@ -10,6 +10,8 @@ package enum ClientMessage: Hashable, Sendable, Codable {
     /// The members of the cluster, and which of them sends this message; sent at the start, for each view, and when
     /// the sender loses or regains its majority. A member without a majority also answers a ping with this message.
     case members(view: UInt64, speaker: UInt64, hasMajority: Bool, valueLimitBytes: Int, [MeshNode])
+    /// The incarnations of a group's replicas. A member without a replica sends this before it refuses a request.
+    case replicas(GroupID, [UInt64])
     /// A request that the member executes and answers.
     case request(UInt64, ClientRequest)
     /// The outcome of a request.
@@ -17,7 +19,7 @@ package enum ClientMessage: Hashable, Sendable, Codable {
     /// The member has not run the request, or cannot tell whether it has.
     case refusal(UInt64, code: String, sentence: String)
     /// One replica's answer to a call to all members. An empty answer follows the last one.
-    case said(UInt64, rank: Int, MeshNode, ClientOutcome)
+    case said(UInt64, rank: Int, MeshNode, EncodedOutcome)
     /// A change that an update has published, for the session that watches its group; nil if changes of this or earlier
     /// versions are missing.
     case change(SessionKey, version: UInt64, [UInt8]?)
@@ -37,7 +39,7 @@ extension ClientMessage: ControlMessage {
         case .request(let number, let request): request.orderedSession?.nonce ?? number
         case .answer(let number, _), .refusal(let number, _, _), .said(let number, _, _, _): number
         case .change(let session, _, _): session.nonce
-        case .handshake, .hello, .reject, .members, .unwatch, .ping, .pong: 0
+        case .handshake, .hello, .reject, .members, .replicas, .unwatch, .ping, .pong: 0
         }
     }
 
@@ -51,6 +53,7 @@ extension ClientMessage: ControlMessage {
         case .reject(_, let sentence): sentence.fitsSentence
         case .members(_, let speaker, _, let limit, let members):
             ValueLimit.range.contains(limit) && members.isValid && members.contains { $0.id == speaker }
+        case .replicas(let group, let members): group.name.fitsName && members.count <= ControlLimit.membersMax
         case .request(_, let request): request.group.name.fitsName && request.isValid
         case .answer(_, let answer): answer.outcome.isValid
         case .refusal(_, let code, let sentence): code.fitsName && sentence.fitsSentence

@@ -28,7 +28,7 @@ struct ClientSessions {
         var heardAt = now()
         /// The update number below which the client has all outcomes.
         var settled: UInt64 = 0
-        var outcomes: [UInt64: ClientOutcome] = [:]
+        var outcomes: [UInt64: EncodedOutcome] = [:]
         var keptBytes = 0
         var omitted = OmittedUpdates()
 
@@ -57,7 +57,7 @@ struct ClientSessions {
         /// The update has not run yet.
         case runs
         /// The update has run, with this outcome.
-        case known(ClientOutcome)
+        case known(EncodedOutcome)
         /// The update has run, or was given up, and its client waits no more.
         case settled
         /// A preceding update has not run, or the client has too many unanswered updates.
@@ -134,14 +134,14 @@ struct ClientSessions {
     }
 
     /// Records the outcome of an admitted update.
-    mutating func note(_ outcome: ClientOutcome, of call: ClientCallID) {
+    mutating func note(_ outcome: EncodedOutcome, of call: ClientCallID) {
         sessions[call.session]?.keep(outcome, of: call.sequence)
     }
 
     /// Passes over an attempt at an update, because a canary was lost at it.
     ///
     /// - Returns: The outcome of the update: that of an earlier attempt if it has run. Nil if this attempt would not have run it.
-    mutating func skip(_ call: ClientCallID, with failure: ClientOutcome, at now: Int64) -> ClientOutcome? {
+    mutating func skip(_ call: ClientCallID, with failure: EncodedOutcome, at now: Int64) -> EncodedOutcome? {
         switch admit(call, at: now) {
         case .known(let outcome): return outcome
         case .settled, .tooEarly, .noSession: return nil
@@ -268,7 +268,7 @@ extension ClientSessions.Session {
         return .notExecuted
     }
 
-    fileprivate mutating func keep(_ outcome: ClientOutcome, of sequence: UInt64) {
+    fileprivate mutating func keep(_ outcome: EncodedOutcome, of sequence: UInt64) {
         let fits = keptBytes + outcome.byteCount <= ClientSessions.keptBytesMax
         let kept = fits ? outcome : .notKept
         outcomes[sequence] = kept

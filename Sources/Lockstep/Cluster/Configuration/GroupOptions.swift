@@ -58,6 +58,8 @@ public struct GroupOptions: Sendable, Hashable {
     /// The keys with which this node signs the history of a durable group; nil for none.
     public var signing: HistorySigning?
 
+    /// True if only members with a replica may call the group. Its replicas never move then.
+    package var needsReplica = false
     /// The identity of the actor's code; nil for this program's (``BuildID``).
     package var build: UInt64?
     /// For tests: the replica is made anew from a snapshot after one in this many updates; 0 for never.

@@ -1,18 +1,18 @@
 /// A placement as the members compare it: everything but a user's own function.
 enum PlacementPlan: Codable, Sendable, Hashable {
     case everyone(atLeast: Int)
-    case spread(shards: Int, replicas: Int, atLeast: Int)
+    case spread(replicas: Int, atLeast: Int)
     case custom(String)
 
-    /// The most shards that a group may have.
-    static let shardsMax = 4096
+    /// The number of replicas that the plan asks for, if it has one.
+    var replicaCount: Int? { if case .spread(let count, _) = self { count } else { nil } }
 
-    var shardCount: Int { if case .spread(let shards, _, _) = self { shards } else { 1 } }
+    var isEveryone: Bool { if case .everyone = self { true } else { false } }
 
-    /// The number of replicas of a shard below which the group is suspended.
+    /// The number of replicas below which the group is suspended.
     var least: Int {
         switch self {
-        case .everyone(let least), .spread(_, _, let least): least
+        case .everyone(let least), .spread(_, let least): least
         case .custom: 1
         }
     }
@@ -25,11 +25,9 @@ enum PlacementPlan: Codable, Sendable, Hashable {
         switch self {
         case .everyone(let least):
             least > 0 ? nil : "A placement needs at least 1 replica, not \(least)."
-        case .spread(let shards, let replicas, let least):
-            if !(1...Self.shardsMax).contains(shards) {
-                "A group has 1 to \(Self.shardsMax) shards, not \(shards)."
-            } else if !(1...64).contains(replicas) {
-                "A shard has 1 to 64 replicas, not \(replicas)."
+        case .spread(let replicas, let least):
+            if !(1...64).contains(replicas) {
+                "A group has 1 to 64 replicas, not \(replicas)."
             } else if !(1...replicas).contains(least) {
                 "`atLeast` is \(least); it must be 1 to \(replicas), the number of replicas."
             } else {
@@ -40,14 +38,20 @@ enum PlacementPlan: Codable, Sendable, Hashable {
         }
     }
 
-    func assign(_ request: PlacementContext) -> [[View.Member]] {
-        switch self {
-        case .everyone, .custom: return [request.members]
-        case .spread(let shards, let replicas, _):
-            var spreading = Spreading(request, shards: shards)
-            for shard in 0..<shards { spreading.fill(shard, to: replicas) }
-            return spreading.shards
+    /// Keeps the current replicas, and adds others until there are enough. Each goes to the member that shares least with those that
+    /// are chosen already. Ties go to a voting member, then to the lowest load, and then to the lowest rank.
+    func assign(_ request: PlacementContext, _ loads: ReplicaLoads = ReplicaLoads()) -> [View.Member] {
+        guard let count = replicaCount else { return request.members }
+        var chosen = request.current.filter(request.members.contains)
+        while chosen.count < count {
+            let costs = request.members.filter { !chosen.contains($0) }.map { member in
+                let sharing = chosen.reduce(0) { $0 + $1.sharing(with: member) }
+                return (member, cost: (sharing, member.role.votes ? 0 : 1, loads[member.incarnation], member.rank))
+            }
+            guard let (next, _) = costs.min(by: { $0.cost < $1.cost }) else { break }
+            chosen.append(next)
         }
+        return chosen.sorted { $0.rank < $1.rank }
     }
 }
 
@@ -55,48 +59,28 @@ extension PlacementPlan: CustomStringConvertible {
     var description: String {
         switch self {
         case .everyone(let least): "everyone" + (least > 1 ? ", at least \(least)" : "")
-        case .spread(1, let replicas, let least): "\(replicas) replicas, at least \(least)"
-        case .spread(let shards, let replicas, let least): "\(shards) shards of \(replicas) replicas, at least \(least)"
+        case .spread(let replicas, let least): "\(replicas) replicas, at least \(least)"
         case .custom(let name): "\"\(name)\""
         }
     }
 }
 
-/// Shards that are filled one after the other.
-private struct Spreading {
-    private let members: [View.Member]
-    private(set) var shards: [[View.Member]]
-    /// The number of replicas of each member, by rank.
-    private var loads: [Int: Int] = [:]
-
-    init(_ request: PlacementContext, shards count: Int) {
-        members = request.members
-        shards = (0..<count).map { shard in
-            request.current.indices.contains(shard) ? request.current[shard].filter(request.members.contains) : []
+extension View.Member {
+    /// Returns the cost of two replicas of a group on these members. One shared zone outweighs all shared racks, and a rack all hosts.
+    func sharing(with other: View.Member) -> Int {
+        NodeLabels.levels.reduce(0) { cost, level in
+            cost << 8 + (labels[level] != nil && labels[level] == other.labels[level] ? 1 : 0)
         }
-        for member in shards.joined() { loads[member.rank, default: 0] += 1 }
     }
+}
 
-    /// Adds replicas until there are enough, or no node is left. Each goes to the node that shares least with the nodes
-    /// already chosen; ties go to the node with the fewest replicas, then to the lowest rank.
-    mutating func fill(_ shard: Int, to count: Int) {
-        while shards[shard].count < count {
-            let chosen = shards[shard]
-            let spares = members.filter { !chosen.contains($0) }
-            let next = spares.min { one, other in
-                cost(of: one, beside: chosen).lexicographicallyPrecedes(cost(of: other, beside: chosen))
-            }
-            guard let next else { break }
-            shards[shard].append(next)
-            loads[next.rank, default: 0] += 1
-        }
-        shards[shard].sort { $0.rank < $1.rank }
-    }
+/// The number of replicas that each member has, by incarnation.
+struct ReplicaLoads: Codable, Sendable {
+    private var counts: [UInt64: Int] = [:]
 
-    private func cost(of member: View.Member, beside chosen: [View.Member]) -> [Int] {
-        let shared = NodeLabels.levels.map { level in
-            member.labels[level].map { label in chosen.count { $0.labels[level] == label } } ?? 0
-        }
-        return shared + [loads[member.rank] ?? 0, member.rank]
+    subscript(node: UInt64) -> Int { counts[node] ?? 0 }
+
+    mutating func add(_ nodes: Set<UInt64>, count: Int = 1) {
+        for node in nodes { counts[node] = self[node] + count == 0 ? nil : self[node] + count }
     }
 }

@@ -4,19 +4,18 @@
 /// let stock = try await node.host("stock", placement: .replicas(3)) { Stock(actorSystem: $0) }
 /// ```
 ///
-/// Every member gives the group the same placement, which is evaluated anew for each view: a member keeps its replica,
-/// and others take over from members that are gone. A placement is a function of the view's members and the current
-/// replicas, so all members reach the same result without communicating.
+/// Every member gives the group the same placement, which is evaluated anew for each view: other members take over from
+/// members that are gone. The members agree on the view and on the current replicas, so they all reach the same result.
 ///
 /// Where a view has too few nodes for the placement, the group is **suspended**: its calls wait, until their deadline, and go
 /// on when a later view has enough.
 public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     let plan: PlacementPlan
     /// The user's function for a custom placement; nil for a built-in one.
-    private let function: (@Sendable (PlacementContext) throws -> [[View.Member]])?
+    private let function: (@Sendable (PlacementContext) throws -> [View.Member])?
 
     private init(
-        _ plan: PlacementPlan, _ function: (@Sendable (PlacementContext) throws -> [[View.Member]])? = nil
+        _ plan: PlacementPlan, _ function: (@Sendable (PlacementContext) throws -> [View.Member])? = nil
     ) {
         self.plan = plan
         self.function = function
@@ -29,20 +28,15 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     public static func everyone(atLeast least: Int) -> ReplicaPlacement { ReplicaPlacement(.everyone(atLeast: least)) }
 
     /// Places `count` replicas on nodes that are apart: in different zones, or else racks, or else hosts, as far as
-    /// their ``NodeLabels`` tell. The other nodes are **spares**: they take over from replicas that are gone.
+    /// their ``NodeLabels`` tell. The other nodes are **spares**: they call the group through a replica, and take over from
+    /// replicas that are gone.
+    ///
+    /// The replicas of all such groups are spread evenly over the members, and move when members join. The replicas of a raw group
+    /// and of a ``ViewAware`` actor go to the oldest members, and stay there.
     ///
     /// - Parameter least: With fewer replicas the group is suspended; by default more than half of `count`.
     public static func replicas(_ count: Int, atLeast least: Int? = nil) -> ReplicaPlacement {
-        .shards(1, replicas: count, atLeast: least)
-    }
-
-    /// Divides a group into evenly spread shards, each with `count` replicas on nodes that are apart. A group of more
-    /// than one shard can be placed, but cannot be hosted yet.
-    ///
-    /// - Parameter least: With fewer replicas of any shard the group is suspended; by default more than half of
-    ///   `count`.
-    public static func shards(_ shardCount: Int, replicas count: Int, atLeast least: Int? = nil) -> ReplicaPlacement {
-        ReplicaPlacement(.spread(shards: shardCount, replicas: count, atLeast: least ?? count / 2 + 1))
+        ReplicaPlacement(.spread(replicas: count, atLeast: least ?? count / 2 + 1))
     }
 
     /// A placement of your own.
@@ -52,30 +46,30 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
     ///
     /// ```swift
     /// let onSolidState = ReplicaPlacement.custom("on solid state") { request in
-    ///     [Array(request.members.filter { $0.labels["disk"] == "ssd" }.prefix(3))]
+    ///     Array(request.members.filter { $0.labels["disk"] == "ssd" }.prefix(3))
     /// }
     /// ```
     ///
     /// - Parameters:
     ///   - name: Identifies the placement. All members must give the same name.
-    ///   - function: Returns the members that hold each shard's replicas. A result without replicas suspends the group.
+    ///   - function: Returns the members that hold the replicas. A result without replicas suspends the group.
     public static func custom(
-        _ name: String, _ function: @escaping @Sendable (PlacementContext) throws -> [[View.Member]]
+        _ name: String, _ function: @escaping @Sendable (PlacementContext) throws -> [View.Member]
     ) -> ReplicaPlacement {
         ReplicaPlacement(.custom(name), function)
     }
 
-    /// Returns, for each shard, the members that get its replicas.
+    /// Returns the members that would get the replicas if there were no other group.
     ///
     /// - Throws: The error of a custom placement's function.
-    public func assign(_ request: PlacementContext) throws -> [[View.Member]] {
+    public func assign(_ request: PlacementContext) throws -> [View.Member] {
         try function?(request) ?? plan.assign(request)
     }
 
     /// Evaluates the placement, and returns the result in the form that is sent to the other members.
     func answer(_ request: PlacementContext) -> PlacementPoll.Answer {
         do {
-            return .replicas(try assign(request).joined().map(\.incarnation).sorted())
+            return .replicas(try assign(request).map(\.incarnation).sorted())
         } catch {
             return .failed("\(error)")
         }
@@ -91,15 +85,16 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
 
 /// The input of a placement.
 public struct PlacementContext: Sendable, Hashable {
+    /// The group that is placed. A shard's name ends in its index, such as `accounts/3`.
+    public let group: GroupID
     /// The nodes that may have replicas, in rank order: older members come first.
     public let members: [View.Member]
-    /// For each shard, the members that have its replicas already; fewer shards, or none, as long as there are no
-    /// replicas.
-    public let current: [[View.Member]]
+    /// The members that have replicas already; none before the group has begun.
+    public let current: [View.Member]
 
-    /// Creates a context from the members in rank order and the current replicas of each shard.
-    public init(members: [View.Member], current: [[View.Member]] = []) {
-        self.members = members
+    /// Creates a context from the members in rank order and the current replicas.
+    public init(group: GroupID = "", members: [View.Member], current: [View.Member] = []) {
+        (self.group, self.members) = (group, members)
         self.current = current
     }
 }

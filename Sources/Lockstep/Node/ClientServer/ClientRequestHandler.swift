@@ -20,23 +20,12 @@ package struct ClientRequestHandler: Sendable {
                 try await order(.open(nonce: nonce, timeout: timeout), channel, number, reply)
             case .update(let group, let id, let patience, let method, let baggage, let arguments):
                 let channel = try registry.channel(to: group)
-                guard let described = channel.method(method), described.kind == .update else {
-                    throw ClientRequestHandler.noUpdate(method)
-                }
-                // In a log, a call that cannot be decoded would keep every later build from loading it.
-                if channel.options.durability != .inMemory,
-                    (try? arguments.withUnsafeBytes(described.parameters.check)) == nil
-                {
-                    throw LockstepError(
-                        .decodingFailed,
-                        "The member cannot decode the arguments of \"\(described.name)\", which did not run. Use a client of the members' release."
-                    )
-                }
+                try arguments.withUnsafeBytes { try CallList.forEach(of: method, in: $0) { try check($1, of: $0, channel) } }
+                let deadline = channel.deadline(forClientWith: patience, bytes: arguments.count)
+                try await channel.queue.throttle.pass(by: deadline, in: group)
                 try await order(
                     .ofClient(method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds),
-                    channel, patience: patience, number,
-                    reply
-                )
+                    channel, patience: patience, number, reply)
             case .query(let call): try ask(call, number, reply)
             case .all(let call): try await askAll(call, number, reply)
             case .keep(let group, let key), .watch(let group, let key, _, _):
@@ -95,7 +84,7 @@ package struct ClientRequestHandler: Sendable {
         ) { answer in
             switch answer {
             case .answered(let answer):
-                reply(.answer(number, ClientAnswer(version: 0, outcome: ClientOutcome(answer))))
+                reply(.answer(number, ClientAnswer(version: 0, outcome: EncodedOutcome(answer))))
             case .refused(let reason):
                 reply(.refusal(number, because: LockstepError(.notExecuted, "The member did not run it: \(reason)")))
             }
@@ -112,7 +101,7 @@ package struct ClientRequestHandler: Sendable {
                 // A member that is out of the cluster did not wait for the others.
                 if let refusal = channel.queue.refusal { throw LockstepError.unknown(after: refusal) }
                 for (member, answer) in answers {
-                    reply(.said(number, rank: member.rank, MeshNode(member), ClientOutcome(answer)))
+                    reply(.said(number, rank: member.rank, MeshNode(member), EncodedOutcome(answer)))
                 }
                 reply(.answer(number, ClientAnswer(version: 0, outcome: .result([]))))
             } catch {
@@ -131,6 +120,16 @@ package struct ClientRequestHandler: Sendable {
         if let progress {
             throw LockstepError(.notExecuted, "The member \"\(node)\" has opened no session. \(progress)")
         }
+    }
+
+    private func check(_ arguments: UnsafeRawBufferPointer, of method: UInt32, _ channel: CallChannel) throws {
+        guard let described = channel.method(method), described.kind == .update else { throw Self.noUpdate(method) }
+        // In a log, a call that cannot be decoded would keep every later build from loading it.
+        guard channel.options.durability != .inMemory, (try? described.parameters.check(arguments)) == nil else { return }
+        throw LockstepError(
+            .decodingFailed,
+            "The member cannot decode the arguments of \"\(described.name)\", which did not run. Use a client of the members' release."
+        )
     }
 
     private func check(_ schema: [UInt8], _ channel: CallChannel) throws {

@@ -7,6 +7,7 @@ final class CatalogueFeed: Sendable {
     private struct State {
         var latest: Reading?
         var readers: [UInt64: AsyncStream<Void>.Continuation] = [:]
+        var count: UInt64 = 0
         var readersEver: UInt64 = 0
         var ending: LockstepError?
     }
@@ -23,9 +24,12 @@ final class CatalogueFeed: Sendable {
     /// The last reading; nil until the node has received the catalogue.
     var latest: Reading? { state.withLock { $0.latest } }
 
+    /// The number of readings so far.
+    var count: UInt64 { state.withLock { $0.count } }
+
     private func publish(_ catalogue: CatalogueState, _ view: View) {
         let readers = state.withLock { state in
-            state.latest = (catalogue, view)
+            (state.latest, state.count) = ((catalogue, view), state.count + 1)
             return state.readers
         }
         for reader in readers.values { reader.yield() }

@@ -13,7 +13,8 @@ extension GroupRegistry {
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> CallChannel {
         let channel = try reserve(
-            group, schema: Replica.schema, of: Replica.self, options: options, placement: placement)
+            group, schema: Replica.schema, of: Replica.self, options: options, placement: placement,
+            isClientAware: Replica.self is any ClientAware.Type)
         let thread =
             options.execution == .dedicatedThread
             ? DedicatedThread(backlogMax: options.backlogBytes) { channel.mark() } : nil
@@ -24,6 +25,7 @@ extension GroupRegistry {
             logger[metadataKey: "group"] = "\(group)"
             let worker = EffectWorker(
                 group: group, queue: channel.queue, registry: self, attemptsMax: options.effectAttemptsMax,
+                wantsResults: Replica.self is any ResultAware.Type,
                 logger: logger
             ) { effect, id in
                 try await perform(try WireReader.value(in: effect), id)

@@ -32,9 +32,10 @@ final class Incarnation: Sendable {
         let catalogue = CatalogueFeed(registry.pollers)
         deleter = GroupDeleter(registry: registry, catalogue: catalogue, configuration: membership.configuration)
         hosting = HostingProgress(registry, catalogue, patience: membership.configuration.joinTimeout)
-        // Both tasks throw only when the node is out of its cluster, or about to be.
+        // These tasks throw only when the node is out of its cluster, or about to be.
         Task { [deleter] in try? await deleter.run() }
         Task { [hosting] in try? await hosting.run() }
+        Task { try? await Rebalancer(pollers: registry.pollers, catalogue: catalogue).run() }
         Task { catalogue.end(because: await membership.waitForEnd()) }
     }
 
@@ -162,7 +163,7 @@ final class Incarnation: Sendable {
             channel.queue.changeAdmission { $0.isLeaving = true }
             await wait { !channel.queue.isBeingWritten }
         }
-        for call in channels.flatMap(\.queue.callsInFlight) + registry.calls.replies.map(InFlight.reply) {
+        for call in channels.flatMap(\.queue.callsInFlight) + (registry.calls.replies + channels.flatMap(\.detour.replies)).map(InFlight.reply) {
             await wait { call.isAnswered }
         }
         await wait { clients?.isAnswered ?? true }

@@ -145,11 +145,6 @@ public final class Node: Sendable {
     private func check(_ options: GroupOptions, _ placement: ReplicaPlacement) throws(LockstepError) {
         try options.check()
         try placement.check()
-        guard placement.plan.shardCount == 1 else {
-            throw LockstepError(
-                .unsupported, "A group of \(placement) cannot be hosted yet: give it a placement of one shard."
-            )
-        }
     }
 
     /// Runs tasks on this node's first poller: they send without a hop to another thread, and never run at the same

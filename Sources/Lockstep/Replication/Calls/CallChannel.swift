@@ -8,6 +8,7 @@ package final class CallChannel: Sendable {
     /// Nil for raw groups.
     let actorType: Any.Type?
     let queue: SendQueue
+    let detour: Detour
     let schema: ActorSchema
     private let methods: [UInt32: ActorSchema.Method]
     /// The methods by full name, without names that overloads share.
@@ -32,7 +33,7 @@ package final class CallChannel: Sendable {
 
     init(
         group: GroupID, shard: Int, partition: Int, ringSize: Int, options: GroupOptions, schema: ActorSchema,
-        actorType: Any.Type?, placement: ReplicaPlacement, registry: GroupRegistry
+        actorType: Any.Type?, placement: ReplicaPlacement, isClientAware: Bool, registry: GroupRegistry
     ) {
         self.group = group
         self.shard = shard
@@ -50,6 +51,7 @@ package final class CallChannel: Sendable {
         let poller = registry.pollers.place(group, shard: shard, on: partition)
         queue = registry.makeQueue(
             group, shard: shard, on: poller, ringSize: ringSize, options: options)
+        detour = Detour(queue, of: actorType.map { _ in schema.type }, options, keepsSession: isClientAware, in: registry)
     }
 
     /// The replicas of the present view, in rank order; before the group is active, all members of the view.
@@ -117,39 +119,36 @@ package final class CallChannel: Sendable {
             let deadline = deadline(within: timeout)
             let caller: SendQueue.Caller =
                 isAwaited ? .awaiting(deadline: deadline) : .pipelining(deadline: deadline)
-            if let reply = try queue.trySend(call, for: caller) { return .sent(reply) }
-            return .unsent { [queue, call = call.kept] in try await queue.send(call, for: caller) }
+            if !detour.isInUse, !queue.throttle.isClosed {
+                do {
+                    if let reply = try queue.trySend(call, for: caller) { return .sent(reply) }
+                } catch let error as LockstepError where takesDetour(after: error) {}
+            }
+            return .unsent { [call = call.kept] in try await self.send(call, for: caller) }
         }
     }
 
-    /// Sends a call that an update of another group has left, and returns when it has run here.
-    nonisolated(nonsending) func forward(_ message: [UInt8]) async throws {
-        guard let header = message.withUnsafeBytes({ CallHeader($0) }), methods[header.method] != nil else {
-            throw LockstepError(
-                .schemaMismatch,
-                """
-                The actor \(typeName) of "\(group)" lacks the forwarded method in this release. Bring all members to \
-                one release.
-                """)
-        }
-        try valueLimit.check(call: message.count)
-        let call = CallArguments(message: message)
-        do {
-            try checkBeforeLogging(call)
-        } catch {
-            // While builds differ, the replicas refuse the call themselves, and it is tried again until the builds agree.
-            guard try await onPoller({ $0.shards.value[$1]?.value.active?.value.part.mixesBuilds == true }) else {
-                throw error
+    /// Sends an update as soon as that is possible, through this node's ring or through another member.
+    private nonisolated(nonsending) func send(_ call: CallArguments, for caller: SendQueue.Caller) async throws -> PendingReply {
+        try await queue.throttle.pass(by: caller.deadline, in: group)
+        while true {
+            if detour.isInUse {
+                if let failure = queue.state.withLock({ $0.failure ?? $0.unavailableMethods.admission.leaving }) { throw failure }
+                if let reply = try await detour.send(call, by: caller.deadline) { return reply }
             }
+            do {
+                return try await queue.send(call, for: caller)
+            } catch let error as LockstepError where takesDetour(after: error) {}
         }
-        try await queue.call(call, deadline: deadline, returning: Void.self)
     }
+
+    private func takesDetour(after error: LockstepError) -> Bool { error.code == .notReplica && detour.isInUse }
 
     /// Throws if an update of a durable group has arguments that this build cannot decode.
     func checkBeforeLogging(_ call: CallArguments) throws {
         try call.withBytes { bytes in
-            guard let header = CallHeader(bytes) else { return }
-            try loggedArguments.check(header.arguments(in: bytes), of: header.method)
+            guard loggedArguments.isNeeded, let header = CallHeader(bytes) else { return }
+            try header.forEachCall(in: bytes) { try loggedArguments.check($1, of: $0) }
         }
     }
 
@@ -234,9 +233,12 @@ package final class CallChannel: Sendable {
             return try await onReplica { $0.outcome(of: message, isOver: isOver) }
         case .client(let session, let sequence):
             do {
-                return try await queue.call(
-                    .ofSession(.withdraw(session, sequence: sequence), stamp: clock.nanoseconds),
-                    deadline: deadline(within: timeout))
+                let (record, deadline) = (SessionRecord.withdraw(session, sequence: sequence), deadline(within: timeout))
+                let answer: ClientAnswer =
+                    detour.isInUse
+                    ? try await detour.order(record, by: deadline)
+                    : try await queue.call(.ofSession(record, stamp: clock.nanoseconds), deadline: deadline)
+                return try WireReader.value(in: try answer.outcome.value)
             } catch {
                 try Task.checkCancellation()
                 throw error
@@ -275,7 +277,8 @@ package final class CallChannel: Sendable {
     /// Registers this node's memory for the group with all members, and returns the location that they have recorded.
     private func register(_ place: ShardPlace) async throws -> ShardPlace {
         let registration = Registration(
-            group: group, schema: schema, plan: placement.plan, hasState: actorType != nil, place: place,
+            group: group, schema: schema, plan: placement.plan, hasState: actorType != nil,
+            isMovable: actorType != nil && !schema.isViewAware && !options.needsReplica, place: place,
             partition: partition, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
             build: options.build ?? actorType.map(BuildID.of) ?? 0,
             time: Timestamp(nanoseconds: clock.nanoseconds),
@@ -322,8 +325,8 @@ package final class CallChannel: Sendable {
             throw LockstepError(
                 .unsupported,
                 """
-                The cluster has \(CatalogueState.groupsMax) groups already, which is the limit. Keep the state of \
-                "\(group)" in an existing group.
+                The cluster has \(CatalogueState.groupsMax) groups already, or \(CatalogueState.placedMax) that are not on all \
+                members, which is the limit. Keep the state of "\(group)" in an existing group.
                 """)
         case .misplaced:
             throw LockstepError(

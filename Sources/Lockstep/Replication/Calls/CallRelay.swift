@@ -1,89 +1,131 @@
-/// Brings a call that an update has left to its target group: through this node's ring if the node sends in that group,
+import LockstepFabric
+import Synchronization
+
+/// Brings a message to a group in which this node need not have a replica: through this node's ring if the node sends in that group,
 /// and otherwise through a member that does.
 ///
-/// An attempt may fail at any step, and may be repeated through any member, since the target recognizes a repeat.
+/// The message has calls of another group, or belongs to the session of a ``Detour``. An attempt may fail at any step, and may be
+/// repeated through any member, since the group recognizes a repeat.
 enum CallRelay {
     // MARK: - Sending
 
-    /// Makes one attempt at a call, and returns when the call has run in the target.
+    /// Makes one attempt at the calls of another group, and returns their encoded outcomes.
     ///
     /// - Parameter failures: The number of earlier attempts. Each further attempt goes through the next sender.
-    /// - Throws: ``ForwardedFailure`` if the call has failed for good. After any other error it has to be repeated.
+    /// - Throws: ``ForwardedFailure`` if the target will never take the message. After any other error it has to be repeated.
     nonisolated(nonsending) static func send(
-        _ message: [UInt8], to target: GroupID, of type: String, after failures: Int, from registry: GroupRegistry
-    ) async throws {
-        let local = try? registry.channel(to: target)
-        if failures == 0, let local, local.queue.sends, local.queue.refusal == nil {
-            return try await run(message, in: local, of: type)
+        _ message: CallArguments, to target: GroupID, of type: String?, after failures: Int, from registry: GroupRegistry
+    ) async throws -> [UInt8] {
+        do {
+            let local = (try? registry.channel(to: target))?.queue
+            let sendsHere = failures == 0 && local?.sends == true && local?.isDetoured.load(ordering: .relaxed) == false
+                && local?.refusal == nil
+            let sender = sendsHere ? registry.view.me : try await sender(in: target, turn: failures, from: registry)
+            return try await send(message, to: target, of: type, through: sender, by: registry.callTimeout.deadline, from: registry)
+        } catch let error as LockstepError
+            where [.schemaMismatch, .messageTooLarge, .decodingFailed, .groupDeleted].contains(error.code)
+        {
+            throw ForwardedFailure(description: "\(error)", isDeleted: error.code == .groupDeleted)
         }
-        let (senders, isDeleted) = try await registry.on(registry.pollers.first) { loop in
+    }
+
+    /// Returns a member that has the state of a group and sends in it. Consecutive turns give all such members.
+    nonisolated(nonsending) static func sender(in group: GroupID, turn: Int, from registry: GroupRegistry) async throws -> View.Member {
+        let (senders, isDeleted, rank) = try await registry.on(registry.pollers.first) { loop in
             let state = loop.catalogue.state
-            let isDeleted = !state.contains(target) && !state.deletions.requests(for: target).isEmpty
-            return (state.senders(of: target, in: loop.view), isDeleted)
+            let isDeleted = !state.contains(group) && !state.deletions.requests(for: group).isEmpty
+            return (state.senders(of: group, in: loop.view), isDeleted, loop.view.rank)
         }
-        guard !isDeleted else { throw ForwardedFailure(description: "\(LockstepError.deleted(target))") }
+        guard !isDeleted else { throw LockstepError.deleted(group) }
         guard !senders.isEmpty else {
             throw LockstepError(
                 .groupNotActive,
-                "No member has a replica of \"\(target)\" and sends in it. Host the group, with `options.sends` set to true."
+                "No member has a replica of \"\(group)\" and sends in it. Host the group, with `options.sends` set to true."
             )
         }
-        let sender = senders[max(0, failures - 1) % senders.count]
-        if let local, sender.incarnation == registry.view.me.incarnation {
-            return try await run(message, in: local, of: type)
-        }
-        let call = RelayedCall(question: registry.calls.nextQuestion(), target: target, type: type, payload: message)
-        do { try registry.parts.limit.check(call: message.count) } catch {
-            throw ForwardedFailure(description: "\(error)")
-        }
-        let answer = try await registry.calls.make(.init(call, to: sender, deadline: registry.callTimeout.deadline))
-        guard case .failure(let error) = answer else { return }
-        if error.code == .methodThrew { throw ForwardedFailure(description: error.message) }
-        throw error
+        return senders[(rank + turn) % senders.count]
     }
 
-    /// Sends a call through this node's ring, and tells the failures of the call itself from those of the runtime.
-    private nonisolated(nonsending) static func run(_ message: [UInt8], in channel: CallChannel, of type: String)
-        async throws
-    {
-        do {
-            try await channel.registry.channel(to: channel.group, of: type).forward(message)
-        } catch let error as LockstepError where [.schemaMismatch, .messageTooLarge].contains(error.code) {
-            throw ForwardedFailure(description: "\(error)")
+    /// Makes one attempt through a member, and returns the encoded answer of its replica.
+    nonisolated(nonsending) static func send(
+        _ message: CallArguments, to target: GroupID, of type: String?, through sender: View.Member, by deadline: Int64,
+        from registry: GroupRegistry
+    ) async throws -> [UInt8] {
+        try registry.parts.limit.check(call: message.byteCount)
+        guard sender.incarnation != registry.view.me.incarnation else {
+            return try await channel(to: target, of: type, in: registry).relay(message, by: deadline)
         }
+        let call = RelayedCall(question: registry.calls.nextQuestion(), target: target, type: type, payload: message.bytes)
+        return try await registry.calls.make(.init(call, to: sender, deadline: deadline)).get()
+    }
+
+    private static func channel(to group: GroupID, of type: String?, in registry: GroupRegistry) throws -> CallChannel {
+        try type.map { try registry.channel(to: group, of: $0) } ?? registry.channel(to: group)
     }
 
     // MARK: - Relaying for other members
 
-    /// Sends another member's call. Calls `reply` once.
-    static func take(_ call: RelayedCall, in registry: GroupRegistry, reply: @escaping @Sendable (MemberReply) -> Void)
-    {
+    /// Sends another member's message. Calls `reply` once.
+    static func take(_ call: RelayedCall, in registry: GroupRegistry, reply: @escaping @Sendable (MemberReply) -> Void) {
         guard let channel = try? registry.channel(to: call.target), channel.queue.sends else {
             return reply(.refused("The member does not send in \"\(call.target)\"."))
         }
+        let message = CallArguments(message: call.payload)
         // In a rolling upgrade, this member's release may be older than that of the caller.
-        if channel.typeName == call.type, let method = call.payload.withUnsafeBytes({ CallHeader($0)?.method }),
-            channel.method(method) == nil
-        {
-            return reply(.refused("The member's release lacks the method. Bring all members to one release."))
+        if call.type == channel.typeName, channel.lacksMethod(of: message) {
+            let reason = "A member's release lacks the method, which did not run. Bring all members to one release."
+            return reply(.answered(.failure(LockstepError(.methodUnavailable, reason))))
         }
         Task(executorPreference: registry.pollers.executor(of: channel.queue.poller)) {
             do {
-                try await Self.run(call.payload, in: channel, of: call.type)
-                reply(.answered(.success([])))
+                let channel = try Self.channel(to: call.target, of: call.type, in: registry)
+                reply(.answered(.success(try await channel.relay(message, by: channel.deadline))))
             } catch {
-                reply(Self.failure(error is ForwardedFailure ? .methodThrew : .noAnswer, error))
+                // Without its cause, whose code would replace that of an unknown outcome.
+                let error = error as? LockstepError ?? LockstepError(.outcomeUnknown, "\(error)")
+                reply(.answered(.failure(LockstepError(error.code, error.message))))
             }
         }
     }
+}
 
-    private static func failure(_ code: LockstepError.Code, _ error: any Error) -> MemberReply {
-        .answered(.failure(LockstepError(code, "\(error)")))
+extension CallChannel {
+    /// Returns true if a message calls a method that this release does not have as an update.
+    func lacksMethod(of message: CallArguments) -> Bool {
+        message.withBytes { bytes in
+            guard let header = CallHeader(bytes) else { return true }
+            return header.kind != .session
+                && header.firstFlaw(in: bytes) { number, _ in method(number)?.kind == .update ? nil : "" } != nil
+        }
+    }
+
+    /// Sends a message of a ``CallRelay`` through this node's ring, and returns the encoded answer of the replica.
+    fileprivate nonisolated(nonsending) func relay(_ message: CallArguments, by deadline: Int64) async throws -> [UInt8] {
+        guard let header = message.withBytes(CallHeader.init), [.forwarded, .clientCall, .session].contains(header.kind),
+            !lacksMethod(of: message)
+        else {
+            throw LockstepError(
+                .schemaMismatch,
+                "The actor \(typeName) of \"\(group)\" lacks the called method in this release. Bring all members to one release.")
+        }
+        if header.kind == .forwarded, header.method == RuntimeMethod.batch, options.usesCanary {
+            throw LockstepError(.messageTooLarge, "A group with a canary takes the calls of other groups one by one.")
+        }
+        do {
+            try checkBeforeLogging(message)
+        } catch {
+            // While builds differ, the replicas refuse the call themselves, and it is tried again until the builds agree.
+            guard try await onPoller({ $0.shards.value[$1]?.value.active?.value.part.mixesBuilds == true }) else { throw error }
+        }
+        if header.kind == .clientCall { try await queue.throttle.pass(by: deadline, in: group) }
+        let reply = try await queue.send(message, for: .pipelining(deadline: deadline))
+        if header.kind == .forwarded { return try await queue.outcome(of: reply) }
+        return try WireWriter.bytes(of: await queue.outcome(of: reply, as: ClientAnswer.self))
     }
 }
 
-/// The reason why a call between two groups has failed for good: its method has thrown, or its target is
-/// deleted or lacks the method.
+/// The reason why a group will never take a message with the calls of another group.
 struct ForwardedFailure: Error, CustomStringConvertible {
     let description: String
+    let isDeleted: Bool
 }

@@ -17,7 +17,7 @@ package final class GroupRegistry: Sendable {
     private let ringSize: Int
     private let region: SharedMemoryRegion
     let logger: Logger
-    private let clock: HybridClock
+    let clock: HybridClock
     private let state = Mutex(State())
 
     private struct State {
@@ -64,7 +64,7 @@ package final class GroupRegistry: Sendable {
     /// Reserves the name of a group that this node is about to host.
     func reserve(
         _ group: GroupID, schema: ActorSchema, of type: Any.Type?, options: GroupOptions,
-        placement: ReplicaPlacement
+        placement: ReplicaPlacement, isClientAware: Bool = false
     ) throws(LockstepError) -> CallChannel {
         if let name = options.allowedAtMemoryLimit.subtracting(schema.methods.map(\.baseName)).min() {
             throw LockstepError(
@@ -91,7 +91,7 @@ package final class GroupRegistry: Sendable {
         }
         return CallChannel(
             group: group, shard: shard, partition: options.poller ?? group.partition, ringSize: ringSize,
-            options: options, schema: schema, actorType: type, placement: placement, registry: self
+            options: options, schema: schema, actorType: type, placement: placement, isClientAware: isClientAware, registry: self
         )
     }
 

@@ -6,10 +6,13 @@ struct Admission: Sendable {
 
     var isOpen: Bool { !isLeaving && memory == nil }
 
+    /// The error for all new calls while the node is leaving.
+    var leaving: LockstepError? { isLeaving ? .isLeaving : nil }
+
     /// Throws if a message is a call that the node refuses.
-    func check(_ header: CallHeader) throws(LockstepError) {
+    func check(_ header: CallHeader, calling method: UInt32) throws(LockstepError) {
         guard header.kind == .call || header.kind == .clientCall || header.kind == .askedUpdate else { return }
-        if isLeaving { throw .isLeaving }
-        if let memory, !memory.allowed.contains(header.method) { throw memory.refusal }
+        if let leaving { throw leaving }
+        if let memory, !memory.allowed.contains(method) { throw memory.refusal }
     }
 }

@@ -10,6 +10,10 @@ struct CatalogueEntry: Codable, Sendable {
     let plan: PlacementPlan
     /// True if a replica that comes later has to be given a state.
     let keepsState: Bool
+    /// True if the replicas are balanced with those of other groups.
+    let isMovable: Bool
+    /// The replica that is on its way to another member.
+    var move: ReplicaMove?
     /// The members that host the group, by incarnation.
     private(set) var hosts: [UInt64: Host] = [:]
     private(set) var stage = Stage.waiting
@@ -72,6 +76,7 @@ struct CatalogueEntry: Codable, Sendable {
     init(shardID: Int, _ registration: Registration) {
         self.shardID = shardID
         (partition, plan, keepsState) = (registration.partition, registration.plan, registration.hasState)
+        isMovable = registration.isMovable && registration.plan.replicaCount != nil
         rings = registration.hasState ? nil : RingPlaces()
         durable = registration.directory.map { _ in DurableEntry() }
     }
@@ -80,7 +85,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// Records that a member hosts the group, and returns its place. The place of its first registration stays: the
     /// others may have read it.
-    mutating func add(_ registration: Registration, of member: View.Member, in view: View) -> ShardPlace {
+    mutating func add(_ registration: Registration, of member: View.Member, in view: View, _ loads: ReplicaLoads) -> ShardPlace {
         let node = member.incarnation
         let known = hosts[node]
         if let directory = registration.directory {
@@ -93,7 +98,7 @@ struct CatalogueEntry: Codable, Sendable {
             isLeaving: known?.isLeaving ?? false
         )
         if stage == .active, plan.isCustom { poll.ask() }
-        activateIfComplete(in: view)
+        activateIfComplete(in: view, loads)
         return place
     }
 
@@ -121,18 +126,18 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Enters a view: forgets the members that are not in it, and recomputes the placement.
-    mutating func enter(_ view: View, _ members: Set<UInt64>) {
+    mutating func enter(_ view: View, _ members: Set<UInt64>, _ loads: ReplicaLoads) {
         if stage == .active { former = replicas }
         let leftOut = (view.change.map { $0.left + $0.silent } ?? []).map(\.incarnation)
         rings?.enter(leftOut: former.intersection(leftOut))
         hosts = hosts.filter { members.contains($0.key) }
-        guard durable == nil else { return enterDurable(view) }
+        guard durable == nil else { return enterDurable(view, loads) }
         switch stage {
         case .active where canBegin(with: replicas), .searching where canBegin(with: replicas):
             stage = .active
-            placeReplicas(in: view)
+            placeReplicas(in: view, loads)
         case .active, .searching: search()
-        case .waiting: activateIfComplete(in: view)
+        case .waiting: activateIfComplete(in: view, loads)
         case .lost: break
         }
     }
@@ -193,7 +198,7 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// A durable group begins only with a view, so that all its replicas log the same views.
-    private mutating func enterDurable(_ view: View) {
+    private mutating func enterDurable(_ view: View, _ loads: ReplicaLoads) {
         durable?.keep(only: view)
         if stage == .active, !canBegin(with: replicas) || isOutbid, let term = durable?.latestTerm {
             (stage, suspension) = (.waiting, nil)
@@ -202,13 +207,13 @@ struct CatalogueEntry: Codable, Sendable {
             durable?.recover(after: term, at: view.change?.time)
         }
         if mayRecover(in: view), let (best, former) = durable?.chooseLog() {
-            activate(best.isEmpty ? assigned(in: view) : best, in: view)
+            activate(best.isEmpty ? assigned(in: view, loads) : best, in: view)
             for node in former.subtracting(replicas) { hosts[node]?.status = .restoring }
             level = max(level, durable?.vote.level ?? level)
         }
         guard stage == .active else { return }
         if durable?.takeNewHistory() == true { history = makeHistory(in: view) }
-        placeReplicas(in: view)
+        placeReplicas(in: view, loads)
         let (next, replicas, isRestoring) = (nextHolders(in: view), ableReplicas(in: view), isRestoring)
         durable?.enter(with: next, among: replicas, isRestoring: isRestoring, at: level)
     }
@@ -253,15 +258,15 @@ struct CatalogueEntry: Codable, Sendable {
 
     // MARK: - Placement
 
-    private mutating func activateIfComplete(in view: View) {
+    private mutating func activateIfComplete(in view: View, _ loads: ReplicaLoads) {
         guard stage == .waiting, durable == nil, !hosts.isEmpty, missing(in: view).isEmpty else { return }
         guard !plan.isCustom else { return poll.ask() }
-        activate(assigned(in: view), in: view)
+        activate(assigned(in: view, loads), in: view)
         suspend(unlessEnoughIn: view)
     }
 
     private mutating func activate(_ replicas: Set<UInt64>, in view: View) {
-        (stage, suspension) = (.active, nil)
+        (stage, suspension, move) = (.active, nil, nil)
         history = durable == nil ? makeHistory(in: view) : nil
         for node in hosts.keys { hosts[node]?.status = replicas.contains(node) ? .whole : .spare }
         poll.settle()
@@ -291,9 +296,9 @@ struct CatalogueEntry: Codable, Sendable {
 
     private mutating func raiseLevel() { level = max(level, hosts.values.map(\.schema.level).min() ?? level) }
 
-    private mutating func placeReplicas(in view: View) {
-        let planned = plan.isCustom ? poll.takePlanned() ?? replicas : assigned(in: view)
-        let next = planned.union(parting)
+    private mutating func placeReplicas(in view: View, _ loads: ReplicaLoads) {
+        let planned = plan.isCustom ? poll.takePlanned() ?? replicas : assigned(in: view, loads)
+        let next = advanceMove(from: planned.union(parting))
         let replicas = canBegin(with: next) ? next : self.replicas
         for (node, host) in hosts {
             if !replicas.contains(node) {
@@ -318,20 +323,19 @@ struct CatalogueEntry: Codable, Sendable {
     }
 
     /// Returns the members that the plan chooses, excluding members that are about to leave.
-    private func assigned(in view: View) -> Set<UInt64> {
-        Set(plan.assign(request(in: view)).joined().map(\.incarnation))
+    private func assigned(in view: View, _ loads: ReplicaLoads = ReplicaLoads()) -> Set<UInt64> {
+        Set(plan.assign(request(in: view), isMovable ? loads : ReplicaLoads()).map(\.incarnation))
     }
 
-    private func request(in view: View) -> PlacementContext {
+    private func request(for group: GroupID = "", in view: View) -> PlacementContext {
         let members = view.members.filter { hosts[$0.incarnation]?.isLeaving == false }
-        let current = members.filter { isReplica($0) }
-        return PlacementContext(members: members, current: stage == .active ? [current] : [])
+        return PlacementContext(group: group, members: members, current: stage == .active ? members.filter(isReplica) : [])
     }
 
     /// Replicas that are about to leave, and stay until then.
     private var parting: Set<UInt64> { replicas.filter(isLeaving) }
 
-    private var replicas: Set<UInt64> { Set(hosts.filter { $0.value.status != .spare }.keys) }
+    var replicas: Set<UInt64> { hosts.reduce(into: []) { if $1.value.status != .spare { $0.insert($1.key) } } }
 
     /// True if one of `nodes` has the group's state, or if the group keeps no state.
     private func canBegin(with nodes: Set<UInt64>) -> Bool {
@@ -384,8 +388,9 @@ struct CatalogueEntry: Codable, Sendable {
         if isOutbid || durable?.wants(nextHolders(in: view), isRestoring: isRestoring) == true { return true }
         if rings?.wantsView == true || refused?.view == view.number { return true }
         if plan.isCustom { return poll.planned != nil }
-        guard hosts.values.contains(where: { $0.status == .spare }) else { return false }
-        return assigned(in: view).union(parting) != replicas
+        // A spare gets a replica if the group has fewer than its plan asks for.
+        return hosts.values.count { $0.status != .spare && !$0.isLeaving } < plan.replicaCount ?? .max
+            && hosts.values.contains { $0.status == .spare && !$0.isLeaving }
     }
 
     /// True if the replicas stay where they are.
@@ -399,13 +404,13 @@ struct CatalogueEntry: Codable, Sendable {
     func isLeaving(_ node: UInt64) -> Bool { hosts[node]?.isLeaving == true }
 
     /// Returns the input for a member's placement function, with the question's number; nil if no answer is due.
-    func question(for node: UInt64, in view: View) -> (number: UInt64, request: PlacementContext)? {
+    func question(for node: UInt64, of group: GroupID, in view: View) -> (number: UInt64, request: PlacementContext)? {
         guard plan.isCustom, stage == .waiting || stage == .active, hosts[node] != nil,
             let number = poll.question(for: node)
         else {
             return nil
         }
-        return (number, request(in: view))
+        return (number, request(for: group, in: view))
     }
 
     /// Returns the harm that a member's departure would do, with the remedy, as readable text; nil if it does none.

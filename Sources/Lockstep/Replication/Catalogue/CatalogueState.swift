@@ -7,6 +7,8 @@ import LockstepProtocol
 package struct CatalogueState: Codable, Sendable {
     /// The most groups that fit in a member's report at a view change.
     static let groupsMax = 10_000
+    /// The most groups that are not on all members. Each of these has members of its own in that report.
+    static let placedMax = 2048
 
     private var groups = CatalogueEntries()
     /// The catalogue's own shard ID is 0.
@@ -18,6 +20,12 @@ package struct CatalogueState: Codable, Sendable {
     private var freeShardIDs: [Int] = []
     /// The members that host all groups of their release, by incarnation. A member says so only if it lacks a group.
     private(set) var complete: Set<UInt64> = []
+    private var placedCount = 0
+    /// The replicas of the groups that have a number of replicas.
+    private var loads = ReplicaLoads()
+    private var movesEver: UInt64 = 0
+    /// The last view at whose end replicas were to move.
+    private var balancedView: UInt64?
 
     // MARK: - Updates
 
@@ -25,12 +33,16 @@ package struct CatalogueState: Codable, Sendable {
     /// already, the member may get a replica from the next view on.
     mutating func host(_ registration: Registration, on node: View.Member, in view: View) -> Registration.Outcome {
         guard !deletions.delays(registration) else { return .deleted }
-        guard groups[registration.group] != nil || groups.count < Self.groupsMax else { return .tooMany }
+        let (isNew, isPlaced) = (groups[registration.group] == nil, !registration.plan.isEveryone)
+        if isNew, groups.count >= Self.groupsMax || isPlaced && placedCount >= Self.placedMax { return .tooMany }
+        defer { if isNew, isPlaced, groups[registration.group] != nil { placedCount += 1 } }
         var entry = groups[registration.group] ?? makeEntry(registration)
         guard entry.stage != .lost else { return .stateLost }
         if registration.schema.level < entry.level { return .differs(entry.tooOld(registration.schema, node.name)) }
         for other in view.members where other.incarnation != node.incarnation {
             guard let schema = entry.hosts[other.incarnation]?.schema else { continue }
+            // That member was compared with all others.
+            if schema == registration.schema { break }
             let difference = registration.schema.difference(from: schema, here: node.name, there: other.name)
             if let difference { return .differs(difference) }
         }
@@ -52,7 +64,9 @@ package struct CatalogueState: Codable, Sendable {
             entry.durable = next
         }
         entry.durable?.excuse(complete)
-        let place = entry.add(registration, of: node, in: view)
+        let wasWaiting = entry.stage == .waiting
+        let place = entry.add(registration, of: node, in: view, loads)
+        if wasWaiting, entry.plan.replicaCount != nil { loads.add(entry.replicas) }
         groups[registration.group] = entry
         began = began ?? registration.time
         return .accepted(at: place)
@@ -104,7 +118,16 @@ package struct CatalogueState: Codable, Sendable {
     /// Enters a view: forgets the members that are not in it, and recomputes every group's placement.
     mutating func enter(_ view: View) {
         let members = Set(view.members.map(\.incarnation))
-        for group in groups.keys { groups[group]?.enter(view, members) }
+        loads = groups.values.reduce(into: ReplicaLoads()) { if $1.plan.replicaCount != nil { $0.add($1.replicas) } }
+        // In one order on all members, because each choice changes the loads for the next.
+        for group in groups.map({ ($0.value.shardID, $0.key) }).sorted(by: { $0.0 < $1.0 }).map(\.1) {
+            guard var entry = groups.removeValue(forKey: group) else { continue }
+            let isCounted = entry.plan.replicaCount != nil
+            if isCounted { loads.add(entry.replicas, count: -1) }
+            entry.enter(view, members, loads)
+            if isCounted { loads.add(entry.replicas) }
+            groups[group] = entry
+        }
         complete.formIntersection(members)
         removeDeleted()
         deletions.enter(view)
@@ -135,6 +158,8 @@ package struct CatalogueState: Codable, Sendable {
         for (group, closing) in deletions.closing.sorted(by: { $0.key < $1.key }) {
             guard let entry = groups.removeValue(forKey: group) else { continue }
             freeShardIDs.append(entry.shardID)
+            if !entry.plan.isEveryone { placedCount -= 1 }
+            if entry.plan.replicaCount != nil { loads.add(entry.replicas, count: -1) }
             if closing.erasesAnyLog, !entry.origins.isEmpty {
                 deletions.add(entry.origins.map { DeletedHistory(group: group, origin: $0) })
             }
@@ -149,13 +174,55 @@ package struct CatalogueState: Codable, Sendable {
         return CatalogueEntry(shardID: lastShardID, registration)
     }
 
+    // MARK: - Rebalancing
+
+    /// Begins the moves that balance the replicas, and asks for a view if any move waits for one.
+    mutating func balance(in view: View) {
+        for move in plannedMoves(in: view) {
+            movesEver += 1
+            groups[move.group]?.move = ReplicaMove(
+                number: movesEver, from: view.members[move.from].incarnation,
+                to: move.to.map { view.members[$0].incarnation })
+        }
+        if groups.values.contains(where: \.moveAwaitsView) { balancedView = view.number }
+    }
+
+    /// Returns true if ``balance(in:)`` would change anything.
+    func needsBalance(in view: View) -> Bool {
+        placedCount > 0 && balancedView != view.number
+            && (groups.values.contains(where: \.moveAwaitsView) || !plannedMoves(in: view).isEmpty)
+    }
+
+    private func plannedMoves(in view: View) -> [Rebalancing.Move] {
+        var (planned, incoming) = (loads, ReplicaLoads())
+        for entry in groups.values {
+            guard let move = entry.move else { continue }
+            planned.add([move.from], count: -1)
+            guard let to = move.to else { continue }
+            incoming.add([to])
+            if entry.hosts[to]?.status == .spare { planned.add([to]) }
+        }
+        let candidates = groups.compactMap { $1.candidate(named: $0, in: view) }.sorted { $0.name < $1.name }
+        return Rebalancing.moves(of: candidates, among: view.members, loads: planned, incoming: incoming)
+    }
+
+    /// Records that a member's calls no longer need the replica that is moving away from it.
+    mutating func noteDrained(_ group: String, move: UInt64) {
+        if groups[group]?.move?.number == move { groups[group]?.move?.isDrained = true }
+    }
+
+    /// Returns the way that this node's calls of a group take.
+    func way(to group: GroupID, in view: View) -> CallWay {
+        groups[group.name]?.way(of: view.me.incarnation) ?? .ownReplica
+    }
+
     // MARK: - Derived state
 
     /// True if some group is to have other replicas, or to drop an update: for that a view has to begin.
     ///
     /// - Parameter names: The only groups that may want a view; nil for all groups.
     func wantsView(in view: View, for names: Set<GroupID>? = nil) -> Bool {
-        runsDeletedGroup
+        runsDeletedGroup || balancedView == view.number
             || names?.contains { groups[$0.name]?.wantsView(in: view) == true }
                 ?? groups.values.contains { $0.wantsView(in: view) }
     }
@@ -236,7 +303,7 @@ package struct CatalogueState: Codable, Sendable {
 
     /// Returns the input for this node's placement function of a group, with the question's number.
     func placementQuestion(of group: GroupID, in view: View) -> (number: UInt64, request: PlacementContext)? {
-        groups[group.name]?.question(for: view.me.incarnation, in: view)
+        groups[group.name]?.question(for: view.me.incarnation, of: group, in: view)
     }
 
     /// True if this node may leave the cluster without a loss that others could prevent.
@@ -335,13 +402,13 @@ package struct CatalogueState: Codable, Sendable {
         hasBegun(group) && groups[group.name]?.hosts[view.me.incarnation]?.status == .spare
     }
 
-    /// The replicas of a group, by name, if this node hosts it and has none; nil if this node has one, or if that may
+    /// The replicas of a group, if this node hosts it and has none; nil if this node has one, or if that may
     /// change soon.
-    func replicasElsewhere(of group: GroupID, in view: View) -> [String]? {
+    func replicasElsewhere(of group: GroupID, in view: View) -> [View.Member]? {
         guard let entry = groups[group.name], entry.hosts[view.me.incarnation]?.status == .spare,
             entry.isSettled(in: view)
         else { return nil }
-        return view.members.filter(entry.isReplica).map(\.name)
+        return view.members.filter(entry.isReplica)
     }
 }
 

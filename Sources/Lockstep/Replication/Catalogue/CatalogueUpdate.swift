@@ -25,15 +25,19 @@ enum CatalogueUpdate: Codable, Sendable {
     case deletion(Deletions.Update)
     /// The sender hosts all groups of its release.
     case complete
+    /// The sender has found that replicas should move, or that moves wait for a view.
+    case balance
+    /// The sender's calls no longer need its replica, which is moving to another member.
+    case drained(group: String, move: UInt64)
 
     /// The only group that the update changes; nil if it may change any group.
     var group: String? {
         switch self {
         case .host(let registration): registration.group
         case .restored(let group), .unrestored(let group, _), .placed(let group, _, _), .refused(let group, _),
-            .undecodable(let group, _), .durable(let group, _):
+            .undecodable(let group, _), .durable(let group, _), .drained(let group, _):
             group
-        case .ended, .leaving, .retired, .deletion, .complete: nil
+        case .ended, .leaving, .retired, .deletion, .complete, .balance: nil
         }
     }
 
@@ -53,6 +57,8 @@ struct Registration: Codable, Sendable {
     let plan: PlacementPlan
     /// False if a replica that joins later needs no state.
     let hasState: Bool
+    /// True if the group's replicas are balanced with those of other groups.
+    let isMovable: Bool
     let place: ShardPlace
     /// The poller partition that carries the group's messages and determines its poller.
     let partition: Int
@@ -69,7 +75,7 @@ struct Registration: Codable, Sendable {
 
     init(
         group: GroupID, schema: ActorSchema, plan: PlacementPlan = ReplicaPlacement.everyone.plan,
-        hasState: Bool = true,
+        hasState: Bool = true, isMovable: Bool = true,
         place: ShardPlace, partition: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, build: UInt64 = 0,
         time: Timestamp? = nil, directory: DataDirectory? = nil
     ) {
@@ -79,7 +85,7 @@ struct Registration: Codable, Sendable {
         self.build = build
         self.schema = schema
         self.plan = plan
-        self.hasState = hasState
+        (self.hasState, self.isMovable) = (hasState, isMovable)
         self.place = place
     }
 
@@ -102,7 +108,7 @@ struct Registration: Codable, Sendable {
         case stateLost
         /// The members are deleting a group of this name, or the member's log is of a deleted group.
         case deleted
-        /// The cluster has ``CatalogueState/groupsMax`` groups.
+        /// The cluster has ``CatalogueState/groupsMax`` groups, or ``CatalogueState/placedMax`` that are not on all members.
         case tooMany
     }
 }

@@ -23,7 +23,7 @@ extension DurableEntry {
         let room =
             switch plan {
             case .everyone: max(former.count, expected)
-            case .spread(_, let count, _): count
+            case .spread(let count, _): count
             case .custom: former.count
             }
         let kept = sortedByPresence(others, among: replicas).prefix(max(0, room - holders.count))

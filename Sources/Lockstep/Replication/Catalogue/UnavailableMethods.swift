@@ -24,10 +24,12 @@ struct UnavailableMethods: Sendable {
 
     /// Throws if a message calls one of these methods.
     func check(_ message: UnsafeRawBufferPointer) throws(LockstepError) {
-        guard let header = CallHeader(message), header.kind != .answer else { return }
+        guard !isEmpty, let header = CallHeader(message), header.kind != .answer else { return }
         if header.kind == .timer, let refusal = refusedTimers[header.method] { throw refusal }
-        try admission.check(header)
-        try check(header.method)
+        try header.forEachCall(in: message) { method, _ throws(LockstepError) in
+            try admission.check(header, calling: method)
+            try check(method)
+        }
     }
 
     /// Throws if some member lacks a method.

@@ -51,14 +51,16 @@ final class ArgumentScreen: Sendable {
         case .part: return flaw(ofPart: payload, from: place, calling: methods[header.method])
         case .askedQuery, .answer, .report, .done, .session, .tick, .search, .readPart: return nil
         }
-        guard let method = methods[header.method] else {
-            return "has no method \(ActorSchema.text(ofNumber: header.method))"
-        }
-        if header.kind == .timer, header.arguments(in: payload).isEmpty, !method.parameters.types.isEmpty {
+        return header.firstFlaw(in: payload) { flaw(ofCalling: $0, with: $1, isTimer: header.kind == .timer) }
+    }
+
+    private func flaw(ofCalling number: UInt32, with arguments: UnsafeRawBufferPointer, isTimer: Bool) -> String? {
+        guard let method = methods[number] else { return "has no method \(ActorSchema.text(ofNumber: number))" }
+        if isTimer, arguments.isEmpty, !method.parameters.types.isEmpty {
             return "cannot check the arguments of a timer for \"\(method.name)\", which exceed the size of a message"
         }
         do {
-            try method.parameters.check(header.arguments(in: payload))
+            try method.parameters.check(arguments)
             return nil
         } catch {
             let error = String(decoding: "\(error)".utf8.prefix(Self.errorBytesMax), as: UTF8.self)

@@ -154,6 +154,12 @@ package final class Catalogue: Replica, ReplicaState {
             case .deletion(let update):
                 state.note(update, on: sender, in: view)
                 pending?.succeed(())
+            case .balance:
+                state.balance(in: view)
+                pending?.succeed(())
+            case .drained(let group, let move):
+                state.noteDrained(group, move: move)
+                pending?.succeed(())
             case .complete:
                 state.noteComplete(sender)
                 pending?.succeed(())

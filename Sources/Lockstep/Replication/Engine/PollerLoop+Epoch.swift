@@ -1,5 +1,6 @@
 import LockstepFabric
 import LockstepProtocol
+import Synchronization
 
 // The shards of a node from one view to the next.
 extension PollerLoop {
@@ -57,6 +58,7 @@ extension PollerLoop {
         guard let engine = shards.value[shard], !engine.value.hasFailed else { return }
         let group = engine.value.group
         let isSuspended = catalogue.state.suspension(of: group) != nil
+        chooseWay(of: engine.value.queue)
         if engine.value.isActive {
             if !isSuspended { engine.value.resume() }
             return
@@ -74,10 +76,21 @@ extension PollerLoop {
         } else if catalogue.state.durable(group)?.isOutvoted(view.me.incarnation) == true {
             engine.value.fail(LockstepError.outvoted(group))
         } else if catalogue.state.durable(group)?.stage == .recovering {
-            engine.value.becomeSpare(nil)
+            engine.value.becomeSpare(of: nil)
         } else if catalogue.state.isSpare(in: group, of: view) {
-            let replicas = catalogue.state.replicasElsewhere(of: group, in: view)
-            engine.value.becomeSpare(replicas.map { LockstepError.notReplica(group, $0) })
+            engine.value.becomeSpare(of: catalogue.state.replicasElsewhere(of: group, in: view))
+        }
+    }
+
+    /// Sends this node's calls of a group to its own replica, or to other members. Before a replica moves away, its calls are answered.
+    private func chooseWay(of queue: SendQueue) {
+        let way = catalogue.state.way(to: queue.group, in: view)
+        queue.setDetoured(way != .ownReplica)
+        guard case .leavingReplica(let move) = way, queue.state.withLock({ exchange(&$0.drainedMove, with: move) }) != move
+        else { return }
+        Task(executorPreference: PollerTasks(poller)) { [poller] in
+            try await queue.finishCalls()
+            poller.run { $0.announce(.drained(group: queue.group.name, move: move)) }
         }
     }
 

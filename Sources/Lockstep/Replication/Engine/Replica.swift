@@ -142,6 +142,9 @@ protocol MessageRunner: ReplicaState, EffectRunner {
     /// Enters a history of the group, between two updates.
     func enter(_ history: HistoryID)
 
+    /// Frees the state of a replica that this node no longer has.
+    func discardState()
+
     /// Runs one message.
     func run(_ message: OrderedMulticast.Message, _ waiting: InFlight?)
 

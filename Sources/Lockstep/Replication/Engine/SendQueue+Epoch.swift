@@ -17,14 +17,22 @@ extension SendQueue {
         if !range.isEmpty { mark() }
     }
 
-    /// Fails all calls until this node has a replica again; it has none in the present view.
-    func refuse(because error: LockstepError) {
-        let (unsent, dropped) = state.withLock { state in
-            state.refusal = error
-            return (state.takeUnsent(), Swift.exchange(&state.carryover, with: Carryover()).callers)
+    /// Refuses all calls until this node has a replica again; it has none in the present view.
+    func refuse(because error: LockstepError, replicas: [View.Member] = []) {
+        let (queries, unsent, dropped) = state.withLock { state in
+            (state.refusal, state.replicas) = (error, replicas)
+            let queries = Swift.exchange(&state.queries, with: []) + Swift.exchange(&state.unordered, with: [])
+            return (queries, state.takeUnsent(), Swift.exchange(&state.carryover, with: Carryover()).callers)
         }
+        for query in queries { refuse(query, because: error) }
         for reply in unsent { reply.fail(error) }
-        for waiting in dropped { waiting.fail(error, queries: error) }
+        for waiting in dropped {
+            guard case .queries(let queries) = waiting else {
+                waiting.fail(error, queries: error)
+                continue
+            }
+            for query in queries { refuse(query, because: error) }
+        }
     }
 
     /// Notes that this node is one of the `replicas` of a view: calls wait until the ring is open.

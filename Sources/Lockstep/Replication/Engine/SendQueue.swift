@@ -22,6 +22,9 @@ package final class SendQueue: Sendable {
     /// The tasks of this node that wait for a state of the replica, and the changes that the replica publishes.
     let waiters = StateWaiters()
     let changes: ChangeFeed
+    let throttle = Throttle()
+    /// True while this node's calls should go to other members, because it has no replica with the state or is about to give it up.
+    let isDetoured = Atomic<Bool>(false)
     /// Stamps the updates of a durable group; nil for a group in memory.
     let clock: HybridClock?
     let group: GroupID
@@ -75,6 +78,10 @@ package final class SendQueue: Sendable {
         var failure: LockstepError?
         /// The error for calls while this node has no replica in the present view.
         var refusal: LockstepError?
+        /// Takes a query to another member; nil if the group can be called only with a replica.
+        var askElsewhere: (@Sendable (OutgoingQuery) -> Void)?
+        /// The last move of the replica for which this node has waited for its calls.
+        var drainedMove: UInt64?
         var unavailableMethods = UnavailableMethods()
         /// A lower bound of the callers' deadlines.
         var earliestDeadline = Int64.max
@@ -310,6 +317,7 @@ package final class SendQueue: Sendable {
 
     /// Submits a query with its consistency, for a task that awaits the answer at once.
     func ask(_ query: OutgoingQuery) {
+        if isDetoured.load(ordering: .relaxed), divert(query) { return }
         let failure: LockstepError? = state.withLock { state in
             if let reason = state.failure ?? state.refusal { return reason }
             let count = state.queries.count + state.unordered.count
@@ -318,7 +326,7 @@ package final class SendQueue: Sendable {
             state.note(deadline: query.deadline)
             return nil
         }
-        if let failure { return query.reply.fail(failure) }
+        if let failure { return refuse(query, because: failure) }
         guard query.way != .ordered || sends else { return askThroughCatalogue(query) }
         noteNews()
         // A replica asks again from inside a turn, where it must not begin another.

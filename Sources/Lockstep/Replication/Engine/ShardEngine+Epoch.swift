@@ -26,7 +26,7 @@ extension ShardEngine {
             )
         )
         queue.enter(view, with: part.members, isCanary: part.canary?.place == part.layout.me)
-        lags = LagWatch()
+        (lags, hadReplica) = (LagWatch(), true)
         if backlog?.begin(view, part) == true { return }
         guard backlog == nil else { return replica.enter(view, part.members, at: part.level) }
         replica.begin(view, part)
@@ -57,15 +57,19 @@ extension ShardEngine {
         if backlog == nil, active.value.mayChange { begin() }
     }
 
-    /// Makes this node a spare in this view; a later replica must be given the state. Calls are refused with `reason`.
-    /// If that is nil, this node may soon have a replica, and calls wait.
-    mutating func becomeSpare(_ reason: LockstepError?) {
+    /// Makes this node a spare in this view; a later replica must be given the state. Calls are refused if the group has settled on
+    /// `replicas`. If that is nil, this node may soon have a replica, and calls wait.
+    mutating func becomeSpare(of replicas: [View.Member]?) {
         (isRestored, backlog) = (false, nil)
         attempt += 1
         durable?.unload()
         replica.setRunsEffects(false)
-        guard let reason else { return }
-        queue.refuse(because: reason)
+        guard let replicas else { return }
+        if exchange(&hadReplica, with: false) {
+            (durable?.runner ?? replica as? any RunnerHost)?.command { $0?.discardState() }
+        }
+        let reason = LockstepError.notReplica(group, replicas.map(\.name))
+        queue.refuse(because: reason, replicas: replicas)
         refuseEarly(reason)
     }
 

@@ -26,6 +26,8 @@ struct ShardEngine: ~Copyable {
     private var effectsDue: Int64?
     /// True once the replica was given its state: the others may not know that yet.
     var isRestored = false
+    /// True if the actor may hold a state, which a spare frees.
+    var hadReplica = false
     /// The messages to run once the state has arrived; until then the replica sends nothing. Nil once it has the state.
     var backlog: Backlog?
     /// The number of times that the replica was given a state, or no longer needed one.

@@ -30,7 +30,7 @@ final class ReplayedReplica {
     /// Runs the next entries; none of them if one calls a method that this release lacks.
     func run(_ record: LogRecord) throws {
         try record.forEach { entry, position in
-            guard let method = entry.calledMethod, !methods.contains(method),
+            guard let method = entry.calledMethods.first(where: { !methods.contains($0) }),
                 !runner.skippedEntries.contains(LogEntryID(before: position))
             else { return }
             throw LockstepError(
@@ -48,6 +48,16 @@ final class ReplayedReplica {
 }
 
 extension LogEntry {
+    /// The numbers of the actor's methods that the entry calls.
+    fileprivate var calledMethods: [UInt32] {
+        guard calledMethod != nil, let header = CallHeader(payload) else { return [] }
+        // The part of a long batch does not show its calls.
+        guard header.kind != .part else { return RuntimeMethod.name(of: header.method) == nil ? [header.method] : [] }
+        var methods: [UInt32] = []
+        header.forEachCall(in: payload) { method, _ in methods.append(method) }
+        return methods
+    }
+
     /// The number of the actor's method; nil if the entry calls none.
     var calledMethod: UInt32? {
         guard kind == .update, let method = CallHeader(payload)?.method, method != 0 else { return nil }

@@ -41,17 +41,9 @@ extension Answer: Sendable where Value: Sendable {}
 typealias MemberAnswer = (member: View.Member, answer: EncodedAnswer)
 
 /// An encoded result, or why there is none.
-typealias EncodedAnswer = Result<[UInt8], LockstepError>
+package typealias EncodedAnswer = Result<[UInt8], LockstepError>
 
 extension EncodedAnswer {
-    /// The tag that precedes the encoded result or the error text.
-    private enum Kind: UInt8 {
-        case result
-        case thrown
-        case none
-        case tooLarge
-    }
-
     /// Creates an answer from a closure that encodes a method's result.
     init(_ encode: (inout WireWriter) throws -> Void) {
         var writer = WireWriter()
@@ -65,9 +57,10 @@ extension EncodedAnswer {
     }
 
     /// Creates an answer from the error that a method threw, or that kept it from running.
-    init(failure error: any Error) {
+    package init(failure error: any Error) {
         self =
             switch error {
+            case is Redirection: .failure(LockstepError(.methodThrew, "The shard has not run the call.", cause: error))
             case let error as LockstepError: .failure(LockstepError(.noAnswer, error.message, cause: error))
             default: .failure(LockstepError(.methodThrew, "The method threw on this member: \(error)", cause: error))
             }
@@ -84,17 +77,8 @@ extension EncodedAnswer {
         var writer = WireWriter()
         CallHeader(answering: question, method: method).write(to: &writer)
         writer.writeFixed(UInt64(rank))
-        let (kind, content): (Kind, [UInt8]) =
-            switch self {
-            case .success(let bytes): (.result, bytes)
-            case .failure(let error):
-                (
-                    [.methodThrew: .thrown, .resultTooLarge: .tooLarge][error.code] ?? Kind.none,
-                    Array(error.message.cutToSentence.utf8)
-                )
-            }
-        writer.writeByte(kind.rawValue)
-        content.withUnsafeBytes { writer.writeRaw($0) }
+        // An outcome consists of bytes and strings, which can always be encoded.
+        try? writer.write(EncodedOutcome(mapError { LockstepError($0.code, $0.message) }))
         var message = CallArguments()
         message.room = writer.room
         return message
@@ -102,17 +86,11 @@ extension EncodedAnswer {
 
     /// Decodes the message of an answer; nil if it is malformed.
     static func read(_ payload: UnsafeRawBufferPointer) -> (rank: Int, answer: EncodedAnswer)? {
-        let start = CallHeader.size + 9
-        guard payload.count >= start, let kind = Kind(rawValue: payload[start - 1]) else { return nil }
+        let start = CallHeader.size + 8
+        guard payload.count >= start,
+            let outcome: EncodedOutcome = try? WireReader.value(in: UnsafeRawBufferPointer(rebasing: payload[start...]))
+        else { return nil }
         let rank = UInt64(littleEndian: payload.loadUnaligned(fromByteOffset: CallHeader.size, as: UInt64.self))
-        let content = payload[start...]
-        let answer: EncodedAnswer =
-            switch kind {
-            case .result: .success(Array(content))
-            case .thrown: .failure(LockstepError(.methodThrew, String(decoding: content, as: UTF8.self)))
-            case .tooLarge: .failure(LockstepError(.resultTooLarge, String(decoding: content, as: UTF8.self)))
-            case .none: .failure(LockstepError(.noAnswer, String(decoding: content, as: UTF8.self)))
-            }
-        return (Int(clamping: rank), answer)
+        return (Int(clamping: rank), outcome.answer)
     }
 }

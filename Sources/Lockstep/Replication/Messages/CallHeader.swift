@@ -36,7 +36,7 @@ struct CallHeader {
         case askedQuery = 3
         /// A member's answer to the member that asked.
         case answer = 4
-        /// An update that an update of another group has requested.
+        /// Updates that another group has requested.
         case forwarded = 5
         /// A timer is due.
         case timer = 6
@@ -178,10 +178,13 @@ extension CallArguments {
         } catch WireError.tooLarge(let excess) {
             throw ValueLimit(bytes: limit).refusal(ofCall: "at least \(byteCount + limit + excess)")
         } catch {
-            throw LockstepError(
-                .encodingFailed, "An argument cannot be encoded, so nothing was sent: \(error)", cause: error
-            )
+            throw Self.notEncoded(error)
         }
         try valueLimit?.check(call: byteCount)
+    }
+
+    @usableFromInline
+    static func notEncoded(_ error: any Error) -> LockstepError {
+        LockstepError(.encodingFailed, "An argument cannot be encoded, so nothing was sent: \(error)", cause: error)
     }
 }

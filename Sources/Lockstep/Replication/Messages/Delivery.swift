@@ -35,6 +35,14 @@ public struct Delivery: Sendable {
         isEncoded = false
     }
 
+    /// Creates a call whose result is encoded.
+    init(encoding method: UInt32, _ arguments: UnsafeRawBufferPointer, _ pending: PendingReply? = nil) {
+        (self.method, reader, self.pending, isEncoded) = (method, WireReader(arguments), pending, true)
+    }
+
+    /// A copy of the call, with all of its arguments.
+    package var call: EncodedCall { EncodedCall(method: method, arguments: Array(reader.buffer)) }
+
     /// Decodes the next argument.
     public mutating func argument<Value: Codable & Sendable>(_ type: Value.Type = Value.self) throws -> Value {
         try reader.read(type)
@@ -136,6 +144,9 @@ public struct Delivery: Sendable {
         if isEncoded { encoded = Encoded(EncodedAnswer { try $0.write(result) }) }
     }
 
+    /// Gives a result that is encoded already.
+    mutating func give(encoded answer: EncodedAnswer) { encoded = Encoded(answer) }
+
     @usableFromInline
     mutating func give() {
         pending?.succeed(())
@@ -143,7 +154,7 @@ public struct Delivery: Sendable {
     }
 
     @usableFromInline
-    mutating func fail(_ error: any Error) {
+    package mutating func fail(_ error: any Error) {
         pending?.fail(error)
         if isEncoded { encoded = Encoded(EncodedAnswer(failure: error)) }
     }

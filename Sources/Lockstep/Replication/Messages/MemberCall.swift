@@ -63,39 +63,29 @@ extension MemberCallBytes: ControlValue {
 /// The reply to a call to one member, as it travels.
 @Wire
 enum MemberReplyBytes: Codable {
-    case result(UInt64, [UInt8])
-    case failed(UInt64, threw: Bool, String)
+    case answered(UInt64, EncodedOutcome)
     case refused(UInt64, String)
-    case tooLarge(UInt64, String)
 
     /// The mesh's number for these messages.
     static let kind: UInt16 = 3
 
     init(question: UInt64, _ reply: MemberReply) {
         switch reply {
-        case .answered(.success(let bytes)): self = .result(question, bytes)
-        case .answered(.failure(let error)) where error.code == .resultTooLarge:
-            self = .tooLarge(question, error.message.cutToSentence)
-        case .answered(.failure(let error)):
-            self = .failed(question, threw: error.code == .methodThrew, error.message.cutToSentence)
+        case .answered(let answer): self = .answered(question, EncodedOutcome(answer))
         case .refused(let reason): self = .refused(question, reason.cutToSentence)
         }
     }
 
     var question: UInt64 {
         switch self {
-        case .result(let question, _), .failed(let question, _, _), .refused(let question, _),
-            .tooLarge(let question, _):
-            question
+        case .answered(let question, _), .refused(let question, _): question
         }
     }
 
     var reply: MemberReply {
         switch self {
-        case .result(_, let bytes): .answered(.success(bytes))
-        case .failed(_, let threw, let text): .answered(.failure(LockstepError(threw ? .methodThrew : .noAnswer, text)))
+        case .answered(_, let outcome): .answered(outcome.answer)
         case .refused(_, let reason): .refused(reason)
-        case .tooLarge(_, let text): .answered(.failure(LockstepError(.resultTooLarge, text)))
         }
     }
 }

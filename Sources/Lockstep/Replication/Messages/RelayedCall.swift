@@ -1,4 +1,4 @@
-/// A call between two groups, on its way to a member that sends in the target group.
+/// A call of another group, or of a member without a replica, on its way to a member that sends in the target group.
 @Wire
 struct RelayedCall: Hashable, Sendable, Codable {
     /// The mesh's number for these messages.
@@ -7,11 +7,11 @@ struct RelayedCall: Hashable, Sendable, Codable {
     /// The number by which the caller recognizes the reply.
     let question: UInt64
     let target: GroupID
-    /// The target's actor, as its schema spells it.
-    let type: String
+    /// The target's actor, as its schema spells it; nil for any actor.
+    let type: String?
     let payload: [UInt8]
 }
 
 extension RelayedCall: ControlValue {
-    var isValid: Bool { target.name.fitsName && type.fitsSentence && !payload.isEmpty }
+    var isValid: Bool { target.name.fitsName && type?.fitsSentence != false && !payload.isEmpty }
 }

@@ -7,7 +7,7 @@ package struct ExportedUpdate {
     package var kind = "viewChange"
     package var sender: String?
     package var method: String?
-    /// Nil if the entry calls no method, or its arguments are malformed.
+    /// Nil if the entry calls no method, or its arguments are malformed. A batch has a map with `method` and `arguments` for each call.
     package var arguments: [Value]?
 
     /// A value of the wire format.
@@ -54,9 +54,16 @@ extension ExportedUpdate {
         let header = CallHeader(message)
         kind = header.map { "\($0.kind)" } ?? "unknown"
         guard let header, header.method != 0, header.kind != .answer else { return }
-        var reader = WireReader(header.arguments(in: message))
-        method = names[header.method] ?? ActorSchema.text(ofNumber: header.method)
-        arguments = try? reader.readAllUntyped()
+        var calls: [(method: String, arguments: [Value]?)] = []
+        header.forEachCall(in: message) { number, arguments in
+            var reader = WireReader(arguments)
+            calls.append((names[number] ?? ActorSchema.text(ofNumber: number), try? reader.readAllUntyped()))
+        }
+        guard calls.count != 1 else { return (method, arguments) = calls[0] }
+        method = ActorSchema.text(ofNumber: header.method)
+        arguments = calls.map { call in
+            .map([(.text("method"), .text(call.method)), (.text("arguments"), call.arguments.map(Value.list) ?? .null)])
+        }
     }
 }
 

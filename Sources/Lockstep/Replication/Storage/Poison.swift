@@ -69,6 +69,13 @@ extension LogEntry {
     func method(in schema: ActorSchema?) -> String {
         guard kind == .update else { return "\"viewChanged(_:)\"" }
         guard let number = CallHeader(payload)?.method, number != 0 else { return "an event of an effect or a session" }
-        return "\"\(schema?.methods.first { $0.number == number }?.name ?? ActorSchema.text(ofNumber: number))\""
+        return schema.quotedName(of: number)
+    }
+}
+
+extension ActorSchema? {
+    /// Returns the name of a method in quotes, or its number if the name is not known.
+    func quotedName(of number: UInt32) -> String {
+        "\"\(self?.methods.first { $0.number == number }?.name ?? ActorSchema.text(ofNumber: number))\""
     }
 }

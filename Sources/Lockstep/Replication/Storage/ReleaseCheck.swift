@@ -80,25 +80,24 @@ struct ReleaseCheck {
 
     private mutating func flaw(of entry: LogEntry, at position: LogPosition) -> String? {
         let former = stored.schema
-        var name: String { entry.method(in: former) }
-        if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(name)" }
-        return parts.withWhole(of: entry, at: position) { [methods] in Self.flaw(of: $0, name, among: methods) }
+        if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(entry.method(in: former))" }
+        return parts.withWhole(of: entry, at: position) { [methods] in Self.flaw(of: $0, from: former, among: methods) }
     }
 
     private static func flaw(
-        of message: UnsafeRawBufferPointer, _ name: @autoclosure () -> String,
-        among methods: [UInt32: ActorSchema.Method]
+        of message: UnsafeRawBufferPointer, from former: ActorSchema?, among methods: [UInt32: ActorSchema.Method]
     ) -> String? {
         guard let header = CallHeader(message), header.kind.isUpdate, header.method != 0 else { return nil }
-        guard let method = methods[header.method] else { return "it lacks the method \(name())" }
-        let arguments = header.arguments(in: message)
-        // The message of a timer omits arguments that exceed its size.
-        if header.kind == .timer, arguments.isEmpty { return nil }
-        do {
-            try method.parameters.check(arguments)
-            return nil
-        } catch {
-            return "it cannot decode the arguments (\(error)) of \(name())"
+        return header.firstFlaw(in: message) { number, arguments in
+            guard let method = methods[number] else { return "it lacks the method \(former.quotedName(of: number))" }
+            // The message of a timer omits arguments that exceed its size.
+            if header.kind == .timer, arguments.isEmpty { return nil }
+            do {
+                try method.parameters.check(arguments)
+                return nil
+            } catch {
+                return "it cannot decode the arguments (\(error)) of \(former.quotedName(of: number))"
+            }
         }
     }
 

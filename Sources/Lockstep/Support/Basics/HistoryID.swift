@@ -4,7 +4,7 @@
 /// loss. A group in memory is created in each new cluster. Versions may repeat from one history to the next, so a
 /// version names an update only together with its history.
 public struct HistoryID: Sendable, Hashable, Codable, CustomStringConvertible {
-    let value: UInt64
+    package let value: UInt64
 
     init(value: UInt64) { self.value = value }
 

@@ -30,7 +30,7 @@ extension LockstepError {
         LockstepError(
             .notReplica,
             """
-            This node has no replica of "\(group)" in this view: call it on \(replicas.joined(separator: ", ")). This \
+            This node has no replica of "\(group)" in this view: do this on \(replicas.joined(separator: ", ")). This \
             node is a spare, and can take over when one of them is gone.
             """
         )

@@ -18,7 +18,7 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
     }
 
     /// Returns the error for a call that was sent before `error` occurred.
-    static func unknown(after error: LockstepError) -> LockstepError {
+    package static func unknown(after error: LockstepError) -> LockstepError {
         LockstepError(
             .outcomeUnknown,
             "The call was sent and may have run. Look at the state before trying again. Cause: \(error.message)",
@@ -60,8 +60,8 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let groupNotActive = Code("groupNotActive")
         /// The view has too few nodes for the group's placement, or its placement is not known. The call was not executed.
         public static let groupSuspended = Code("groupSuspended")
-        /// This node hosts the group as a spare, or the member that was called has no replica of it in this view. The call
-        /// was not executed.
+        /// The operation needs a replica on this node, or on the member that was named, and there is none in this view. The
+        /// call was not executed.
         public static let notReplica = Code("notReplica")
         /// Members give a group different placements.
         public static let placementMismatch = Code("placementMismatch")
@@ -124,6 +124,10 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let countersExhausted = Code("countersExhausted")
         /// An update left more for later than its group can keep. Nothing was left.
         public static let outboxFull = Code("outboxFull")
+        /// A method of a sharded actor has used a key that it had not named. That access did nothing.
+        public static let keyNotNamed = Code("keyNotNamed")
+        /// The shards of an actor disagree about their slots, for example after a restore from backups of different times.
+        public static let shardsInconsistent = Code("shardsInconsistent")
         /// The operation is not supported here: for example on a client, for a group in memory, or by replicated
         /// actors.
         public static let unsupported = Code("unsupported")
@@ -134,7 +138,7 @@ extension Error {
     /// Returns the error with the identity of its call, if it says that the outcome is unknown.
     func naming(_ call: CallID?) -> any Error {
         guard var unknown = self as? LockstepError, unknown.code == .outcomeUnknown else { return self }
-        unknown.callID = call
+        unknown.callID = call ?? unknown.callID
         return unknown
     }
 }

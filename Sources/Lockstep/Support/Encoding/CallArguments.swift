@@ -42,7 +42,7 @@ public struct CallArguments: Sendable {
     }
 
     /// Appends arguments that are already encoded.
-    mutating func add(encodedBytes bytes: [UInt8]) {
+    package mutating func add(encodedBytes bytes: [UInt8]) {
         withWriter { writer in bytes.withUnsafeBytes { writer.writeRaw($0) } }
     }
 

@@ -137,6 +137,12 @@ extension WireRoom {
         count &+= more
     }
 
+    /// Overwrites an integer that was stored before.
+    mutating func replace(at offset: Int, with value: UInt32) {
+        precondition((0...count - 4).contains(offset), "only filled bytes can be replaced")
+        start.storeBytes(of: value.littleEndian, toByteOffset: offset, as: UInt32.self)
+    }
+
     /// Inserts a byte at `index`, shifting the later bytes.
     mutating func insert(_ byte: UInt8, at index: Int) {
         reserve(1)

@@ -2,7 +2,7 @@
 
 extension WireWriter {
     /// The bytes of a value.
-    static func bytes(of value: some Encodable) throws -> [UInt8] {
+    package static func bytes(of value: some Encodable) throws -> [UInt8] {
         var writer = WireWriter()
         try writer.write(value)
         return writer.bytes
@@ -19,7 +19,7 @@ extension WireReader {
     }
 
     /// The value that all of the bytes are.
-    static func value<Value: Decodable>(in bytes: [UInt8]) throws -> Value {
+    package static func value<Value: Decodable>(in bytes: [UInt8]) throws -> Value {
         try bytes.withUnsafeBytes { try value(in: $0) }
     }
 }

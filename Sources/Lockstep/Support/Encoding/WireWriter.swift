@@ -38,7 +38,7 @@ public struct WireWriter: ~Copyable, Sendable {
     /// The count also encodes a flag, because the compiler passes a writer with one more field in a slower way.
     @usableFromInline var elementsLeft: Int
     /// True if all NaNs are written alike: for hashes, where a NaN's bits must not matter.
-    @inlinable var unifiesNaN: Bool { elementsLeft <= Self.hashElementsMax }
+    @inlinable package var unifiesNaN: Bool { elementsLeft <= Self.hashElementsMax }
     @inlinable static var hashElementsMax: Int { overdraftBit - 1 }
     @inlinable static var plainFlag: Int { 1 << 62 }
     /// The bit that is set in `elementsLeft` of either kind of writer once it has spent more than it had.

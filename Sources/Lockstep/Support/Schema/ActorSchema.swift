@@ -82,7 +82,9 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     }
 
     /// Formats a method's number for messages, where its name is not known.
-    static func text(ofNumber number: UInt32) -> String { "0x\(String(number, radix: 16))" }
+    static func text(ofNumber number: UInt32) -> String {
+        RuntimeMethod.name(of: number) ?? "0x\(String(number, radix: 16))"
+    }
 
     /// The number of a method if other methods have its full name, too, and take other types.
     ///

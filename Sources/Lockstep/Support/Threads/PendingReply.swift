@@ -102,6 +102,14 @@ package final class PendingReply: @unchecked Sendable {
     /// Takes the outcome of another call, which is answered.
     func answer(like other: PendingReply) { answer { ($0.error, $0.result) = (other.error, other.result) } }
 
+    package func answer(with outcome: ReplyOutcome) { answer { ($0.error, $0.result) = (outcome.error, outcome.result) } }
+
+    /// Returns the outcome, and resets the reply for another call that no task waits for.
+    func takeOutcome() -> ReplyOutcome {
+        defer { renew() }
+        return ReplyOutcome(error: error, result: result)
+    }
+
     @inline(__always)
     private func answer(_ write: (PendingReply) -> Void) {
         if leavePending(for: Phase.answering) == Phase.pending {
@@ -154,14 +162,7 @@ package final class PendingReply: @unchecked Sendable {
     package func outcome<Value: Sendable>(as type: Value.Type = Value.self) throws -> Value {
         precondition(isAnswered, "a reply must be answered before its outcome is taken")
         if let error { throw identified(error) }
-        guard result.holds(type) else { throw PendingReply.isNo(type) }
-        return result.get()
-    }
-
-    @usableFromInline
-    static func isNo<Value>(_ type: Value.Type) -> any Error {
-        LockstepError(
-            .schemaMismatch, "The method's result is not a \(type). Call it through the handle of its own type.")
+        return try result.value()
     }
 
     private func wait(_ waiter: UnsafeContinuation<Void, Never>) {
@@ -189,6 +190,29 @@ package final class PendingReply: @unchecked Sendable {
                 )
             )
         }
+    }
+}
+
+/// The result or the error of a call.
+///
+/// `@unchecked Sendable`: it never changes, and its slot holds a `Sendable` value.
+package struct ReplyOutcome: @unchecked Sendable {
+    package let error: (any Error)?
+    fileprivate var result = ReplySlot()
+
+    package init(error: any Error) { self.error = error }
+
+    /// Creates an outcome whose result the caller decodes.
+    init(encoded bytes: [UInt8]) {
+        error = nil
+        result.put(ReplySlot.Encoded(bytes: bytes))
+    }
+
+    fileprivate init(error: (any Error)?, result: ReplySlot) { (self.error, self.result) = (error, result) }
+
+    package func value<Value>() throws -> Value {
+        if let error { throw error }
+        return try result.value()
     }
 }
 
@@ -220,6 +244,26 @@ struct ReplySlot {
         } else {
             box = Box(value)
         }
+    }
+
+    /// The result of a replica in another process.
+    fileprivate struct Encoded { let bytes: [UInt8] }
+
+    /// Returns the value, or throws if it has another type.
+    @inlinable @inline(__always)
+    func value<Value>() throws -> Value { holds(Value.self) ? get() : try decoded() }
+
+    @usableFromInline
+    func decoded<Value>() throws -> Value {
+        if holds(Encoded.self) {
+            if Value.self == Void.self, let nothing = () as? Value { return nothing }
+            func decode<Decoded: Decodable>(_: Decoded.Type) throws -> Value? {
+                try WireReader.value(in: (get() as Encoded).bytes) as Decoded as? Value
+            }
+            if let type = Value.self as? any Decodable.Type, let value = try decode(type) { return value }
+        }
+        throw LockstepError(
+            .schemaMismatch, "The method's result is not a \(Value.self). Call it through the handle of its own type.")
     }
 
     /// True if there is a value of this type.

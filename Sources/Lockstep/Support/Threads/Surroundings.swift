@@ -36,7 +36,7 @@ package func randomNumber() -> UInt64 { simulatedSurroundings?.nextRandom() ?? .
 
 extension Duration {
     /// The duration in whole nanoseconds; `Int64.max` if that overflows.
-    var nanoseconds: Int64 {
+    package var nanoseconds: Int64 {
         let (seconds, attoseconds) = components
         let (whole, isTooLong) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
         let (sum, isJustTooLong) = whole.addingReportingOverflow(attoseconds / 1_000_000_000)
@@ -49,7 +49,7 @@ extension Duration {
 
 extension Int64 {
     /// Returns this time plus `nanoseconds`; `Int64.max - 1` if that overflows.
-    func deadline(after nanoseconds: Int64) -> Int64 {
+    package func deadline(after nanoseconds: Int64) -> Int64 {
         let (sum, overflow) = addingReportingOverflow(nanoseconds)
         return overflow ? .max - 1 : sum
     }
@@ -57,7 +57,7 @@ extension Int64 {
 
 /// Returns the monotonic time `nanoseconds` from now, or up to 10 milliseconds later: it reads a coarse clock, which
 /// costs only a few nanoseconds.
-func coarseDeadline(after nanoseconds: Int64) -> Int64 {
+package func coarseDeadline(after nanoseconds: Int64) -> Int64 {
     // The coarse clock may lag by this much: one tick of the slowest kernel.
     (lockstep_monotonic_coarse_ns() + 10_000_000).deadline(after: nanoseconds)
 }

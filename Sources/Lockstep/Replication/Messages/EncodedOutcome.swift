@@ -1,21 +1,27 @@
-/// The outcome of a client's update, as the replicas keep and send it.
+/// The outcome of a call whose caller is in another process or group, as the replicas keep and send it.
 @Wire
-package enum ClientOutcome: Codable, Sendable, Hashable {
+package enum EncodedOutcome: Codable, Sendable, Hashable {
     /// The call's encoded result.
     case result([UInt8])
     /// The call threw, or its result is not available.
     case failed(code: String, message: String)
     /// The call threw an error that can be encoded. The message is for clients without its type.
     case threw(ThrownError, message: String)
+    /// The call has not run here.
+    case redirected(Redirection)
 
     private static let messageBytesMax = 2_000
 
     /// Converts a replica's answer.
-    init(_ answer: EncodedAnswer) {
+    package init(_ answer: EncodedAnswer) {
         switch answer {
         case .success(let bytes):
             self = .result(bytes)
         case .failure(let error):
+            if let redirection = error.cause as? Redirection {
+                self = .redirected(redirection)
+                return
+            }
             let message = String(decoding: error.message.utf8.prefix(Self.messageBytesMax), as: UTF8.self)
             if error.code == .methodThrew, let thrown = error.cause.flatMap(ThrownError.init) {
                 self = .threw(thrown, message: message)
@@ -28,7 +34,7 @@ package enum ClientOutcome: Codable, Sendable, Hashable {
     }
 
     /// The outcome that replaces a result that the replicas have no room to keep.
-    static let notKept = ClientOutcome.failed(
+    static let notKept = EncodedOutcome.failed(
         code: LockstepError.Code.noAnswer.description,
         message: """
             The update has run, but its result is lost: the replicas had no room to keep it for the client. Do not \
@@ -36,13 +42,13 @@ package enum ClientOutcome: Codable, Sendable, Hashable {
             """)
 
     /// Returns the outcome, with an error in place of a result that exceeds a limit.
-    func limited(to limit: ValueLimit) -> ClientOutcome {
+    func limited(to limit: ValueLimit) -> EncodedOutcome {
         limit.refusal(ofResult: byteCount).map { .failed(code: $0.code.description, message: $0.message) } ?? self
     }
 
     var isValid: Bool {
         switch self {
-        case .result: true
+        case .result, .redirected: true
         case .failed(let code, let message): code.fitsName && message.fitsSentence
         case .threw(let error, let message): error.type.fitsSentence && message.fitsSentence
         }
@@ -52,6 +58,7 @@ package enum ClientOutcome: Codable, Sendable, Hashable {
     var byteCount: Int {
         switch self {
         case .result(let bytes): bytes.count
+        case .redirected: 16
         case .failed(let code, let message): code.utf8.count + message.utf8.count
         case .threw(let error, let message): error.type.utf8.count + error.bytes.count + message.utf8.count
         }
@@ -63,13 +70,14 @@ package enum ClientOutcome: Codable, Sendable, Hashable {
         case .result(let bytes): .success(bytes)
         case .failed(let code, let message): .failure(LockstepError(LockstepError.Code(code), message))
         case .threw(let error, let message): .failure(LockstepError(.methodThrew, message, cause: error.value))
+        case .redirected(let redirection): EncodedAnswer(failure: redirection)
         }
     }
 
     /// The result, encoded.
     ///
     /// - Throws: The method's error, if that is known here, or a ``LockstepError``.
-    var value: [UInt8] {
+    package var value: [UInt8] {
         get throws {
             do {
                 return try answer.get()
@@ -77,6 +85,23 @@ package enum ClientOutcome: Codable, Sendable, Hashable {
                 throw error.code == .methodThrew ? error.cause ?? error : error
             }
         }
+    }
+}
+
+/// The answer of a shard that cannot run a call now. `LockstepShards` follows it, so callers see it only if they call one shard directly.
+@Wire
+package enum Redirection: Error, Codable, Sendable, Hashable, CustomStringConvertible {
+    /// The call has not run, and its key has moved towards the shard with this index.
+    case moved(to: Int)
+    /// The query has not run, because an update or a move holds one of its keys.
+    case busy
+    /// The update will run later, and its outcome will have this ticket.
+    case postponed(ticket: Int64)
+
+    package var description: String {
+        let advice = "Call the handle that `host(_:shards:)` or `client.shards` returns, instead of one shard."
+        guard case .postponed = self else { return "The shard cannot serve the key now, so the call did not run. \(advice)" }
+        return "The update will run later, perhaps in another shard. \(advice)"
     }
 }
 
@@ -109,12 +134,4 @@ package struct ThrownError: Codable, Sendable, Hashable {
             return error
         }
     }
-}
-
-/// A member's answer to a client's request, with its place in the group's order.
-@Wire
-package struct ClientAnswer: Sendable, Hashable, Codable {
-    /// The group's version at the request's position; 0 if the request was not ordered.
-    let version: UInt64
-    let outcome: ClientOutcome
 }

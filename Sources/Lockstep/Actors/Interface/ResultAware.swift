@@ -1,0 +1,26 @@
+/// A replicated actor that gets the results of its calls of other groups.
+///
+/// ```swift
+/// @Replicated
+/// distributed actor Orders: ResultAware {
+///     private var open: [EffectID: Int] = [:]
+///     private var receipts: [Int: String] = [:]
+///
+///     distributed func place(_ order: Int, price: Int) throws {
+///         open[try call(GroupReference<Payments>("payments")).charge(price)] = order
+///     }
+///
+///     func effectSucceeded(_ result: EffectResult) {
+///         if let order = open.removeValue(forKey: result.id) { receipts[order] = try? result.value(as: String.self) }
+///     }
+/// }
+/// ```
+public protocol ResultAware: ReplicatedActor {
+    /// Handles a call of another group that has returned. The method runs as an update, once for each such call.
+    func effectSucceeded(_ result: EffectResult)
+}
+
+extension ResultAware {
+    /// Runs the actor's own method in its isolation.
+    nonisolated func note(_ result: EffectResult) { inIsolation { $0.effectSucceeded(result) } }
+}
