@@ -102,6 +102,7 @@ let package = Package(
         .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
         .library(name: "LockstepSettings", targets: ["LockstepSettings"]),
+        .library(name: "LockstepShards", targets: ["LockstepShards"]),
         .library(name: "LockstepTesting", targets: ["LockstepTesting"]),
         .executable(name: "lockstep", targets: ["LockstepCommand"]),
         .executable(name: "lockstep-lab", targets: ["LockstepLab"]),
@@ -193,6 +194,14 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .target(
+            name: "LockstepShards",
+            dependencies: [
+                "Lockstep", "LockstepCollections", .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "Logging", package: "swift-log"),
+            ],
+            swiftSettings: swiftSettings
+        ),
+        .target(
             name: "LockstepMonitoring",
             dependencies: [
                 "Lockstep", "LockstepNetwork",
@@ -219,7 +228,7 @@ let package = Package(
             name: "LockstepCommand",
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepConsole", "LockstepFabric", "LockstepLog",
-                "LockstepNetwork", "LockstepProcesses", "LockstepSettings", argumentParser,
+                "LockstepNetwork", "LockstepProcesses", "LockstepSettings", "LockstepShards", argumentParser,
             ],
             swiftSettings: swiftSettings
         ),
@@ -229,7 +238,7 @@ let package = Package(
             name: "LockstepSimulation",
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCollections", "LockstepCoordination", "LockstepFabric", "LockstepLog",
-                "LockstepProtocol", "LockstepTesting",
+                "LockstepProtocol", "LockstepShards", "LockstepTesting",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -259,7 +268,7 @@ let package = Package(
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollections", "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepLog", "LockstepMonitoring",
-                "LockstepNetwork", "LockstepProtocol", "LockstepTesting", argumentParser,
+                "LockstepNetwork", "LockstepProtocol", "LockstepShards", "LockstepTesting", argumentParser,
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -269,7 +278,8 @@ let package = Package(
         .executableTarget(
             name: "LockstepLab",
             dependencies: [
-                "LockstepBench", "LockstepConsole", "LockstepFleet", "LockstepProtocol", "LockstepSimulation",
+                "LockstepBench", "LockstepConsole", "LockstepFleet", "LockstepProtocol", "LockstepShards",
+                "LockstepSimulation",
                 argumentParser,
             ],
             path: "Sources/Lab/LockstepLab",
@@ -322,6 +332,10 @@ let package = Package(
             dependencies: ["Lockstep", "LockstepCollections", "LockstepLog", "LockstepTesting"],
             swiftSettings: swiftSettings),
         .testTarget(
+            name: "LockstepShardsTests",
+            dependencies: ["Lockstep", "LockstepLog", "LockstepShards", "LockstepSimulation", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepMonitoringTests",
             dependencies: ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"],
             swiftSettings: swiftSettings
@@ -331,7 +345,9 @@ let package = Package(
             swiftSettings: swiftSettings),
         .testTarget(
             name: "LockstepMacrosTests",
-            dependencies: ["Lockstep", "LockstepCollections", "LockstepCoordination", "LockstepTesting"],
+            dependencies: [
+                "Lockstep", "LockstepCollections", "LockstepCoordination", "LockstepShards", "LockstepTesting",
+            ],
             exclude: ["Fixtures"],
             swiftSettings: swiftSettings
         ),

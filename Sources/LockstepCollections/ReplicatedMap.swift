@@ -85,3 +85,37 @@ public struct ReplicatedMap<Key: Hashable & Codable & Sendable, Value: Codable &
 }
 
 extension ReplicatedMap: Equatable where Value: Equatable {}
+
+// A map whose owner chooses the digest of each key, and so the order of the entries. It must use no method that takes a key alone.
+extension ReplicatedMap {
+    @inlinable
+    package subscript(key: Key, digest digest: UInt64) -> Value? {
+        get { entries[HashedKey(key, digest: digest)] }
+        _modify { yield &entries[HashedKey(key, digest: digest)] }
+    }
+
+    @inlinable
+    package subscript(key: Key, digest digest: UInt64, default value: () -> Value) -> Value {
+        get { self[key, digest: digest] ?? value() }
+        _modify { yield &entries[HashedKey(key, digest: digest), default: value] }
+    }
+
+    /// Adds an entry; returns false, and changes nothing, if the key is present.
+    @inlinable
+    package mutating func insert(_ value: Value, for key: Key, digest: UInt64) -> Bool {
+        entries.insert(value, for: HashedKey(key, digest: digest))
+    }
+
+    @inlinable
+    package func entry(at rank: Int) -> (digest: UInt64, key: Key, value: Value) {
+        let (key, value) = entries.tree[rank: rank]
+        return (key.digest, key.base, value)
+    }
+
+    /// Returns the ranks of the entries whose digests are in a range.
+    @inlinable
+    package func ranks(ofDigests digests: ClosedRange<UInt64>) -> Range<Int> {
+        let start = entries.tree.prefixLength { $0.digest < digests.lowerBound }
+        return start..<entries.tree.prefixLength { $0.digest <= digests.upperBound }
+    }
+}

@@ -21,7 +21,7 @@ struct LockstepCommand: AsyncParsableCommand {
         version: "0.1.0",
         subcommands: [
             StatusCommand.self, MembersCommand.self, DrainCommand.self, RemoveCommand.self, GroupCommand.self,
-            LogCommand.self, DoctorCommand.self, CertificateCommand.self,
+            ShardsCommand.self, LogCommand.self, DoctorCommand.self, CertificateCommand.self,
         ]
     )
 }

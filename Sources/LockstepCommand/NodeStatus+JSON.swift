@@ -131,6 +131,8 @@ extension GroupStatus {
             "load": load?.json,
             "level": level,
             "updates": updates,
+            "calls": calls,
+            "entries": entries,
             "stateHash": stateHash?.hexadecimal,
             "slow": slow.map(\.json),
             "divergence": divergence?.json,

@@ -3,8 +3,10 @@ import Lockstep
 import LockstepConsole
 
 extension NodeStatus {
-    /// The status as readable text.
-    var text: String {
+    /// Returns the status as readable text.
+    ///
+    /// - Parameter rates: The updates a second of each shard.
+    func text(rates: [GroupID: Int] = [:]) -> String {
         let processes = members.map { member in
             let notes = [
                 member.isHeard ? nil : "NOT HEARD", member.role == .member ? nil : member.role.rawValue,
@@ -22,12 +24,60 @@ extension NodeStatus {
             hearsMajority
             ? tolerance.map { "  the cluster tolerates \($0)\n" } ?? ""
             : "  no majority is heard. \(OutageAdvice.text)\n"
-        let hosted = groups.map { $0.text(on: members[rank].name, hasMajority: hearsMajority) }.joined()
+        let families = shardsByFamily
+        let shards = Set(families.values.joined().map(\.id))
+        let hosted = groups.filter { !shards.contains($0.id) }.map { group in
+            families[group.id].map { text(ofShards: $0, map: group, rates: rates) }
+                ?? group.text(on: members[rank].name, hasMajority: hearsMajority)
+        }.joined()
         return head + silence + links + (rdma?.text ?? "") + changes.map(\.text).joined() + hosted
     }
 }
 
 extension NodeStatus {
+    /// The shards of each sharded actor, by the group of its map, in the order of their numbers.
+    var shardsByFamily: [GroupID: [Group]] {
+        let byName = Dictionary(groups.map { ($0.id, $0) }) { first, _ in first }
+        return groups.filter { $0.schema.type == "ShardMap" }.reduce(into: [:]) { families, map in
+            let shards = Array(
+                (0...).lazy.map { byName[GroupID("\(map.id)/\($0)")] }.prefix { $0 != nil }.compactMap(\.self))
+            if !shards.isEmpty { families[map.id] = shards }
+        }
+    }
+
+    /// Returns a table of a sharded actor's shards, and the problems of each.
+    private func text(ofShards shards: [Group], map: Group, rates: [GroupID: Int]) -> String {
+        let node = members[rank].name
+        func row(_ cells: String...) -> String {
+            zip(cells, [5, 14, 12]).map { $0.leftPadded(to: $1) }.joined()
+                + "  \(cells[3].rightPadded(to: 16)) \(cells[4])"
+        }
+        let rows = shards.enumerated().map { index, shard in
+            let here = shard.status.flatMap { $0.placement.replicas.contains(node) ? $0 : nil }
+            return row(
+                "\(index)", here?.entries.grouped ?? "-", here.flatMap { rates[$0.group]?.grouped } ?? "-",
+                shard.state(on: node, hasMajority: hearsMajority),
+                shard.status?.placement.replicas.joined(separator: ", ") ?? "")
+        }
+        let counts = Dictionary(grouping: shards.flatMap { $0.status?.placement.replicas ?? [] }) { $0 }
+        let load = members.map { "\($0.name) \(counts[$0.name]?.count ?? 0)" }.joined(separator: ", ")
+        let placement =
+            shards[0].status.map { "placement \($0.placement.name)\($0.storage == nil ? "" : ", durable"); " } ?? ""
+        // Most warnings hold for all shards alike.
+        let problems = Dictionary(
+            grouping: ([map] + shards).flatMap { group in group.problems.map { (group.id, $0) } }, by: \.1
+        )
+        .map { text, named in "\(named[0].0)\(named.count > 1 ? " and \(named.count - 1) more" : ""): \(text)" }
+        .sorted()
+        let lines =
+            ["\(placement)replicas by member: \(load)", row("shard", "entries", "updates/s", "state", "replicas")]
+            + rows + problems
+            + shards[0].methods
+        let state = map.state(on: node, hasMajority: hearsMajority)
+        return "  \(map.id): \(shards[0].schema.type) in \(shards.count) shards, \(state)\n"
+            + lines.map { "    \($0)\n" }.joined()
+    }
+
     /// The age of the cluster's state.
     private var age: String {
         let present = Timestamp(nanoseconds: lockstep_realtime_ns())
@@ -112,26 +162,30 @@ extension NodeStatus.Group {
     }
 
     private func summary(on node: String, hasMajority: Bool) -> String {
-        guard let status else { return "\(schema.type), busy with an update" }
-        let state =
-            if !hasMajority {
-                "waits for a majority"
-            } else if !status.missing.isEmpty {
-                "waits for \(status.missing.joined(separator: ", "))"
-            } else if status.storage?.isRecovering == true {
-                "recovering"
-            } else if status.load != nil {
-                "loading"
-            } else if status.placement.suspension != nil {
-                "suspended"
-            } else if status.placement.restoring.contains(node) {
-                "restoring"
-            } else {
-                status.isActive ? "active" : "no replica here"
-            }
+        let head = "\(schema.type), \(state(on: node, hasMajority: hasMajority))"
+        guard let status else { return head }
         let level = status.level.map { ", level \($0)" } ?? ""
         let hash = status.stateHash.map { ", state \($0.hexadecimal)" } ?? ""
-        return "\(schema.type), \(state)\(level), \(status.updates.grouped) updates\(hash)"
+        return "\(head)\(level), \(status.updates.grouped) updates\(hash)"
+    }
+
+    fileprivate func state(on node: String, hasMajority: Bool) -> String {
+        guard let status else { return "busy with an update" }
+        return if !hasMajority {
+            "waits for a majority"
+        } else if !status.missing.isEmpty {
+            "waits for \(status.missing.joined(separator: ", "))"
+        } else if status.storage?.isRecovering == true {
+            "recovering"
+        } else if status.load != nil {
+            "loading"
+        } else if status.placement.suspension != nil {
+            "suspended"
+        } else if status.placement.restoring.contains(node) {
+            "restoring"
+        } else {
+            status.isActive ? "active" : "no replica here"
+        }
     }
 
     /// Notes on the group's placement and on any problems.
@@ -142,6 +196,13 @@ extension NodeStatus.Group {
             ("with replicas on", placement.replicas), ("restoring", placement.restoring), ("spares", placement.spares),
         ]
         let places = parts.filter { !$1.isEmpty }.map { "\($0) \($1.joined(separator: ", "))" }.joined(separator: "; ")
+        return ["placement \(placement.name)\(places.isEmpty ? "" : ", \(places)")", status.storage?.text].compactMap(
+            \.self) + problems
+    }
+
+    fileprivate var problems: [String] {
+        guard let status else { return [] }
+        let placement = status.placement
         let transfers = [status.load == nil ? status.transfer : nil].compactMap {
             $0.map {
                 "the state comes from \($0.source): \($0.bytes.grouped) bytes, \(Int($0.fraction * 100)) %, for \(time($0.duration))"
@@ -149,7 +210,6 @@ extension NodeStatus.Group {
         }
         let slow = status.slow.map { "\($0.name) has been behind the others for \(time($0.duration))" }
         let head: [String?] = [
-            "placement \(placement.name)\(places.isEmpty ? "" : ", \(places)")", status.storage?.text,
             placement.suspension.map { "calls wait: \($0)" },
             status.load.map {
                 "the state is being loaded from the disk: \(Int($0.fraction * 100)) % of \($0.bytes.grouped) bytes, for \(time($0.duration))"
@@ -163,8 +223,8 @@ extension NodeStatus.Group {
         duration < .milliseconds(1) ? "under 1 ms" : "\(Int(duration / .milliseconds(1)).grouped) ms"
     }
 
-    private var methods: [String] {
-        schema.methods.map { method in
+    fileprivate var methods: [String] {
+        schema.methods.filter { !$0.name.hasPrefix("lockstep.") }.map { method in
             let parameters = method.signature.dropLast().joined(separator: ", ")
             let result = method.signature.last ?? "Void"
             return "\(method.kind.rawValue.rightPadded(to: 6)) \(method.name): (\(parameters)) -> \(result)"

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import Lockstep
 import LockstepConsole
 
@@ -38,13 +39,31 @@ struct StatusCommand: ParsableCommand {
             }
             do {
                 let status = try NodeStatus(at: address, hashingState: hash)
-                Terminal.writeLine(try json ? status.json.line() : status.text)
+                Terminal.writeLine(
+                    try json ? status.json.line() : status.text(rates: try rates(since: status, at: address)))
             } catch let error as LockstepError {
                 isComplete = false
                 Terminal.writeLine(try json ? error.json(of: address).line() : "\(error.message)\n")
             }
         }
         if !isComplete { throw ProgramExit.failure }
+    }
+
+    /// Returns the updates a second of each group, by a second reading; nothing if the node has no shards.
+    private func rates(since earlier: NodeStatus, at address: StatusAddress) throws -> [GroupID: Int] {
+        guard !earlier.shardsByFamily.isEmpty else { return [:] }
+        let start = ContinuousClock.now
+        usleep(200_000)
+        let later = try NodeStatus(at: address, hashingState: false).groups.compactMap(\.status)
+        let seconds = start.duration(to: .now) / .seconds(1)
+        let before = Dictionary(earlier.groups.compactMap(\.status).filter(\.isActive).map { ($0.group, $0.calls) }) {
+            first, _ in first
+        }
+        return later.reduce(into: [:]) { rates, status in
+            if let calls = before[status.group], status.calls >= calls {
+                rates[status.group] = Int(Double(status.calls - calls) / seconds)
+            }
+        }
     }
 }
 

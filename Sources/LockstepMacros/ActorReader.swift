@@ -71,6 +71,7 @@ struct ActorReader {
         actor.migrations = members.migrations
         checkAccess()
         checkLevel()
+        if actor.isSharded { for mistake in KeyedMistakes(declaration).all { report(mistake) } }
     }
 
     private mutating func read(_ items: MemberBlockItemListSyntax) -> Members {
@@ -203,7 +204,7 @@ extension ActorReader {
         let property = PropertyDescription(
             name: name.text, oldName: variable.attributes.renamedFrom, index: propertyCount, place: place(name),
             isConstant: variable.isConstant,
-            isObserved: binding.accessorBlock != nil)
+            isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap)
         let isRenamed = property.oldName != nil
         if let other = labels.updateValue(isRenamed, forKey: property.label), other || isRenamed {
             report(.sameLabel(property, at: name))

@@ -11,7 +11,9 @@ extension ActorDescription {
         return """
             /// Runs the updates that `build` adds as one, and returns the result of `build`. See ``Lockstep/Group/batch(_:)``.
             @discardableResult
-            \(access)nonisolated(nonsending) func batch<Value>(_ build: (inout \(type)) throws -> Value) async throws -> Value {
+            \(access)nonisolated(nonsending) func batch<BatchResult>(
+                _ build: (inout \(type)) throws -> BatchResult
+            ) async throws -> BatchResult {
                 try await self.group.batch { calls in
                     var batch = \(type)(\(calls): calls)
                     defer { calls = batch.\(calls) }

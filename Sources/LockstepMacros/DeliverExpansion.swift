@@ -1,8 +1,11 @@
 extension ActorDescription {
     /// The dispatch of a delivered call by the number of its method.
     var deliverMember: String {
+        let ofShard = ofShards("self.lockstepShard.deliver(&call, in: self)").first
         let cases =
-            methods.flatMap { $0.lines { [$0.deliverCase] } } + ["default:\n    call.rejectUnknownMethod()"]
+            methods.flatMap { $0.lines { [$0.deliverCase(isOfShard: ofShard != nil)] } } + [
+                "default:\n    \(ofShard ?? "call.rejectUnknownMethod()")"
+            ]
         // Inside a deprecated method a call of another causes no warning.
         let isDeprecated = methods.contains { $0.elements.contains(where: \.isDeprecated) }
         let attribute = isDeprecated ? "@available(*, deprecated)\n" : ""
@@ -16,11 +19,21 @@ extension ActorDescription {
 }
 
 extension MethodDescription {
-    fileprivate var deliverCase: String {
+    fileprivate func deliverCase(isOfShard: Bool) -> String {
         let statements =
             parameters.enumerated().map { index, parameter in "let a\(index): \(parameter.type)" }
-            + admission + [decoding, "call.reply { \(invocation) }"]
+            + admission + [decoding]
+            + (isOfShard && (keys != nil || kind == .update) ? runInShard : ["call.reply { \(invocation) }"])
         return "case \(number):  // \(fullName)\n\(statements.joined(separator: "\n").indented)"
+    }
+
+    /// The code that runs the method if its keys are free in this shard, and restricts it to them.
+    private var runInShard: [String] {
+        [
+            "let keys = \(namedKeys(among: parameters.indices.map { "a\($0)" }))",
+            "guard self.lockstepShard.admits(&call, keys, isQuery: \(isQuery), in: self) else { return }",
+            "call.reply { try self.lockstepShard.run(keys) { \(invocation) } }",
+        ]
     }
 
     /// The check of the group's level.

@@ -34,13 +34,16 @@ extension MethodDescription {
     /// A method of the same parameters that encodes them for `receiver`.
     ///
     /// - Parameters:
+    ///   - keys: An argument that comes before the method's number.
     ///   - summary: The doc comment for a method that has none.
     func encoding(
-        for receiver: String, effects: String, returning result: String?, summary: String, attributes: [String] = [],
+        for receiver: String, after keys: String? = nil, effects: String, returning result: String?, summary: String,
+        attributes: [String] = [],
         isMutating: Bool = false
     ) -> String {
         declaring(
-            encode(for: receiver), effects: effects, returning: result, summary: summary, attributes: attributes, isMutating: isMutating)
+            encode(for: receiver, after: keys), effects: effects, returning: result, summary: summary,
+            attributes: attributes, isMutating: isMutating)
     }
 
     /// A method of the same parameters with another body.
@@ -56,7 +59,10 @@ extension MethodDescription {
             isProperty
             ? [[content].inBraces(after: "get\(effects.afterSpace)")].inBraces(
                 after: "\(access)\(isolation(effects))var \(name): \(result ?? "Void")")
-            : [content].inBraces(after: "\(access)\(isMutating ? "mutating " : isolation(effects))\(heading)\(effects.afterSpace)\(returned)")
+            : [content].inBraces(
+                after:
+                    "\(access)\(isMutating ? "mutating " : isolation(effects))\(heading)\(effects.afterSpace)\(returned)"
+            )
         return (lines + [body]).joined(separator: "\n")
     }
 
@@ -71,8 +77,8 @@ extension MethodDescription {
     /// Keeps an async call on the caller's executor: a hop for each call takes longer than the call does.
     private func isolation(_ effects: String) -> String { effects.hasPrefix("async") ? "nonisolated(nonsending) " : "" }
 
-    private func encode(for receiver: String) -> String {
-        let send = "try \(receiver)(\(number))"
+    private func encode(for receiver: String, after keys: String?) -> String {
+        let send = "try \(receiver)(\(keys.map { "\($0), " } ?? "")\(number))"
         if parameters.isEmpty { return "\(send) { _ in }" }
         // The user may have a parameter of the closure's name.
         let arguments = "call".avoiding(parameters.map(\.name))

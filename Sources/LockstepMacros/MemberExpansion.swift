@@ -12,6 +12,7 @@ extension ActorDescription {
         if !takenNames.contains(.writeState) { members.append(writeStateMember) }
         if !takenNames.contains(.readState) { members.append(readStateMember) }
         if canConform { members += [handleMember, deferredMember, queriesMember] }
+        if canConform, isSharded { members += shardMembers }
         return members
     }
 
@@ -42,6 +43,7 @@ extension ActorDescription {
     private var schemaMember: String {
         let items =
             methods.flatMap { $0.lines(\.schemaItem) } + properties.flatMap { $0.lines { [$0.schemaItem] } }
+            + ofShards("LockstepShards.Shard.describe(to: &schema)")
         let body =
             ["\(items.isEmpty ? "let" : "var") schema = Lockstep.SchemaBuilder(Self.self\(levelArgument))"] + items
             + ["return schema.schema"]
@@ -50,6 +52,9 @@ extension ActorDescription {
             \(body.inBraces(after: "\(access)static var schema: Lockstep.ActorSchema"))
             """
     }
+
+    /// Returns a line of code if the actor has the members of a shard.
+    func ofShards(_ line: String) -> [String] { canConform && isSharded ? [line] : [] }
 
     private var levelArgument: String { level == 1 ? "" : ", level: \(level)" }
 }

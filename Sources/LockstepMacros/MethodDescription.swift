@@ -40,6 +40,8 @@ struct MethodDescription {
     let isDeprecated: Bool
     /// The lowest level of the group at which the method may be called; nil for all levels.
     let since: Int?
+    /// The names of the parameters that are keys; nil unless the method is marked `@Keyed`.
+    var keys: [String]?
     /// The method's source location, if known.
     let place: SourcePlace?
     /// The access modifier with a space after it, or nothing.
@@ -64,7 +66,7 @@ struct MethodDescription {
         result = returned.flatMap { $0.isVoid ? nil : $0.trimmedDescription }
         preamble = function.leadingTrivia.documentation + function.attributes.carriedOver
         isDeprecated = function.attributes.deprecate
-        since = function.attributes.since
+        (since, keys) = (function.attributes.since, function.keyNames)
         access = function.modifiers.accessInHandle
     }
 

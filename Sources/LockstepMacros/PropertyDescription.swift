@@ -14,6 +14,7 @@ struct PropertyDescription {
     let isConstant: Bool
     /// True if assigning it runs code of the user's.
     let isObserved: Bool
+    let isKeyedMap: Bool
 
     /// The name in snapshots, as a string literal: that of the earliest release.
     var label: String { (oldName ?? name.withoutBackticks).quoted }

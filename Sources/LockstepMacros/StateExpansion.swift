@@ -1,7 +1,9 @@
 extension ActorDescription {
     /// The source of `hashState(into:)`, which gives equal replicas equal hashes.
     var hashStateMember: String {
-        let body = properties.flatMap { property in property.lines(\.hashing) }
+        let body =
+            properties.flatMap { property in property.lines(\.hashing) }
+            + ofShards("self.lockstepShard.hashState(into: &hasher)")
         return """
             /// Feeds the replicated properties to a hash that is equal on equal replicas.
             \(body.inBraces(after: "\(access)func hashState(into hasher: inout Lockstep.StateHasher)"))
@@ -13,7 +15,9 @@ extension ActorDescription {
         let written = properties.flatMap { property in
             property.lines { ["writer.write(self.\($0.name), named: \($0.label))"] }
         }
-        let body = (level == 1 ? [] : ["writer.write(level: \(level))"]) + written
+        let body =
+            (level == 1 ? [] : ["writer.write(level: \(level))"]) + written
+            + ofShards("self.lockstepShard.writeState(to: &writer)")
         return """
             /// Adds the replicated properties, by name, to a snapshot.
             \(body.inBraces(after: "\(access)func writeState(to writer: inout Lockstep.StateWriter)"))
@@ -30,7 +34,9 @@ extension ActorDescription {
         let plain = properties.flatMap { property in
             property.lines { $0.isObserved || $0.isConstant ? [] : [$0.assignment] }
         }
-        let body = level + migrated + read + observed + plain
+        let readShard = ofShards("let shard = try self.lockstepShard.readState(from: reader)")
+        let restoreShard = ofShards("self.lockstepShard.restore(shard, in: self)")
+        let body = [level, migrated, read, readShard, observed, plain, restoreShard].flatMap(\.self)
         return """
             /// Replaces the replicated properties by those of a snapshot, or throws and changes nothing.
             \(body.inBraces(after: "\(access)func readState(from reader: inout Lockstep.StateReader) throws"))

@@ -81,9 +81,9 @@ struct StatusDocument: Encodable {
     private struct Group: Encodable {
         let name, state: String
         let reason, divergence: String?
-        let poller, queries, slowUpdates: Int
-        let updates: UInt64
-        let shards: [Shard]
+        let poller, entries, queries, slowUpdates: Int
+        let updates, calls: UInt64
+        let replicas: [String]
         let latency: Histogram?
         let delayedBy: [Delay]
         let log: GroupReport.Log?
@@ -93,17 +93,12 @@ struct StatusDocument: Encodable {
             state = (group.busySeconds > 0 ? .busy : group.state).rawValue
             (updates, queries, slowUpdates) = (group.replica.updates, group.replica.queries, group.replica.slowUpdates)
             divergence = group.replica.divergence?.description
-            // `Node.host` accepts placements of one shard only.
-            shards = [Shard(replicas: group.replicas.map(\.name))]
+            (calls, entries, replicas) = (group.replica.calls, group.replica.entries, group.replicas.map(\.name))
             latency = group.latency.map(Histogram.init)
             delayedBy = group.delayedBy.map {
                 Delay(name: $0.name, positions: $0.positions, seconds: $0.duration / .seconds(1))
             }
         }
-    }
-
-    private struct Shard: Encodable {
-        let replicas: [String]
     }
 
     private struct Delay: Encodable {

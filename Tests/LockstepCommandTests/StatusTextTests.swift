@@ -13,7 +13,7 @@ struct StatusTextTests {
             group: "journal", isActive: true, poller: 0, missing: [],
             placement: .init(
                 name: "all", replicas: ["a"], restoring: ["b"], spares: [], suspension: nil, warnings: []),
-            transfer: nil, load: nil, level: 1, updates: 0, stateHash: 0, timers: 0, outbox: 0,
+            transfer: nil, load: nil, level: 1, updates: 0, calls: 0, entries: 0, stateHash: 0, timers: 0, outbox: 0,
             slow: [.init(name: "b", positions: 1, duration: .microseconds(36_184))], divergence: nil, storage: nil))
 
     @Test("The status text shows a group as restoring on a member that waits for its state")
@@ -33,11 +33,11 @@ struct StatusTextTests {
         var status = NodeStatus(
             cluster: "shop", began: nil, view: 1, rank: 0, members: members, changes: [], pollers: [], rdma: nil,
             groups: [], tolerance: FailureTolerance(failures: 1, limitingGroup: nil))
-        #expect(status.text.contains("the cluster tolerates 1 more failure\n"))
+        #expect(status.text().contains("the cluster tolerates 1 more failure\n"))
         #expect(try status.json.line().hasMembers(#""tolerance":{"failures":1,"limitingGroup":null}"#))
         status.hearsMajority = false
-        #expect(status.text.contains("a (process 7), b (NOT HEARD, process 7)"))
-        #expect(status.text.contains("no majority is heard. Start the missing nodes or repair the network"))
+        #expect(status.text().contains("a (process 7), b (NOT HEARD, process 7)"))
+        #expect(status.text().contains("no majority is heard. Start the missing nodes or repair the network"))
     }
 
     @Test("The status text gives a member's lag in milliseconds")

@@ -2,6 +2,7 @@ import ArgumentParser
 import LockstepConsole
 import LockstepFleet
 import LockstepProtocol
+import LockstepShards
 import LockstepSimulation
 import LockstepTesting
 
@@ -19,6 +20,7 @@ struct SimCommand: AsyncParsableCommand {
             With --raw their programs send bytes; with --coordination members and clients use locks, barriers,
             elections and values, and what these are told must be what they promise.
             With --durable disks fail too, and all nodes crash and restart; no result may be taken back.
+            With --shards an actor is called by key, resized and rebalanced; its calls must be strictly serializable.
             With --recovery the nodes find each other through seeds, and any majority must come back by itself.
 
             Exit status: 0 if all seeds pass, 1 if one fails. With --break it is the other way round: 0 if \
@@ -40,7 +42,8 @@ struct SimCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             """
             Take this rule out of the protocol: \(Rules.names.joined(separator: ", ")). With --coordination, make this \
-            wrong: \(CoordinationFlaw.names.joined(separator: ", ")).
+            wrong: \(CoordinationFlaw.names.joined(separator: ", ")). With --shards: \
+            \(ShardFlaw.allCases.map(\.rawValue).joined(separator: ", ")).
             """, valueName: "rule"
         )
     )
@@ -54,6 +57,9 @@ struct SimCommand: AsyncParsableCommand {
 
     @Flag(help: "Simulate a durable group in such clusters, with restarts of all nodes and faults of their disks.")
     var durable = false
+
+    @Flag(help: "Simulate a sharded actor in such clusters, in memory and durable.")
+    var shards = false
 
     @Flag(help: "Simulate hosts with a durable group that found, leave and join clusters without an operator.")
     var recovery = false
@@ -78,8 +84,8 @@ struct SimCommand: AsyncParsableCommand {
         guard json == false || replay == nil else {
             throw ValidationError("--replay prints text. Leave out --json.")
         }
-        guard [raw, coordination, durable, recovery].count(where: \.self) <= 1 else {
-            throw ValidationError("Choose one of --raw, --coordination, --durable and --recovery.")
+        guard [raw, coordination, durable, shards, recovery].count(where: \.self) <= 1 else {
+            throw ValidationError("Choose one of --raw, --coordination, --durable, --shards and --recovery.")
         }
         _ = try subject()
     }
@@ -98,10 +104,12 @@ struct SimCommand: AsyncParsableCommand {
         case durable(Rules, ClusterFaults)
         case recovery(Rules, ClusterFaults)
         case coordination(CoordinationFlaw?, ClusterFaults)
+        case shards(ShardFlaw?, ClusterFaults)
     }
 
     private func subject() throws -> Subject {
-        guard !coordination else { return .coordination(try flaw(), try clusterFaults() ?? .all) }
+        guard !coordination else { return .coordination(try flaw(of: "coordination"), try clusterFaults() ?? .all) }
+        guard !shards else { return .shards(try flaw(of: "shards"), try clusterFaults() ?? .all) }
         let rules = try rules()
         guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
         if recovery || !Rules.founding.isSubset(of: rules) { return .recovery(rules, try clusterFaults() ?? .all) }
@@ -111,11 +119,11 @@ struct SimCommand: AsyncParsableCommand {
         return .cluster(rules, faults)
     }
 
-    private func flaw() throws -> CoordinationFlaw? {
+    private func flaw<Flaw: RawRepresentable<String> & CaseIterable>(of subject: String) throws -> Flaw? {
         guard let brokenRule else { return nil }
-        guard let flaw = CoordinationFlaw(rawValue: brokenRule) else {
-            let names = CoordinationFlaw.names.joined(separator: ", ")
-            throw ValidationError("Nothing of coordination can be broken as '\(brokenRule)', only: \(names).")
+        guard let flaw = Flaw(rawValue: brokenRule) else {
+            let names = Flaw.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ValidationError("Nothing of \(subject) can be broken as '\(brokenRule)', only: \(names).")
         }
         return flaw
     }
@@ -166,6 +174,9 @@ struct SimCommand: AsyncParsableCommand {
         case .coordination(let flaw, let faults):
             let result = CoordinationSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
+        case .shards(let flaw, let faults):
+            let result = ShardSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
         }
         for line in trace { print(line) }
         return violation != nil
@@ -183,6 +194,7 @@ struct SimCommand: AsyncParsableCommand {
             case .recovery(let rules, let faults): SimulationCampaign(seeds: range, recoveryWith: faults, rules: rules)
             case .coordination(let flaw, let faults):
                 SimulationCampaign(seeds: range, coordinationWith: faults, flaw: flaw)
+            case .shards(let flaw, let faults): SimulationCampaign(seeds: range, shardsWith: faults, flaw: flaw)
             }
         let summary = await campaign.run { progress.show("\($0) of \(seeds) seeds") }
         progress.clear()
@@ -220,8 +232,10 @@ struct SimCommand: AsyncParsableCommand {
     }
 
     private func replayCommand(_ seed: UInt64) -> String {
-        let flag =
-            raw ? " --raw" : coordination ? " --coordination" : durable ? " --durable" : recovery ? " --recovery" : ""
+        let flags = [
+            "raw": raw, "coordination": coordination, "durable": durable, "shards": shards, "recovery": recovery,
+        ]
+        let flag = flags.first(where: \.value).map { " --\($0.key)" } ?? ""
         return "lockstep-lab sim --replay \(seed)\(flag)"
             + (faults.map { " --faults \($0)" } ?? "")
             + (brokenRule.map { " --break \($0)" } ?? "")

@@ -18,6 +18,8 @@ struct HashedKey<Base: Hashable & Encodable & Sendable>: TreeKey {
 
     @inlinable init(_ base: Base) { (digest, self.base) = (LockstepCollections.digest(of: base), base) }
 
+    @inlinable init(_ base: Base, digest: UInt64) { (self.digest, self.base) = (digest, base) }
+
     @inlinable static var isOrderedByDigest: Bool { true }
 
     @inlinable

@@ -64,6 +64,22 @@ struct Tree<Key: Sendable, Value: Sendable>: Sendable {
         return entry.value
     }
 
+    /// Returns the number of keys that meet a condition. They must all come before the other keys.
+    @inlinable
+    func prefixLength(where isBefore: (Key) -> Bool) -> Int {
+        var (node, rank) = (root, 0)
+        while !node.isLeaf {
+            var slot = 0
+            while slot + 1 < node.children.count, isBefore(node.children[slot + 1].bound) {
+                (rank, slot) = (rank + node.children[slot].count, slot + 1)
+            }
+            node = node.children[slot].node
+        }
+        var slot = 0
+        while slot < node.entries.count, isBefore(node.entries[slot].key) { slot += 1 }
+        return rank + slot
+    }
+
     /// Begins the next revision, and returns its stamp.
     @inlinable mutating func tick() -> UInt32 { revision.advance(isTracked: !root.isLeaf) }
 

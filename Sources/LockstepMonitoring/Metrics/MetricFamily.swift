@@ -83,6 +83,9 @@ extension NodeReport {
             family("lockstep_waiting_senders", "The tasks that wait for room in the ring.", by: group) {
                 Double(groups[$0].waitingSenders)
             },
+            family("lockstep_entries", "The elements of the actor's collections.", by: group) {
+                Double(groups[$0].replica.entries)
+            },
             family("lockstep_log_bytes", "The size of the kept snapshots and entries on the disk.", by: group) {
                 index in
                 groups[index].log.map { Double($0.bytes) }
@@ -95,6 +98,9 @@ extension NodeReport {
         [
             family("lockstep_updates_total", "The updates that the replica contains.", by: group) {
                 Double(groups[$0].replica.updates)
+            },
+            family("lockstep_calls_total", "The updates, with each call of a batch counted.", by: group) {
+                Double(groups[$0].replica.calls)
             },
             family("lockstep_queries_total", "The queries that the replica has answered.", by: group) {
                 Double(groups[$0].replica.queries)

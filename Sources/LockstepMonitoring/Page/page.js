@@ -2,7 +2,7 @@
 
 const pollMilliseconds = 1000, timeoutMilliseconds = 5000;
 const windowSeconds = 10, slowSeconds = 0.1, lostSeconds = 600;
-const groupsPerPage = 25, shardsMax = 4, problemsUnfolded = 3, problemsMax = 100, resourcesMax = 6;
+const groupsPerPage = 25, problemsUnfolded = 3, problemsMax = 100, resourcesMax = 6;
 
 // The answers of the last `windowSeconds`, oldest first.
 let answers = [];
@@ -87,13 +87,18 @@ function list(names, limit, total = names.length) {
 function remember(status) {
   status.groupsByName = new Map(status.groups.map(group => [group.name, group]));
   const last = answers.at(-1);
-  const isReset = status.groups.some(group => group.updates < last?.groupsByName.get(group.name)?.updates);
+  const isReset = status.groups.some(group => group.state !== "spare" && group.calls < last?.groupsByName.get(group.name)?.calls);
   const isRecent = ({ time }) => time < status.time && status.time - time <= windowSeconds;
   answers = [...(isReset ? [] : answers.filter(isRecent)), status];
   answeredAt = new Date();
 }
 
-const earlier = group => answers[0].groupsByName.get(group.name) ?? group;
+// A replica that has arrived since the oldest answer has brought its counters along, so it counts from its first answer.
+function earlier(group) {
+  const states = answers.map(answer => answer.groupsByName.get(group.name));
+  return states.find(before => before?.state === "active") ?? group;
+}
+
 const growth = (now, before) => Math.max(0, (now ?? 0) - (before ?? 0));
 
 function rate(groups, counter) {
@@ -200,9 +205,15 @@ function showMembers(status) {
     element("div", { class: "bar" }, element("h3", {}, name), badge(tone, state)),
     element("p", {}, text), notes.map(note));
   const slow = slowMembers(status);
+  const loads = new Map(status.members.map(({ name }) => [name, 0]));
+  for (const name of status.groups.flatMap(group => group.replicas)) loads.set(name, loads.get(name) + 1);
+  const load = name => [
+    element("meter", { max: status.groups.length, value: loads.get(name), "aria-hidden": true }),
+    count(loads.get(name), "replica"),
+  ];
   const present = status.members.map(({ name, role, link, address, processID, labels, isHeard }) => card(
     name, ...(!isHeard ? ["failure", "not heard"] : slow.has(name) ? ["warning", "slow"] : ["good", role]),
-    isHeard ? slow.get(name) : "Dead, stopped, or cut off from this node.",
+    isHeard ? slow.get(name) : "Dead, stopped, or cut off from this node.", load(name),
     dotted(name === status.node ? "this node" : link ?? "not connected", address, `process\u00a0${processID}`),
     dotted(...Object.entries(labels).sort().map(label => label.join(" ")))));
   const lost = [...lostMembers(status)].map(([name, text]) => card(name, "failure", "gone", text));
@@ -217,7 +228,7 @@ function showTotals({ groups, disk, clients, pollers, resources }) {
     ? [...percentiles([[disk.writes, answers[0].disk?.writes]]), `${bytes(disk.writtenBytes)} to ${disk.path}`]
     : [none, "no data directory"];
   show("totals",
-    tile("Updates/s", rate(groups, "updates"), `${rate(groups, "queries")} queries/s`),
+    tile("Updates/s", rate(groups, "calls"), `${rate(groups, "queries")} queries/s`),
     tile("Latency, p99", ...latency(groups)),
     tile("Disk write, p99", ...writes, space && `${bytes(space.limit - space.used)} free`),
     tile("Clients", whole(clients)),
@@ -233,22 +244,19 @@ function groupState(group) {
   return { urgency: 0, tone: "good", word: group.state };
 }
 
-function shardNotes({ shards }) {
-  const notes = shards.slice(0, shardsMax).map(({ replicas }, number) =>
-    note(`shard\u00a0${number} ${replicas.length ? `on ${list(replicas, 5)}` : "without replicas"}`));
-  return [...notes, note(shards.length > shardsMax && `and ${count(shards.length - shardsMax, "more shard")}`)];
-}
-
 function groupRow({ group, tone, word }) {
   const [p99, p50] = latency([group]), { log } = group;
   const delay = delays(group).map(({ name, seconds }) => `by ${name} for ${duration(seconds)}`).join(", ");
   return [
-    [group.name, ...shardNotes(group)],
+    [group.name, note(group.replicas.length ? `on ${list(group.replicas, 5)}` : "without replicas")],
     [badge(tone, word), note(dotted(group.divergence, group.reason, delay))],
-    [rate([group], "updates"), note(`${whole(group.updates)} in all`)],
-    rate([group], "queries"),
-    [p99, note(p50)],
-    log ? [bytes(log.bytes), note(`version ${whole(log.version)}`)] : "in memory",
+    ...group.state === "spare" ? Array(5).fill(none) : [
+      whole(group.entries),
+      [rate([group], "calls"), note(`${whole(group.calls)} in all`)],
+      rate([group], "queries"),
+      [p99, note(p50)],
+      log ? [bytes(log.bytes), note(`version ${whole(log.version)}`)] : "in memory",
+    ],
   ];
 }
 
@@ -260,7 +268,7 @@ function showGroups(status) {
   const lastPage = Math.ceil(found.length / groupsPerPage) - 1;
   page = Math.max(0, Math.min(page, lastPage));
   const first = page * groupsPerPage, rows = found.slice(first, first + groupsPerPage).map(groupRow);
-  show("groups", table("Groups", ["Group", "State", "Updates/s", "Queries/s", "Latency, p99", "Log"], rows,
+  show("groups", table("Groups", ["Group", "State", "Entries", "Updates/s", "Queries/s", "Latency, p99", "Log"], rows,
     wanted ? "No group has this name or state." : "This node hosts no group."));
   show("range", lastPage > 0 ? `${whole(first + 1)} to ${whole(first + rows.length)} of ` : "",
     count(found.length, "group"));

@@ -8,9 +8,9 @@ package struct PerfCommand: ParsableCommand {
             "Measure how fast writes and messages are, how soon members go on without one, and what idle nodes cost.",
         subcommands: [
             FabricCommand.self, MulticastCommand.self, CallsCommand.self, FailoverCommand.self, TransferCommand.self,
-            CoordinationCommand.self, DurableCommand.self, StateCommand.self,
+            CoordinationCommand.self, DurableCommand.self, StateCommand.self, ShardsCommand.self,
             IdleCommand.self, FabricMember.self, MulticastMember.self, CallsMember.self, TransferMember.self,
-            CoordinationMember.self, DurableMember.self, StateMember.self,
+            CoordinationMember.self, DurableMember.self, StateMember.self, ShardsMember.self,
             IdleMember.self,
         ]
     )

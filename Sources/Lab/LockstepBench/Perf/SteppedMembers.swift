@@ -3,7 +3,7 @@ import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 
-/// Three member processes with data directories, which their parent leads through the steps of a measurement. It writes the name of a
+/// Member processes with data directories, which their parent leads through the steps of a measurement. It writes the name of a
 /// step to a file and sends SIGUSR1, and each member answers with one line of figures.
 final class SteppedMembers {
     typealias Figures = [String: UInt64]
@@ -14,22 +14,29 @@ final class SteppedMembers {
         var lines: [String] = []
     }
 
-    static let names = PerfCluster.names(count: 3)
+    /// The number of members of most measurements.
+    static let usualCount = 3
     /// The first word of the line with a step's figures.
     private static let mark = "#lockstep-step"
     private static let linesMax = 64
 
     let folder: TemporaryFolder
+    /// The names of the members that found the cluster.
+    let names: [String]
     private let cluster = "perf-\(getpid())-\(String(UInt16.random(in: 4096...UInt16.max), radix: 16))"
     private let (command, arguments): (String, KeyValuePairs<String, String>)
     /// The time that a step may take.
     private let patience: Duration
     private var members: [Member] = []
 
-    init(_ command: String, _ arguments: KeyValuePairs<String, String>, in directory: String?, patience: Duration)
+    init(
+        _ command: String, _ arguments: KeyValuePairs<String, String>, count: Int = usualCount, in directory: String?,
+        patience: Duration
+    )
         throws
     {
         (self.command, self.arguments, self.patience) = (command, arguments, patience)
+        names = PerfCluster.names(count: count)
         folder = try TemporaryFolder(in: directory)
     }
 
@@ -40,14 +47,15 @@ final class SteppedMembers {
     /// Starts the members that do not run, and returns the first figures of each.
     @discardableResult
     func startAll() throws -> [MessageFields] {
-        let missing = members.count..<Self.names.count
+        let missing = members.count..<names.count
         for _ in missing { try startNext() }
         return try missing.map { try figures(of: $0) }
     }
 
     func startNext() throws {
         let words = MemberArguments.words([
-            "cluster": cluster, "name": Self.names[members.count], "expecting": "\(Self.names.count)",
+            "cluster": cluster, "name": PerfCluster.names(count: members.count + 1)[members.count],
+            "expecting": "\(names.count)",
             "parent": "\(getpid())", "failure-timeout": "5000", "folder": folder.path,
         ])
         members.append(
@@ -67,10 +75,14 @@ final class SteppedMembers {
 
     /// Lets members perform a step at the same time, and returns the figures of each.
     @discardableResult
-    func perform(_ step: some RawRepresentable<String>, onFirst count: Int = names.count) throws -> [MessageFields] {
+    func perform(_ step: some RawRepresentable<String>, onFirst count: Int? = nil) throws -> [MessageFields] {
+        try perform(step, on: members.indices.prefix(count ?? .max))
+    }
+
+    func perform(_ step: some RawRepresentable<String>, on chosen: Range<Int>) throws -> [MessageFields] {
         try step.rawValue.write(toFile: "\(folder.path)/step", atomically: false, encoding: .utf8)
-        for member in members.prefix(count) { member.process.signal(SIGUSR1) }
-        return try (0..<count).map { try figures(of: $0) }
+        for member in members[chosen] { member.process.signal(SIGUSR1) }
+        return try chosen.map { try figures(of: $0) }
     }
 
     /// Waits for a member's line that contains a text, and returns its `name=value` words.
@@ -82,7 +94,7 @@ final class SteppedMembers {
             }
             if let signal = Interruption.signal { throw ProgramExit(signal: signal) }
             if members.contains(where: \.process.isAtEnd) { throw failure("A member has ended too early.") }
-            guard .now < deadline else { throw failure("\(Self.names[member]) did not write \"\(text)\" in time.") }
+            guard .now < deadline else { throw failure("Member \(member) did not write \"\(text)\" in time.") }
             ChildProcess.wait(for: members.map(\.process), upTo: .milliseconds(100))
             for (index, member) in members.enumerated() {
                 members[index].lines = (member.lines + member.process.newLines()).suffix(Self.linesMax)
@@ -91,7 +103,7 @@ final class SteppedMembers {
     }
 
     func failure(_ sentence: String) -> ProgramFailure {
-        let lines = zip(Self.names, members).flatMap { name, member in
+        let lines = zip(names, members).flatMap { name, member in
             ["\(name) \(member.process.status?.description ?? "runs")"] + member.lines.map { "    \($0)" }
         }
         return ProgramFailure(([sentence] + lines).joined(separator: "\n    "))

@@ -157,6 +157,21 @@ extension ClusterWorld {
         return false
     }
 
+    /// Runs through the faults and on until all is done. Returns false if the membership has too few nodes left for that.
+    func runUntilRest() -> Bool {
+        let timeout = scenario.settings.timeout
+        run(to: scenario.healTime)
+        guard violation == nil else { return false }
+        heal()
+        run(to: clock.now + 2 * timeout)
+        guard hasMajority else { return false }
+        if run(to: clock.now + ClusterSimulation.patience * timeout, until: { isAtRest }) {
+            return true
+        }
+        if hasMajority { reportStall() }
+        return false
+    }
+
     /// Reports that the cluster has not come to rest.
     func reportStall() {
         report(Violation(.progress, "The faults have ended, and the cluster does not go on: \(summary)."))

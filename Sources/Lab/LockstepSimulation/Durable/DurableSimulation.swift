@@ -80,7 +80,7 @@ private final class DurableRun {
         let nodes = enoughNodes
         trace.note(at: time, "\(nodes) of \(setup.nodeCount) directories must serve")
         // A cluster that has lost its majority needs another restart.
-        if try !withCluster(of: nodes, simulation.faults, runUntilRest) { try serve(on: nodes) }
+        if try !withCluster(of: nodes, simulation.faults, { $0.runUntilRest() }) { try serve(on: nodes) }
         if nodes < setup.nodeCount { try serve(on: setup.nodeCount) }
         guard setup.hasFixedVoters, setup.nodeCount > 2, !damage.mayCauseRefusal, simulation.faults.contains(.crash)
         else { return }
@@ -169,7 +169,7 @@ private final class DurableRun {
 
     /// Runs a calm cluster on the first directories until it has answered an update, and each replica has shown all calls.
     private func serve(on nodes: Int) throws(Violation) {
-        try withCluster(of: nodes, nil) { if !runUntilRest($0) { $0.reportStall() } }
+        try withCluster(of: nodes, nil) { if !$0.runUntilRest() { $0.reportStall() } }
     }
 
     /// Founds a cluster on the first directories, lets `body` run it, and kills its nodes.
@@ -228,21 +228,6 @@ private final class DurableRun {
         if random.oneIn(6) { end = Int64(random.pick(Int(time) + 1...Int(end))) }
         if random.oneIn(3) { world.disks?.accessesLeft = random.pick(1...120 * setup.nodeCount) }
         world.run(to: end) { world.disks?.isDown == true }
-    }
-
-    /// Runs through the faults and on until all is done. Returns false if the membership has too few nodes left for that.
-    private func runUntilRest(_ world: ClusterWorld) -> Bool {
-        let timeout = world.scenario.settings.timeout
-        world.run(to: world.scenario.healTime)
-        guard world.violation == nil else { return false }
-        world.heal()
-        world.run(to: world.clock.now + 2 * timeout)
-        guard world.hasMajority else { return false }
-        if world.run(to: world.clock.now + ClusterSimulation.patience * timeout, until: { world.isAtRest }) {
-            return true
-        }
-        if world.hasMajority { world.reportStall() }
-        return false
     }
 
     // MARK: - Between two clusters

@@ -76,7 +76,9 @@ public struct EffectResult: Sendable {
     /// Returns the result of the called method.
     ///
     /// - Throws: An error if the method returns nothing, or a value of another type.
-    public func value<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value { try WireReader.value(in: bytes) }
+    public func value<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
+        try WireReader.value(in: bytes)
+    }
 }
 
 extension EncodedOutcome {

@@ -31,7 +31,8 @@ extension CallArguments {
         let (first, later) = (calls[0], calls.dropFirst())
         let origin = ForwardedCalls.Origin(
             id: EffectID(group: group, place: first.place), incarnation: first.incarnation,
-            later: later.isEmpty ? nil : later.flatMap { [$0.place.version - first.place.version, UInt64($0.place.index)] },
+            later: later.isEmpty
+                ? nil : later.flatMap { [$0.place.version - first.place.version, UInt64($0.place.index)] },
             wantsResults: wantsResults ? true : nil)
         var message = CallArguments()
         try message.begin(

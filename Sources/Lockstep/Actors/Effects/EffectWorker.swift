@@ -35,7 +35,8 @@ struct EffectWorker: Sendable {
             } catch {
                 try Task.checkCancellation()
                 guard attempts != attemptsMax else {
-                    return DoneEffect(place: place, failure: String(decoding: "\(error)".utf8.prefix(512), as: UTF8.self))
+                    return DoneEffect(
+                        place: place, failure: String(decoding: "\(error)".utf8.prefix(512), as: UTF8.self))
                 }
                 try await pause(after: error, attempts, id, upTo: .seconds(60))
             }
@@ -51,8 +52,10 @@ struct EffectWorker: Sendable {
             let last = calls[calls.count - 1].place
             do {
                 let message = try CallArguments.ofForwarded(calls, from: group, wantsResults: wantsResults)
-                let answer = try await CallRelay.send(message, to: target, of: calls[0].type, after: attempts, from: registry)
-                return DoneEffect(place: last, target: target, outcomes: try WireReader.value(in: answer) as [PlacedOutcome])
+                let answer = try await CallRelay.send(
+                    message, to: target, of: calls[0].type, after: attempts, from: registry)
+                return DoneEffect(
+                    place: last, target: target, outcomes: try WireReader.value(in: answer) as [PlacedOutcome])
             } catch let error as ForwardedFailure where calls.count > 1 && !error.isDeleted {
                 // The target has refused the batch, perhaps for one of its calls.
                 calls = [calls[0]]
@@ -64,7 +67,9 @@ struct EffectWorker: Sendable {
                 attempts += 1
                 // Callers wait for the messages between shards, and a new shard is not hosted at the first attempt.
                 let (id, isOfRuntime) = (EffectID(group: group, place: calls[0].place), calls[0].isOfRuntime)
-                try await pause(after: error, attempts, id, upTo: isOfRuntime ? .milliseconds(500) : .seconds(60), isQuiet: isOfRuntime)
+                try await pause(
+                    after: error, attempts, id, upTo: isOfRuntime ? .milliseconds(500) : .seconds(60),
+                    isQuiet: isOfRuntime)
             }
         }
     }
@@ -72,7 +77,9 @@ struct EffectWorker: Sendable {
     /// Waits before the next attempt: 10 milliseconds at first, and then twice as long each time.
     ///
     /// - Parameter isQuiet: True to log only every 32nd attempt.
-    private func pause(after error: any Error, _ attempts: Int, _ id: EffectID, upTo longest: Duration, isQuiet: Bool = false) async throws {
+    private func pause(
+        after error: any Error, _ attempts: Int, _ id: EffectID, upTo longest: Duration, isQuiet: Bool = false
+    ) async throws {
         if !isQuiet || attempts.isMultiple(of: 32) {
             logger.warning(
                 "an effect could not be done, and will be tried again",

@@ -20,7 +20,9 @@ struct ForwardedCalls {
             let (first, later) = (id.place, later ?? [])
             return [first]
                 + stride(from: 1, to: later.count, by: 2).map {
-                    .init(version: first.version &+ later[$0 - 1], index: Int(clamping: later[$0]), history: first.history)
+                    .init(
+                        version: first.version &+ later[$0 - 1], index: Int(clamping: later[$0]), history: first.history
+                    )
                 }
         }
     }
@@ -62,7 +64,8 @@ struct ForwardedCalls {
         var records = last.removeValue(forKey: origin.id.group.name) ?? []
         let former = records.lastIndex { $0.isComparable(with: origin) }.map { records.remove(at: $0) }
         let known = former.map { record in
-            record.outcomes ?? record.failure.map { [PlacedOutcome(place: record.place, outcome: .init(reason: $0))] } ?? []
+            record.outcomes ?? record.failure.map { [PlacedOutcome(place: record.place, outcome: .init(reason: $0))] }
+                ?? []
         }
         let kept = (known ?? []).filter { $0.place >= origin.id.place } + outcomes
         if records.count >= Self.incarnationsMax { records.removeFirst() }
@@ -76,7 +79,8 @@ struct ForwardedCalls {
     mutating func skip(_ origin: Origin, because reason: String) -> [PlacedOutcome] {
         let (places, last) = (origin.places, lastPlace(of: origin))
         let new = places.filter { place in last.map { place > $0 } ?? true }
-        return note(origin, upTo: places[places.count - 1], new.map { .init(place: $0, outcome: .init(reason: reason)) })
+        return note(
+            origin, upTo: places[places.count - 1], new.map { .init(place: $0, outcome: .init(reason: reason)) })
     }
 
     // MARK: - As state of the replica

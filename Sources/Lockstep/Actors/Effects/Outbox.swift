@@ -90,7 +90,8 @@ struct Outbox {
     /// The fuller of the two parts.
     var use: ResourceUse {
         callCount * Self.effectsMax > effects.count * Self.callsMax
-            ? ResourceUse(.outbox, callCount, of: Self.callsMax) : ResourceUse(.outbox, effects.count, of: Self.effectsMax)
+            ? ResourceUse(.outbox, callCount, of: Self.callsMax)
+            : ResourceUse(.outbox, effects.count, of: Self.effectsMax)
     }
 
     // MARK: - In the order
@@ -212,7 +213,9 @@ extension Outbox.Call {
     /// Reads a call that an earlier release has kept as a whole message.
     fileprivate init(ofFormat3 message: [UInt8], at place: EffectID.Place, type: String?) throws {
         self = try message.withUnsafeBytes { bytes in
-            guard let header = CallHeader(bytes) else { throw WireError.malformed(offset: 0, reason: "a call has no header") }
+            guard let header = CallHeader(bytes) else {
+                throw WireError.malformed(offset: 0, reason: "a call has no header")
+            }
             let origin: ForwardedCalls.Origin = try header.origin(of: bytes)
             return Self(
                 place: place, incarnation: origin.incarnation, time: header.stamp, type: type, isOfRuntime: false,

@@ -22,6 +22,7 @@ public struct Call<Value>: Sendable {
     @usableFromInline
     init(_ reply: PendingReply, through queue: SendQueue) { (self.reply, way) = (reply, .member(queue)) }
 
+    @usableFromInline
     package init(routed reply: PendingReply) { (self.reply, way) = (reply, .routed) }
 
     init(_ update: ClientUpdate, decode: @escaping @Sendable ([UInt8]) throws -> Value) {

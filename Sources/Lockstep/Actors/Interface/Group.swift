@@ -1,3 +1,5 @@
+import Logging
+
 /// A group as its members and clients call it. ``ReplicatedActor/Handle`` wraps it with the methods of the actor.
 public struct Group<Replica: ReplicatedActor>: Sendable {
     let way: GroupWay
@@ -41,6 +43,14 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         case .past(let present, _): Group(present, consistency).usualTimeout
         }
     }
+
+    /// The executor of the group's poller; nil in a client.
+    package var executor: (any TaskExecutor)? {
+        (try? channel).map { $0.registry.pollers.executor(of: $0.queue.poller) }
+    }
+
+    /// The node's logger; nil in a client.
+    package var logger: Logger? { try? channel.registry.logger }
 
     /// The present incarnation of this member; nil in a client.
     package var incarnation: UInt64? { (try? channel)?.current.registry.view.me.incarnation }

@@ -1,5 +1,6 @@
 import Distributed
 import LockstepFabric
+import Logging
 import Synchronization
 
 /// The distributed actor system of replicated actors: an identity is a group, and a call through a resolved
@@ -147,6 +148,13 @@ public final class LockstepSystem: DistributedActorSystem {
     package var origin: CallOrigin {
         get { running.value.origin }
         set { running.value.origin = newValue }
+    }
+
+    /// Logs the error of a timer that a shard has postponed.
+    package func noteTimer(_ outcome: EncodedOutcome) {
+        guard case .failure(let error) = outcome.answer, !isReplaying, place == 0 else { return }
+        registry.logger.error(
+            "a timer's method has thrown", metadata: ["group": "\(context.group)", "error": "\(error.message)"])
     }
 
     /// The incarnation of this node.

@@ -3,31 +3,21 @@ public struct Outlet: Sendable {
     private enum Destination {
         case timer(LockstepSystem, due: Timestamp)
         case group(LockstepSystem, Outbox.Target, isOfRuntime: Bool)
-        case chosen(LockstepSystem, type: String, @Sendable (EncodedCall) throws -> GroupID)
     }
 
     private let destination: Destination
 
     init(_ system: LockstepSystem, due: Timestamp) { destination = .timer(system, due: due) }
 
-    init<Target: ReplicatedActor>(_ system: LockstepSystem, _ target: GroupReference<Target>) {
-        self.init(system, target, isOfRuntime: false)
+    package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ target: GroupReference<Target>) {
+        // The name of the type in the schema, without the work of making the schema.
+        let type = _typeName(Target.self, qualified: false)
+        destination = .group(system, Outbox.Target(group: target.group, type: type), isOfRuntime: false)
     }
 
-    /// - Parameter isOfRuntime: See ``Outbox/Call/isOfRuntime``.
-    package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ target: GroupReference<Target>, isOfRuntime: Bool) {
-        self.init(system, target.group, of: Target.typeName, isOfRuntime: isOfRuntime)
-    }
-
-    package init(_ system: LockstepSystem, _ group: GroupID, of type: String?, isOfRuntime: Bool) {
-        destination = .group(system, Outbox.Target(group: group, type: type), isOfRuntime: isOfRuntime)
-    }
-
-    /// Creates an outlet that chooses the group for each call.
-    package init<Target: ReplicatedActor>(
-        _ system: LockstepSystem, _ type: Target.Type, choosing group: @escaping @Sendable (EncodedCall) throws -> GroupID
-    ) {
-        destination = .chosen(system, type: Target.typeName, group)
+    /// Creates an outlet for Lockstep's own calls: see ``Outbox/Call/isOfRuntime``.
+    package init(_ system: LockstepSystem, toRuntimeOf group: GroupID) {
+        destination = .group(system, Outbox.Target(group: group, type: nil), isOfRuntime: true)
     }
 
     /// Leaves the call of a method, by its number in ``ActorSchema``.
@@ -46,9 +36,6 @@ public struct Outlet: Sendable {
             }
         case .group(let system, let target, let isOfRuntime):
             return try system.leave(EncodedCall(method, arguments), to: target, isOfRuntime: isOfRuntime)
-        case .chosen(let system, let type, let group):
-            let call = try EncodedCall(method, arguments)
-            return try system.leave(call, to: Outbox.Target(group: group(call), type: type), isOfRuntime: false)
         }
     }
 }
@@ -56,20 +43,30 @@ public struct Outlet: Sendable {
 extension LockstepSystem {
     /// Lets an update leave a call of another group.
     @discardableResult
-    func leave(_ call: EncodedCall, to target: Outbox.Target, isOfRuntime: Bool) throws -> EffectID {
+    fileprivate func leave(_ call: EncodedCall, to target: Outbox.Target, isOfRuntime: Bool) throws -> EffectID {
         checkIsolated()
         let incarnation = member(0).incarnation
         return try leave { id, now, effects in
             let call = Outbox.Call(
-                place: id.place, incarnation: incarnation, time: now.nanoseconds, type: target.type, isOfRuntime: isOfRuntime, call: call)
+                place: id.place, incarnation: incarnation, time: now.nanoseconds, type: target.type,
+                isOfRuntime: isOfRuntime, call: call)
             try effects.outbox.add(call, to: target.group)
         }
     }
-}
 
-extension ReplicatedActor {
-    /// The name of the type in the schema, without the work of making the schema.
-    fileprivate static var typeName: String { _typeName(Self.self, qualified: false) }
+    // MARK: - For shards
+
+    /// Lets an update leave a call of Lockstep's own: see ``Outbox/Call/isOfRuntime``.
+    package func leave(_ call: EncodedCall, toRuntimeOf group: GroupID) throws {
+        try leave(call, to: Outbox.Target(group: group, type: nil), isOfRuntime: true)
+    }
+
+    /// Sends the outcome of a postponed call to the group that has made it, unless that group has no use for it.
+    package func complete(_ address: ReturnAddress, with outcome: EncodedOutcome) throws {
+        if case .result = outcome, !address.wantsResult { return }
+        let completion = PlacedOutcome(place: address.id.place, outcome: outcome)
+        try leave(EncodedCall(RuntimeMethod.completion) { try $0.add(completion) }, toRuntimeOf: address.id.group)
+    }
 }
 
 /// The interface through which an update leaves an actor's updates for later. ``Replicated(level:)`` generates the

@@ -48,6 +48,8 @@ import Distributed
     named(Handle),
     named(Deferred),
     named(Queries),
+    named(Sharded),
+    named(lockstepShard),
     named(schema),
     named(deliver),
     named(hashState),
@@ -157,6 +159,9 @@ where ActorSystem == LockstepSystem {
 
     /// The queries that a condition can run on this node's replica: see ``Group/wait(timeout:until:)``.
     associatedtype Queries: ReplicaQueries where Queries.Replica == Self
+
+    /// The typed way to call the shards of this actor, if it has keyed methods. `LockstepShards` describes it.
+    associatedtype Sharded = Never
 
     /// The values that updates publish for ``Group/changes``: a type of this name in the actor, such as an enumeration.
     associatedtype Change: Codable & Sendable = Never

@@ -51,7 +51,6 @@ extension ReplicatedActor {
     public func effectFailed(_ failure: EffectFailure) {}
 }
 
-// The means with which a shard postpones a call, runs it later, and returns its outcome.
 extension ReplicatedActor {
     /// Runs a call within the running update or query.
     package func run(_ call: EncodedCall) -> EncodedOutcome {
@@ -62,13 +61,6 @@ extension ReplicatedActor {
         var delivery = Delivery(encoding: method, arguments)
         deliver(&delivery)
         return EncodedOutcome(ofDeferred: delivery.answer ?? .success([]))
-    }
-
-    /// Sends the outcome of a postponed call to the group that has made it, unless that group has no use for it.
-    package func complete(_ address: ReturnAddress, with outcome: EncodedOutcome) throws {
-        if case .result = outcome, !address.wantsResult { return }
-        let call = try EncodedCall(RuntimeMethod.completion) { try $0.add(PlacedOutcome(place: address.id.place, outcome: outcome)) }
-        try actorSystem.leave(call, to: Outbox.Target(group: address.id.group, type: nil), isOfRuntime: true)
     }
 }
 

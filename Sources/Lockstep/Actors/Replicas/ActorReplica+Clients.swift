@@ -66,7 +66,8 @@ extension ActorReplica {
         if let failure {
             pending?.fail(failure)
         } else {
-            pending?.succeed(ClientAnswer(version: version, outcome: .result(outcome.map(WireWriter.bytes(ofPlain:)) ?? [])))
+            pending?.succeed(
+                ClientAnswer(version: version, outcome: .result(outcome.map(WireWriter.bytes(ofPlain:)) ?? [])))
         }
     }
 

@@ -24,7 +24,8 @@ extension ActorReplica {
 
     /// Runs the calls of another group that have not run before, and reports the outcomes of all.
     private func executeForwarded(
-        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ origin: ForwardedCalls.Origin, _ pending: PendingReply?,
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, _ origin: ForwardedCalls.Origin,
+        _ pending: PendingReply?,
         on actor: isolated Actor
     ) {
         let (all, wantsResults) = (origin.places, origin.wantsResults == true)
@@ -34,14 +35,18 @@ extension ActorReplica {
         CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
             guard let place = places.popFirst(), last.map({ place > $0 }) != false else { return }
             guard method != RuntimeMethod.completion else {
-                if let call: PlacedOutcome = try? WireReader.value(in: arguments) { note(call.outcome, of: call.place, on: actor) }
+                if let call: PlacedOutcome = try? WireReader.value(in: arguments) {
+                    note(call.outcome, of: call.place, on: actor)
+                }
                 return
             }
-            system.origin = .group(ReturnAddress(id: EffectID(group: origin.id.group, place: place), wantsResult: wantsResults))
+            system.origin = .group(
+                ReturnAddress(id: EffectID(group: origin.id.group, place: place), wantsResult: wantsResults))
             let outcome = actor.run(method, arguments)
             if case .result(let bytes) = outcome, !wantsResults || bytes.isEmpty { return }
             outcomes.append(PlacedOutcome(place: place, outcome: outcome))
         }
+        metrics.noteCalls(inOneUpdate: all.count)
         let known = system.withEffects { $0.forwarded.note(origin, upTo: all[all.count - 1], outcomes) }
         pending?.succeed(WireWriter.bytes(ofPlain: known))
     }
@@ -89,7 +94,9 @@ extension ActorReplica {
         guard let failure = EffectFailure(id, outcome) else { return }
         if driver.runsEffects {
             // A typed error is an answer that the actor may expect.
-            logger.log(level: failure.error == nil ? .error : .debug, "an effect has failed", metadata: ["effect": "\(failure)"])
+            logger.log(
+                level: failure.error == nil ? .error : .debug, "an effect has failed",
+                metadata: ["effect": "\(failure)"])
         }
         actor.effectFailed(failure)
     }

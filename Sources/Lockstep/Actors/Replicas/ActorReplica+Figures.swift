@@ -3,9 +3,18 @@ import LockstepFabric
 extension ActorReplica {
     var figures: ReplicaFigures {
         ReplicaFigures(
-            updates: updates, queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
+            updates: updates, calls: updates + UInt64(metrics.totals.value.batched), entries: entryCount,
+            queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
             divergence: divergence,
             locks: (actor as? any LockReporting)?.readLocks(among: epoch?.view.members ?? []) ?? [])
+    }
+
+    private var entryCount: Int {
+        actor.inIsolation { actor in
+            var writer = StateWriter()
+            actor.writeState(to: &writer)
+            return writer.finish().entryCount
+        }
     }
 
     var resources: [ResourceUse] {

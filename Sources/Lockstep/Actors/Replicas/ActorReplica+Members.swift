@@ -18,7 +18,8 @@ extension ActorReplica {
                 let kind = kindsToMembers[header.method]
             else { return call.refuse(Self.unreadable.message) }
             guard place != nil || kind == .query else {
-                return call.refuse("The calling member has no replica of the group any more. Call from a member that has one.")
+                return call.refuse(
+                    "The calling member has no replica of the group any more. Call from a member that has one.")
             }
             progress.begin(method: header.method)
             watch.value.begin()

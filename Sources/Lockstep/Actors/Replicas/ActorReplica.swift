@@ -117,7 +117,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     @inline(__always)
     private func isShort(_ call: CallHeader) -> Bool {
         if audit.value.isDue(updates + 1), audit.value.delay > MethodPace.limit { return false }
-        return call.kind != .part && call.kind != .readPart && call.method != RuntimeMethod.batch && pace.value.isShort(call.method)
+        return call.kind != .part && call.kind != .readPart && call.method != RuntimeMethod.batch
+            && pace.value.isShort(call.method)
     }
 
     func isShort(_ query: OutgoingQuery) -> Bool {

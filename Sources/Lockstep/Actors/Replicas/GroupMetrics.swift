@@ -8,7 +8,7 @@ struct GroupMetrics {
     private let slow: Counter
     private let divergences: Counter
     /// The sums for the monitoring port, since a backend cannot be read.
-    let totals = ThreadBound((queries: 0, slow: 0))
+    let totals = ThreadBound((queries: 0, slow: 0, batched: 0))
 
     init(_ group: GroupID) {
         let dimensions = [("group", group.name)]
@@ -24,6 +24,9 @@ struct GroupMetrics {
         queries.increment(by: queryCount)
         totals.value.queries += queryCount
     }
+
+    /// Counts the calls that one update has carried.
+    func noteCalls(inOneUpdate count: Int) { totals.value.batched += max(0, count - 1) }
 
     func noteSlow() {
         slow.increment()

@@ -273,7 +273,9 @@ package final class ClientLoop: SocketLoop {
         var places = policy.order(candidates, turn: session.turn)
         // The other members come last, because the replicas may have moved.
         if !session.replicas.isEmpty {
-            places = [true, false].flatMap { isReplica in places.filter { session.replicas.contains(able[$0].incarnation) == isReplica } }
+            places = [true, false].flatMap { isReplica in
+                places.filter { session.replicas.contains(able[$0].incarnation) == isReplica }
+            }
         }
         for place in places {
             switch reach(able[place]) {

@@ -30,7 +30,9 @@ struct Rebalancing {
     /// - Parameters:
     ///   - loads: The replicas of all groups, as they will be after the moves that have begun.
     ///   - incoming: The replicas that are on their way to each member.
-    static func moves(of groups: [Group], among members: [View.Member], loads: ReplicaLoads, incoming: ReplicaLoads) -> [Move] {
+    static func moves(of groups: [Group], among members: [View.Member], loads: ReplicaLoads, incoming: ReplicaLoads)
+        -> [Move]
+    {
         var plan = Rebalancing(
             sharing: members.map { member in members.map(member.sharing) },
             loads: members.map { loads[$0.incarnation] }, incoming: members.map { incoming[$0.incarnation] })
@@ -78,10 +80,14 @@ struct Rebalancing {
         var held = loads.indices.map { member in groups.indices.filter { groups[$0].replicas.contains(member) } }
         var takers = Array(loads.indices)
         while let to = takers.min(by: { loads[$0] < loads[$1] }) {
-            let givers = loads.indices.filter { loads[$0] >= loads[to] + 2 }.sorted { (loads[$1], $0) < (loads[$0], $1) }
+            let givers = loads.indices.filter { loads[$0] >= loads[to] + 2 }.sorted {
+                (loads[$1], $0) < (loads[$0], $1)
+            }
             var found: (from: Int, index: Int)?
             for from in givers where found == nil && incoming[to] < Self.incomingMax {
-                let index = held[from].first { gain(groups[$0], from: from, to: to) >= 0 && groups[$0].spares.contains(to) }
+                let index = held[from].first {
+                    gain(groups[$0], from: from, to: to) >= 0 && groups[$0].spares.contains(to)
+                }
                 found = index.map { (from, $0) }
             }
             guard let (from, index) = found else {

@@ -18,6 +18,10 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     public let level: Int?
     /// Updates executed here since the group began. Equal at two members that have executed the same.
     public let updates: UInt64
+    /// See ``ReplicaFigures/calls``.
+    public let calls: UInt64
+    /// The number of elements in the collections among the actor's stored properties.
+    public let entries: Int
     /// A hash of the stored properties. Equal at two members that have executed the same.
     ///
     /// It is nil unless the status was requested with `hashingState`.

@@ -2,6 +2,11 @@
 public struct ReplicaFigures: Sendable {
     /// The number of updates that the state contains.
     public internal(set) var updates: UInt64 = 0
+    /// A counter of updates for rates. Unlike ``updates`` it counts each call of a batch, and so it differs between replicas
+    /// that began at different times.
+    public internal(set) var calls: UInt64 = 0
+    /// The number of elements in the collections among the actor's stored properties.
+    public internal(set) var entries = 0
     /// The number of queries that the replica has answered.
     public internal(set) var queries = 0
     /// The number of calls that ran for over 5 milliseconds.

@@ -20,7 +20,9 @@ package struct ClientRequestHandler: Sendable {
                 try await order(.open(nonce: nonce, timeout: timeout), channel, number, reply)
             case .update(let group, let id, let patience, let method, let baggage, let arguments):
                 let channel = try registry.channel(to: group)
-                try arguments.withUnsafeBytes { try CallList.forEach(of: method, in: $0) { try check($1, of: $0, channel) } }
+                try arguments.withUnsafeBytes {
+                    try CallList.forEach(of: method, in: $0) { try check($1, of: $0, channel) }
+                }
                 let deadline = channel.deadline(forClientWith: patience, bytes: arguments.count)
                 try await channel.queue.throttle.pass(by: deadline, in: group)
                 try await order(
@@ -125,7 +127,9 @@ package struct ClientRequestHandler: Sendable {
     private func check(_ arguments: UnsafeRawBufferPointer, of method: UInt32, _ channel: CallChannel) throws {
         guard let described = channel.method(method), described.kind == .update else { throw Self.noUpdate(method) }
         // In a log, a call that cannot be decoded would keep every later build from loading it.
-        guard channel.options.durability != .inMemory, (try? described.parameters.check(arguments)) == nil else { return }
+        guard channel.options.durability != .inMemory, (try? described.parameters.check(arguments)) == nil else {
+            return
+        }
         throw LockstepError(
             .decodingFailed,
             "The member cannot decode the arguments of \"\(described.name)\", which did not run. Use a client of the members' release."

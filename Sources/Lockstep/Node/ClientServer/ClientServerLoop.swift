@@ -121,7 +121,9 @@ package final class ClientServerLoop: SocketLoop {
         do {
             // Looked up first, so that a client has queues only for groups that exist.
             let queue = try handler.registry.channel(to: request.group).queue
-            if queue.refusal?.code == .notReplica { send(.replicas(request.group, queue.replicas.map(\.incarnation)), on: guest) }
+            if queue.refusal?.code == .notReplica {
+                send(.replicas(request.group, queue.replicas.map(\.incarnation)), on: guest)
+            }
             let isLong = request.argumentBytes > ControlLimit.payloadBytesMax
             let isPassing = !guest.longRequests.isEmpty && !isLong && request.orderedSession == nil
             if isLong { guest.longRequests.insert(number) }

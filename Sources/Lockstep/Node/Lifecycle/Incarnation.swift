@@ -163,7 +163,9 @@ final class Incarnation: Sendable {
             channel.queue.changeAdmission { $0.isLeaving = true }
             await wait { !channel.queue.isBeingWritten }
         }
-        for call in channels.flatMap(\.queue.callsInFlight) + (registry.calls.replies + channels.flatMap(\.detour.replies)).map(InFlight.reply) {
+        for call in channels.flatMap(\.queue.callsInFlight)
+            + (registry.calls.replies + channels.flatMap(\.detour.replies)).map(InFlight.reply)
+        {
             await wait { call.isAnswered }
         }
         await wait { clients?.isAnswered ?? true }

@@ -51,7 +51,8 @@ package final class CallChannel: Sendable {
         let poller = registry.pollers.place(group, shard: shard, on: partition)
         queue = registry.makeQueue(
             group, shard: shard, on: poller, ringSize: ringSize, options: options)
-        detour = Detour(queue, of: actorType.map { _ in schema.type }, options, keepsSession: isClientAware, in: registry)
+        detour = Detour(
+            queue, of: actorType.map { _ in schema.type }, options, keepsSession: isClientAware, in: registry)
     }
 
     /// The replicas of the present view, in rank order; before the group is active, all members of the view.
@@ -129,11 +130,15 @@ package final class CallChannel: Sendable {
     }
 
     /// Sends an update as soon as that is possible, through this node's ring or through another member.
-    private nonisolated(nonsending) func send(_ call: CallArguments, for caller: SendQueue.Caller) async throws -> PendingReply {
+    private nonisolated(nonsending) func send(_ call: CallArguments, for caller: SendQueue.Caller) async throws
+        -> PendingReply
+    {
         try await queue.throttle.pass(by: caller.deadline, in: group)
         while true {
             if detour.isInUse {
-                if let failure = queue.state.withLock({ $0.failure ?? $0.unavailableMethods.admission.leaving }) { throw failure }
+                if let failure = queue.state.withLock({ $0.failure ?? $0.unavailableMethods.admission.leaving }) {
+                    throw failure
+                }
                 if let reply = try await detour.send(call, by: caller.deadline) { return reply }
             }
             do {
@@ -233,7 +238,9 @@ package final class CallChannel: Sendable {
             return try await onReplica { $0.outcome(of: message, isOver: isOver) }
         case .client(let session, let sequence):
             do {
-                let (record, deadline) = (SessionRecord.withdraw(session, sequence: sequence), deadline(within: timeout))
+                let (record, deadline) = (
+                    SessionRecord.withdraw(session, sequence: sequence), deadline(within: timeout)
+                )
                 let answer: ClientAnswer =
                     detour.isInUse
                     ? try await detour.order(record, by: deadline)

@@ -14,14 +14,17 @@ enum CallRelay {
     /// - Parameter failures: The number of earlier attempts. Each further attempt goes through the next sender.
     /// - Throws: ``ForwardedFailure`` if the target will never take the message. After any other error it has to be repeated.
     nonisolated(nonsending) static func send(
-        _ message: CallArguments, to target: GroupID, of type: String?, after failures: Int, from registry: GroupRegistry
+        _ message: CallArguments, to target: GroupID, of type: String?, after failures: Int,
+        from registry: GroupRegistry
     ) async throws -> [UInt8] {
         do {
             let local = (try? registry.channel(to: target))?.queue
-            let sendsHere = failures == 0 && local?.sends == true && local?.isDetoured.load(ordering: .relaxed) == false
+            let sendsHere =
+                failures == 0 && local?.sends == true && local?.isDetoured.load(ordering: .relaxed) == false
                 && local?.refusal == nil
             let sender = sendsHere ? registry.view.me : try await sender(in: target, turn: failures, from: registry)
-            return try await send(message, to: target, of: type, through: sender, by: registry.callTimeout.deadline, from: registry)
+            return try await send(
+                message, to: target, of: type, through: sender, by: registry.callTimeout.deadline, from: registry)
         } catch let error as LockstepError
             where [.schemaMismatch, .messageTooLarge, .decodingFailed, .groupDeleted].contains(error.code)
         {
@@ -30,7 +33,9 @@ enum CallRelay {
     }
 
     /// Returns a member that has the state of a group and sends in it. Consecutive turns give all such members.
-    nonisolated(nonsending) static func sender(in group: GroupID, turn: Int, from registry: GroupRegistry) async throws -> View.Member {
+    nonisolated(nonsending) static func sender(in group: GroupID, turn: Int, from registry: GroupRegistry) async throws
+        -> View.Member
+    {
         let (senders, isDeleted, rank) = try await registry.on(registry.pollers.first) { loop in
             let state = loop.catalogue.state
             let isDeleted = !state.contains(group) && !state.deletions.requests(for: group).isEmpty
@@ -55,7 +60,8 @@ enum CallRelay {
         guard sender.incarnation != registry.view.me.incarnation else {
             return try await channel(to: target, of: type, in: registry).relay(message, by: deadline)
         }
-        let call = RelayedCall(question: registry.calls.nextQuestion(), target: target, type: type, payload: message.bytes)
+        let call = RelayedCall(
+            question: registry.calls.nextQuestion(), target: target, type: type, payload: message.bytes)
         return try await registry.calls.make(.init(call, to: sender, deadline: deadline)).get()
     }
 
@@ -66,7 +72,8 @@ enum CallRelay {
     // MARK: - Relaying for other members
 
     /// Sends another member's message. Calls `reply` once.
-    static func take(_ call: RelayedCall, in registry: GroupRegistry, reply: @escaping @Sendable (MemberReply) -> Void) {
+    static func take(_ call: RelayedCall, in registry: GroupRegistry, reply: @escaping @Sendable (MemberReply) -> Void)
+    {
         guard let channel = try? registry.channel(to: call.target), channel.queue.sends else {
             return reply(.refused("The member does not send in \"\(call.target)\"."))
         }
@@ -100,13 +107,16 @@ extension CallChannel {
     }
 
     /// Sends a message of a ``CallRelay`` through this node's ring, and returns the encoded answer of the replica.
-    fileprivate nonisolated(nonsending) func relay(_ message: CallArguments, by deadline: Int64) async throws -> [UInt8] {
-        guard let header = message.withBytes(CallHeader.init), [.forwarded, .clientCall, .session].contains(header.kind),
+    fileprivate nonisolated(nonsending) func relay(_ message: CallArguments, by deadline: Int64) async throws -> [UInt8]
+    {
+        guard let header = message.withBytes(CallHeader.init),
+            [.forwarded, .clientCall, .session].contains(header.kind),
             !lacksMethod(of: message)
         else {
             throw LockstepError(
                 .schemaMismatch,
-                "The actor \(typeName) of \"\(group)\" lacks the called method in this release. Bring all members to one release.")
+                "The actor \(typeName) of \"\(group)\" lacks the called method in this release. Bring all members to one release."
+            )
         }
         if header.kind == .forwarded, header.method == RuntimeMethod.batch, options.usesCanary {
             throw LockstepError(.messageTooLarge, "A group with a canary takes the calls of other groups one by one.")
@@ -115,7 +125,9 @@ extension CallChannel {
             try checkBeforeLogging(message)
         } catch {
             // While builds differ, the replicas refuse the call themselves, and it is tried again until the builds agree.
-            guard try await onPoller({ $0.shards.value[$1]?.value.active?.value.part.mixesBuilds == true }) else { throw error }
+            guard try await onPoller({ $0.shards.value[$1]?.value.active?.value.part.mixesBuilds == true }) else {
+                throw error
+            }
         }
         if header.kind == .clientCall { try await queue.throttle.pass(by: deadline, in: group) }
         let reply = try await queue.send(message, for: .pipelining(deadline: deadline))

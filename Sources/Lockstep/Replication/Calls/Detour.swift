@@ -47,7 +47,8 @@ final class Detour: Sendable {
     private let isSending = Atomic<Bool>(false)
     private let state = Mutex(State())
 
-    init(_ queue: SendQueue, of type: String?, _ options: GroupOptions, keepsSession: Bool, in registry: GroupRegistry) {
+    init(_ queue: SendQueue, of type: String?, _ options: GroupOptions, keepsSession: Bool, in registry: GroupRegistry)
+    {
         (self.queue, self.type, self.registry) = (queue, type, registry)
         // A canary that is lost costs all calls of a batch.
         (sendsBatches, self.keepsSession) = (!options.usesCanary, keepsSession)
@@ -101,13 +102,16 @@ final class Detour: Sendable {
     private func expire() {
         let (late, round) = state.withLock { state in
             let (present, open) = (now(), (state.sent + state.waiting).map(\.reply).filter { !$0.isAnswered })
-            let late = state.waiting.filter { $0.reply.deadline <= present }.map { ($0.reply, Self.unsent) }
+            let late =
+                state.waiting.filter { $0.reply.deadline <= present }.map { ($0.reply, Self.unsent) }
                 + state.sent.filter { $0.reply.deadline <= present }.map { ($0.reply, LockstepError.undelivered) }
             // Under the lock, so that no update is sent after its caller was told otherwise.
             state.waiting.removeAll { $0.reply.deadline <= present }
             state.waitingBytes = state.waiting.reduce(0) { $0 + $1.call.arguments.count + CallList.overhead }
             state.alarm.clear()
-            if let next = open.map(\.deadline).filter({ $0 > present }).min() { state.alarm.set(by: next, { self.expire() }) }
+            if let next = open.map(\.deadline).filter({ $0 > present }).min() {
+                state.alarm.set(by: next, { self.expire() })
+            }
             return (late, state.round.map { _ in exchange(&state.round, with: PendingReply(onCancel: .waitsOn)) })
         }
         for (reply, error) in late { reply.fail(error) }
@@ -115,7 +119,8 @@ final class Detour: Sendable {
     }
 
     private static let unsent = LockstepError(
-        .notExecuted, "The call was not sent, because no replica answered this node's earlier calls before the deadline. Try again.")
+        .notExecuted,
+        "The call was not sent, because no replica answered this node's earlier calls before the deadline. Try again.")
 
     private func sendAll() async {
         // The calls that went to this node's own replica come first.
@@ -130,7 +135,9 @@ final class Detour: Sendable {
             state.sent = []
             while let next = state.waiting.first {
                 bytes += next.call.arguments.count + CallList.overhead
-                if let first = state.sent.first, !sendsBatches || first.travelsAlone || next.travelsAlone || bytes > CallList.usualBytes {
+                if let first = state.sent.first,
+                    !sendsBatches || first.travelsAlone || next.travelsAlone || bytes > CallList.usualBytes
+                {
                     break
                 }
                 state.waitingBytes -= next.call.arguments.count + CallList.overhead
@@ -140,7 +147,9 @@ final class Detour: Sendable {
                 state.alarm.clear()
                 isSending.store(false, ordering: .relaxed)
             }
-            return (state.sent, exchange(&state.round, with: state.sent.isEmpty ? nil : PendingReply(onCancel: .waitsOn)))
+            return (
+                state.sent, exchange(&state.round, with: state.sent.isEmpty ? nil : PendingReply(onCancel: .waitsOn))
+            )
         }
         round?.succeed(())
         return updates
@@ -150,12 +159,16 @@ final class Detour: Sendable {
         let deadline = updates.map(\.reply.deadline).reduce(0, max)
         do {
             guard updates.count > 1 else {
-                return updates[0].reply.answer(with: ReplyOutcome(try await run(updates[0].call, updates[0].baggage, by: deadline)))
+                return updates[0].reply.answer(
+                    with: ReplyOutcome(try await run(updates[0].call, updates[0].baggage, by: deadline)))
             }
             let list = updates.reduce(into: CallList()) { $0.append($1.call) }
-            let outcome = try await run(EncodedCall(method: RuntimeMethod.batch, arguments: list.calls.bytes), [], by: deadline)
+            let outcome = try await run(
+                EncodedCall(method: RuntimeMethod.batch, arguments: list.calls.bytes), [], by: deadline)
             let outcomes: BatchOutcomes = try WireReader.value(in: try outcome.value)
-            for (update, outcome) in zip(updates, try outcomes.checked(count: updates.count)) { update.reply.answer(with: outcome) }
+            for (update, outcome) in zip(updates, try outcomes.checked(count: updates.count)) {
+                update.reply.answer(with: outcome)
+            }
         } catch let error as LockstepError where updates.count > 1 && error.mayConcernOneCall {
             for update in updates where !update.reply.isAnswered { await send([update]) }
         } catch {
@@ -182,7 +195,8 @@ final class Detour: Sendable {
             } catch let error as LockstepError {
                 if error.code == .sessionExpired { state.withLock { $0.session = nil } }
                 guard !mayHaveRun else {
-                    throw (error.code == .outcomeUnknown ? error : .unknown(after: error)).naming(CallID(.client(session, sequence: sequence)))
+                    throw (error.code == .outcomeUnknown ? error : .unknown(after: error)).naming(
+                        CallID(.client(session, sequence: sequence)))
                 }
                 guard error.code == .sessionExpired else { throw error }
             }
@@ -198,7 +212,9 @@ final class Detour: Sendable {
         state.withLock { ($0.session, $0.nextSequence) = (session, 0) }
         guard keepsSession else { return session }
         Task { [weak self] in
-            repeat { try await sleep(for: Self.sessionTimeout / 3) } while (try? await self?.order(
+            repeat {
+                try await sleep(for: Self.sessionTimeout / 3)
+            } while (try? await self?.order(
                 .alive(session), by: Self.sessionTimeout.deadline)) != nil
         }
         return session
@@ -208,13 +224,16 @@ final class Detour: Sendable {
     func order(_ record: SessionRecord, by deadline: Int64) async throws -> ClientAnswer {
         var mayHaveRun = false
         do {
-            return try await order(.ofSession(record, stamp: registry.clock.present.nanoseconds), by: deadline, &mayHaveRun)
+            return try await order(
+                .ofSession(record, stamp: registry.clock.present.nanoseconds), by: deadline, &mayHaveRun)
         } catch let error as LockstepError where error.code == .outcomeUnknown {
             throw Self.unsent
         }
     }
 
-    private func order(_ message: CallArguments, by deadline: Int64, _ mayHaveRun: inout Bool) async throws -> ClientAnswer {
+    private func order(_ message: CallArguments, by deadline: Int64, _ mayHaveRun: inout Bool) async throws
+        -> ClientAnswer
+    {
         try await retrying(by: deadline, after: Self.passing) { member in
             do {
                 let answer = try await CallRelay.send(
@@ -235,7 +254,10 @@ final class Detour: Sendable {
         while true {
             do {
                 let (known, turn) = state.withLock { ($0.member, $0.turn) }
-                let member = if let known { known } else { try await CallRelay.sender(in: queue.group, turn: turn, from: registry) }
+                let member =
+                    if let known { known } else {
+                        try await CallRelay.sender(in: queue.group, turn: turn, from: registry)
+                    }
                 if known == nil { state.withLock { $0.member = member } }
                 return try await attempt(member)
             } catch let error as LockstepError where passing.contains(error.code) {
@@ -257,7 +279,8 @@ final class Detour: Sendable {
         Task(executorPreference: PollerTasks(queue.poller)) { [self] in
             do {
                 // A query that was lost with its member may have crashed it, and would crash the next member too.
-                let answer = try await retrying(by: query.deadline, after: Self.passing.subtracting([.noAnswer])) { member in
+                let answer = try await retrying(by: query.deadline, after: Self.passing.subtracting([.noAnswer])) {
+                    member in
                     try await registry.calls.make(call(payload, for: query, to: member))
                 }
                 query.reply.answer(with: ReplyOutcome(EncodedOutcome(answer)))
@@ -267,11 +290,14 @@ final class Detour: Sendable {
         }
     }
 
-    private func call(_ payload: [UInt8], for query: OutgoingQuery, to member: View.Member) -> MemberCalls.OutgoingCall {
+    private func call(_ payload: [UInt8], for query: OutgoingQuery, to member: View.Member) -> MemberCalls.OutgoingCall
+    {
         var call = CallArguments()
         payload.withUnsafeBytes { bytes in
             guard let header = CallHeader(bytes) else { preconditionFailure("a query of this node must have a header") }
-            call.begin(header.method, as: .askedQuery, question: registry.calls.nextQuestion(), baggage: Array(header.baggage(in: bytes)))
+            call.begin(
+                header.method, as: .askedQuery, question: registry.calls.nextQuestion(),
+                baggage: Array(header.baggage(in: bytes)))
             call.add(encodedBytes: Array(header.arguments(in: bytes)))
         }
         let bytes = MemberCallBytes(
@@ -283,5 +309,7 @@ final class Detour: Sendable {
 
 extension LockstepError {
     /// True if a batch that was refused with this error may have calls that would be accepted alone.
-    package var mayConcernOneCall: Bool { [.methodUnavailable, .overloaded, .decodingFailed, .schemaMismatch].contains(code) }
+    package var mayConcernOneCall: Bool {
+        [.methodUnavailable, .overloaded, .decodingFailed, .schemaMismatch].contains(code)
+    }
 }

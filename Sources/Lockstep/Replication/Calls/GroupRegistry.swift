@@ -91,7 +91,8 @@ package final class GroupRegistry: Sendable {
         }
         return CallChannel(
             group: group, shard: shard, partition: options.poller ?? group.partition, ringSize: ringSize,
-            options: options, schema: schema, actorType: type, placement: placement, isClientAware: isClientAware, registry: self
+            options: options, schema: schema, actorType: type, placement: placement, isClientAware: isClientAware,
+            registry: self
         )
     }
 

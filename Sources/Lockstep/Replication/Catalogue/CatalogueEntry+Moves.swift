@@ -41,7 +41,9 @@ extension CatalogueEntry {
     func way(of node: UInt64) -> CallWay {
         guard stage == .active, !plan.isEveryone, let status = hosts[node]?.status else { return .ownReplica }
         guard status == .whole else { return .otherMembers }
-        guard let move, move.from == node, move.isDrained || move.to.map(hasArrived) != false else { return .ownReplica }
+        guard let move, move.from == node, move.isDrained || move.to.map(hasArrived) != false else {
+            return .ownReplica
+        }
         return .leavingReplica(move: move.number)
     }
 

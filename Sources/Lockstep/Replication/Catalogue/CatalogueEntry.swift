@@ -85,7 +85,9 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// Records that a member hosts the group, and returns its place. The place of its first registration stays: the
     /// others may have read it.
-    mutating func add(_ registration: Registration, of member: View.Member, in view: View, _ loads: ReplicaLoads) -> ShardPlace {
+    mutating func add(_ registration: Registration, of member: View.Member, in view: View, _ loads: ReplicaLoads)
+        -> ShardPlace
+    {
         let node = member.incarnation
         let known = hosts[node]
         if let directory = registration.directory {
@@ -329,7 +331,8 @@ struct CatalogueEntry: Codable, Sendable {
 
     private func request(for group: GroupID = "", in view: View) -> PlacementContext {
         let members = view.members.filter { hosts[$0.incarnation]?.isLeaving == false }
-        return PlacementContext(group: group, members: members, current: stage == .active ? members.filter(isReplica) : [])
+        return PlacementContext(
+            group: group, members: members, current: stage == .active ? members.filter(isReplica) : [])
     }
 
     /// Replicas that are about to leave, and stay until then.

@@ -86,7 +86,8 @@ extension PollerLoop {
     private func chooseWay(of queue: SendQueue) {
         let way = catalogue.state.way(to: queue.group, in: view)
         queue.setDetoured(way != .ownReplica)
-        guard case .leavingReplica(let move) = way, queue.state.withLock({ exchange(&$0.drainedMove, with: move) }) != move
+        guard case .leavingReplica(let move) = way,
+            queue.state.withLock({ exchange(&$0.drainedMove, with: move) }) != move
         else { return }
         Task(executorPreference: PollerTasks(poller)) { [poller] in
             try await queue.finishCalls()

@@ -539,12 +539,14 @@ package final class PollerLoop {
             transfer: transfer(to: shard),
             load: engine.value.durable?.load,
             level: engine.value.active?.value.part.level,
-            updates: replica.updates,
+            updates: replica.figures.updates,
+            calls: replica.figures.calls,
+            entries: replica.figures.entries,
             stateHash: stateHash,
             timers: replica.effects.timers,
             outbox: replica.effects.outbox,
             slow: engine.value.slowMembers(at: now()),
-            divergence: replica.divergence,
+            divergence: replica.figures.divergence,
             storage: log.flatMap { catalogue.state.durable($0.group)?.status(of: $0) }
         )
     }

@@ -266,23 +266,21 @@ extension ReplicaState {
 
     func replanTimers() -> Timestamp? { nil }
 
-    var figures: ReplicaFigures { ReplicaFigures(updates: updates) }
+    var figures: ReplicaFigures { ReplicaFigures(updates: updates, calls: updates) }
 
     var resources: [ResourceUse] { [] }
 }
 
 /// The status of a replica, taken between two updates.
 struct ReplicaStatus: Sendable {
-    let updates: UInt64
+    let figures: ReplicaFigures
     /// Hashes the state as it was when the status was taken, on any thread; nil unless that was asked for.
     let hashState: (@Sendable () -> StateHasher)?
     let effects: (timers: Int, outbox: Int)
-    let divergence: Divergence?
 
     init(_ replica: any ReplicaState, hashingState: Bool) {
-        updates = replica.updates
+        figures = replica.figures
         hashState = hashingState ? replica.captureHash() : nil
         effects = replica.effects
-        divergence = replica.divergence
     }
 }

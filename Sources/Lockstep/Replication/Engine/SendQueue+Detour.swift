@@ -4,7 +4,9 @@ import Synchronization
 extension SendQueue {
     /// Sets whether this node's calls go to other members, if the group allows that.
     func setDetoured(_ isWanted: Bool) {
-        guard isDetoured.load(ordering: .relaxed) != isWanted, state.withLock({ $0.askElsewhere != nil }) else { return }
+        guard isDetoured.load(ordering: .relaxed) != isWanted, state.withLock({ $0.askElsewhere != nil }) else {
+            return
+        }
         isDetoured.store(isWanted, ordering: .relaxed)
     }
 

@@ -30,7 +30,9 @@ final class Throttle: Sendable {
         let (passed, startsTicking) = state.withLock { state -> (PendingReply?, Bool) in
             if progress != state.progress { (state.progress, state.idleTicks) = (progress, 0) }
             if calls <= Self.callsMax / 2 { return (open(&state), false) }
-            guard state.gate == nil, calls >= Self.callsMax, state.idleTicks < Self.patience else { return (nil, false) }
+            guard state.gate == nil, calls >= Self.callsMax, state.idleTicks < Self.patience else {
+                return (nil, false)
+            }
             state.gate = PendingReply(onCancel: .waitsOn)
             closed.store(true, ordering: .relaxed)
             return (nil, !exchange(&state.isTicking, with: true))

@@ -55,7 +55,7 @@ package enum EncodedOutcome: Codable, Sendable, Hashable {
     }
 
     /// The approximate size in memory.
-    var byteCount: Int {
+    package var byteCount: Int {
         switch self {
         case .result(let bytes): bytes.count
         case .redirected: 16
@@ -100,7 +100,9 @@ package enum Redirection: Error, Codable, Sendable, Hashable, CustomStringConver
 
     package var description: String {
         let advice = "Call the handle that `host(_:shards:)` or `client.shards` returns, instead of one shard."
-        guard case .postponed = self else { return "The shard cannot serve the key now, so the call did not run. \(advice)" }
+        guard case .postponed = self else {
+            return "The shard cannot serve the key now, so the call did not run. \(advice)"
+        }
         return "The update will run later, perhaps in another shard. \(advice)"
     }
 }

@@ -79,6 +79,11 @@ package struct CapturedState: Sendable {
         }
     }
 
+    /// The number of elements in the actor's own collections, without those of nested collections.
+    var entryCount: Int {
+        fields.reduce(0) { $0 + ($1.name.hasPrefix("lockstep.") ? 0 : $1.pieces()?.head.count ?? 0) }
+    }
+
     /// The state without its large standard collections.
     var withoutLargeProperties: CapturedState { CapturedState(fields: fields.filter { $0.replacement == nil }) }
 

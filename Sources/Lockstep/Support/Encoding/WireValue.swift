@@ -18,6 +18,14 @@ extension WireReader {
         return value
     }
 
+    /// Calls `readNext` until all of the bytes are read.
+    package static func readAll(of bytes: [UInt8], _ readNext: (inout WireReader) throws -> Void) throws {
+        try bytes.withUnsafeBytes { bytes in
+            var reader = WireReader(bytes)
+            while reader.left > 0 { try readNext(&reader) }
+        }
+    }
+
     /// The value that all of the bytes are.
     package static func value<Value: Decodable>(in bytes: [UInt8]) throws -> Value {
         try bytes.withUnsafeBytes { try value(in: $0) }

@@ -120,7 +120,7 @@ extension WireWriter {
     @inlinable public mutating func removeAll() { room.count = 0 }
 
     /// Discards all but the first `count` bytes.
-    mutating func truncate(to count: Int) { room.count = count }
+    @inlinable package mutating func truncate(to count: Int) { room.count = count }
 }
 
 // MARK: - Heads of values

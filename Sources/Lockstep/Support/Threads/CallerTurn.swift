@@ -6,10 +6,10 @@ import CLockstep
 /// ever. There are as many such threads as cores: in a container with one, nothing else of the process would run. So a
 /// task that has not been suspended for a few milliseconds gives way after its next call.
 @usableFromInline
-enum CallerTurn {
+package enum CallerTurn {
     /// True if the thread has computed for a few milliseconds since this was last true.
     ///
     /// - Parameter count: The clock is read once in `count` calls, since reading it takes as long as a short call.
     @usableFromInline
-    static func isOver(lookingOneIn count: UInt32) -> Bool { lockstep_turn_is_over(count) }
+    package static func isOver(lookingOneIn count: UInt32) -> Bool { lockstep_turn_is_over(count) }
 }

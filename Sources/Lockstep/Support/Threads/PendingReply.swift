@@ -102,7 +102,9 @@ package final class PendingReply: @unchecked Sendable {
     /// Takes the outcome of another call, which is answered.
     func answer(like other: PendingReply) { answer { ($0.error, $0.result) = (other.error, other.result) } }
 
-    package func answer(with outcome: ReplyOutcome) { answer { ($0.error, $0.result) = (outcome.error, outcome.result) } }
+    package func answer(with outcome: ReplyOutcome) {
+        answer { ($0.error, $0.result) = (outcome.error, outcome.result) }
+    }
 
     /// Returns the outcome, and resets the reply for another call that no task waits for.
     func takeOutcome() -> ReplyOutcome {

@@ -24,12 +24,22 @@ struct EffectStateTests {
             }
         }
         for number in 0..<outbox {
-            let target = number % 3 == 0 ? nil : Outbox.Target(group: GroupID("\(number % 3)"), type: "A")
-            try effects.outbox.add(Outbox.Entry(target: target, bytes: [1]), at: place(timers + number))
+            let place = place(timers + number)
+            let call = Outbox.Call(
+                place: place, incarnation: 0, time: 0, type: "A", isOfRuntime: false,
+                call: EncodedCall(method: 7, arguments: [1]))
+            if number % 3 == 0 {
+                try effects.outbox.add(effect: [1], at: place)
+            } else {
+                try effects.outbox.add(call, to: GroupID("\(number % 3)"))
+            }
         }
-        effects.forwarded.note(ForwardedCalls.Origin(id: EffectID(group: "other", place: place(4))), failure: "no")
+        _ = effects.forwarded.note(origin, upTo: place(4), [failure])
         return effects
     }
+
+    private var origin: ForwardedCalls.Origin { ForwardedCalls.Origin(id: EffectID(group: "other", place: place(4))) }
+    private var failure: PlacedOutcome { PlacedOutcome(place: place(4), outcome: EncodedOutcome(reason: "no")) }
 
     private func place(_ number: Int) -> EffectID.Place {
         EffectID.Place(version: UInt64(number / 10), index: number % 10)
@@ -67,12 +77,9 @@ struct EffectStateTests {
         let due = [proposed(&before, at: 1000), proposed(&after, at: 1000)]
         #expect(due[0].count == 100 && due[0] == due[1])
         let ready = [before.outbox.takeReady { _ in false }, after.outbox.takeReady { _ in false }]
-        #expect(ready[0].count == 18 && Set(ready[0].map(\.0)) == Set(ready[1].map(\.0)))
-        #expect(
-            after.forwarded.outcome(of: ForwardedCalls.Origin(id: EffectID(group: "other", place: place(4))))?.failure
-                == "no")
-        #expect(
-            after.forwarded.outcome(of: ForwardedCalls.Origin(id: EffectID(group: "other", place: place(5)))) == nil)
+        #expect(ready[0].count == 18 && Set(ready[0].map(\.key)) == Set(ready[1].map(\.key)))
+        #expect(after.forwarded.lastPlace(of: origin) == place(4))
+        #expect(after.forwarded.note(origin, upTo: place(4), []) == [failure])
     }
 
     @Test("A change to the timers or the outbox changes the hash")
@@ -82,7 +89,7 @@ struct EffectStateTests {
         let taken = effects.timers.take(place(0))
         let timer = try #require(taken)
         hashes.append(hash(effects))
-        let isRemoved = effects.outbox.remove(place(3))
+        let isRemoved = effects.outbox.remove(DoneEffect(place: place(3))) != nil
         #expect(isRemoved)
         hashes.append(hash(effects))
         #expect(Set(hashes).count == 4)
@@ -112,14 +119,35 @@ struct EffectStateTests {
         #expect(left == [place(0)])
     }
 
-    @Test("The outbox starts one call at a time for each target group")
-    func beginsOneCallOfAGroupAtATime() throws {
+    @Test("The outbox starts one batch at a time for each target group")
+    func beginsOneBatchOfAGroupAtATime() throws {
         var effects = try effects(timers: 0, outbox: 50)
-        let begun = Set(effects.outbox.takeReady { _ in false }.map(\.0))
+        let begun = Set(effects.outbox.takeReady { _ in false }.map(\.key))
         #expect(begun.count == 18)
-        let removed = [effects.outbox.remove(place(1)), effects.outbox.remove(place(1))]
-        #expect(removed == [true, false])
-        let next = effects.outbox.takeReady { begun.contains($0) }.map(\.0)
-        #expect(next == [place(4)])
+        let done = DoneEffect(place: place(4), target: "1")
+        let removed = [effects.outbox.remove(done), effects.outbox.remove(done)]
+        #expect(removed.map { $0?.places } == [[place(1), place(4)], nil])
+        let next = effects.outbox.takeReady { begun.contains($0) && $0 != .calls("1") }
+        guard case .calls("1", let calls)? = next.first, next.count == 1 else {
+            Issue.record("\(next)")
+            return
+        }
+        #expect(calls.map(\.place) == stride(from: 7, to: 50, by: 3).map(place))
+    }
+
+    @Test("A call in a snapshot of format 3 is still sent")
+    func readsCallsOfFormat3() throws {
+        var message = CallArguments()
+        try message.begin(.forwarded, 7, origin: ForwardedCalls.Origin(id: origin.id, incarnation: 9), stamp: 5)
+        try message.add(42)
+        var writer = StateWriter()
+        let entry = Outbox.Entry(target: Outbox.Target(group: "books", type: "Books"), bytes: message.bytes)
+        writer.write([place(4): entry], named: "lockstep.outbox")
+        var outbox = try Outbox(from: StateReader(writer.finish().encoded()))
+        guard case .calls("books", let calls)? = outbox.takeReady(unless: { _ in false }).first else {
+            Issue.record("no call")
+            return
+        }
+        #expect(try CallArguments.ofForwarded(calls, from: "other", wantsResults: false).bytes == message.bytes)
     }
 }

@@ -156,11 +156,13 @@ struct ForwardedCallTests {
             // The call runs, and the member that has made it ends before it can say so.
             let history = try await tills[1].sendReceipt(0).history
             let id = EffectID(group: "till", place: EffectID.Place(version: 1, index: 0, history: history))
-            let origin = ForwardedCalls.Origin(id: id, incarnation: try tills[0].group.channel.members[0].incarnation)
-            var call = CallArguments()
-            try call.begin(.forwarded, ActorSchema.number(of: "post(_:)"), origin: origin, stamp: 0)
-            try call.add(-1)
-            await #expect(throws: ForwardedFailure.self) { try await books[0].group.channel.forward(call.bytes) }
+            let channel = try tills[0].group.channel
+            let call = Outbox.Call(
+                place: id.place, incarnation: channel.members[0].incarnation, time: 0, type: nil, isOfRuntime: false,
+                call: try EncodedCall(ActorSchema.number(of: "post(_:)")) { try $0.add(-1) })
+            _ = try await CallRelay.send(
+                .ofForwarded([call], from: "till", wantsResults: false), to: "books", of: nil, after: 0,
+                from: channel.registry)
             #expect(try await books[1].posted(atLeast: 1) == [-1])
             try await tills[2].group.setRunsEffects(true)
             #expect(try await tills[0].failures(atLeast: 1) == ["NegativeAmount()"])
@@ -274,13 +276,13 @@ struct OutsideEffectTests {
     func areRefusedWhereTheOutboxIsFull() async throws {
         try await withTills(performing: { _, _ in try await Task.sleep(for: .seconds(3600)) }) { _, tills, _ in
             // A part at a time: a node that is at one update for too long leaves.
-            let part = Outbox.countMax / 8
+            let part = Outbox.effectsMax / 8
             for _ in 0..<8 { #expect(try await tills[0].send(receipts: part) == part) }
             #expect(try await tills[0].send(receipts: 1) == 0)
-            let error = await #expect(throws: LockstepError.self) { try await tills[1].sell(1) }
+            let error = await #expect(throws: LockstepError.self) { try await tills[1].sendReceipt(1) }
             #expect(error?.code == .outboxFull)
             let status = try await tills[1].group.status()
-            #expect(status.outbox == Outbox.countMax)
+            #expect(status.outbox == Outbox.effectsMax)
         }
     }
 

@@ -80,8 +80,9 @@ struct CanaryTests {
             ForwardedCalls.Origin(id: EffectID(group: "source", place: EffectID.Place(version: $0, index: 0)))
         }
         var calls = ForwardedCalls()
-        calls.note(ids[1], failure: nil)
-        #expect(ids.map { calls.skip($0, because: "lost") } == [nil, nil, "lost"])
+        _ = calls.note(ids[1], upTo: ids[1].id.place, [])
+        #expect(
+            ids.map { calls.skip($0, because: "lost").map(\.outcome) } == [[], [], [EncodedOutcome(reason: "lost")]])
     }
 
     @Test("An update runs on the canary first, even during a view change", arguments: CanarySetting.allCases)

@@ -64,7 +64,7 @@ struct PlacementStateTests {
         #expect(replicas(state, view) == "abc+")
         #expect(state.placement(of: "g", in: view)?.spares == ["d"])
         #expect(state.part(in: "g", of: view) == nil)
-        #expect(state.replicasElsewhere(of: "g", in: view) == ["a", "b", "c"])
+        #expect(state.replicasElsewhere(of: "g", in: view)?.map(\.name) == ["a", "b", "c"])
         #expect(!state.wantsView(in: view))
     }
 

@@ -20,15 +20,15 @@ struct PlacementTests {
         }
     }
 
-    @Test("A spare refuses calls until it takes over with the state")
-    func aSpareRefusesCallsAndTakesOverWithTheState() async throws {
+    @Test("A spare calls through a replica until it takes over with the state")
+    func aSpareCallsAndTakesOverWithTheState() async throws {
         let nodes = try await ClusterFixture(size: 3).found()
         let ledgers = try await host(.replicas(2), on: nodes)
-        for amount in 1...10 { _ = try await ledgers[0].deposit(amount, to: "x") }
-        let failure = await #expect(throws: LockstepError.self) { try await ledgers[2].deposit(1, to: "x") }
+        for amount in 1...10 { _ = try await ledgers[amount % 3].deposit(amount, to: "x") }
+        let failure = await #expect(throws: LockstepError.self) { try await ledgers[2].all.balance(of: "x") }
         #expect(failure?.code == .notReplica)
-        #expect(failure?.message.contains("call it on a, b") == true)
-        await #expect(throws: LockstepError.self) { try await ledgers[2].balance(of: "x") }
+        #expect(failure?.message.contains("do this on a, b") == true)
+        #expect(try await ledgers[2].balance(of: "x") == 55)
         let placement = try await ledgers[2].group.status().placement
         #expect((placement.replicas, placement.spares) == (["a", "b"], ["c"]))
         // All nodes are on one host.
@@ -92,11 +92,11 @@ struct PlacementTests {
     func aCustomPlacementDecides() async throws {
         let cluster = ClusterFixture(size: 3)
         let nodes = try await cluster.found()
-        let placement = ReplicaPlacement.custom("the last two") { request in [Array(request.members.suffix(2))] }
+        let placement = ReplicaPlacement.custom("the last two") { request in Array(request.members.suffix(2)) }
         let ledgers = try await host(placement, on: nodes)
         #expect(try await ledgers[2].deposit(5, to: "x") == 5)
         #expect(try await ledgers[1].balance(of: "x") == 5)
-        await #expect(throws: LockstepError.self) { try await ledgers[0].deposit(1, to: "x") }
+        #expect(try await ledgers[0].group.status().placement.spares == ["a"])
 
         // One of the replicas moves: the new member gets the state, and the former replica becomes a spare.
         let late = try await cluster.join("late")
@@ -105,8 +105,7 @@ struct PlacementTests {
             try await Task.sleep(for: .milliseconds(1))
         }
         #expect(try await ledger.deposit(1, to: "x") == 6)
-        let failure = await #expect(throws: LockstepError.self) { try await ledgers[1].deposit(1, to: "x") }
-        #expect(failure?.code == .notReplica)
+        #expect(try await ledgers[1].balance(of: "x") == 6)
 
         // And back: it gets the present state, not the one that it had.
         await late.leave()
@@ -123,7 +122,7 @@ struct PlacementTests {
         try await withCluster(of: 2) { configuration in
             configuration.callTimeout = .seconds(3)
         } _: { nodes in
-            let good = ReplicaPlacement.custom("mine") { [$0.members] }
+            let good = ReplicaPlacement.custom("mine") { $0.members }
             let bad = ReplicaPlacement.custom("mine") { _ in throw NoDisk() }
             async let first = nodes[0].host("ledger", placement: good) { Ledger(actorSystem: $0) }
             _ = try await nodes[1].host("ledger", placement: bad) { Ledger(actorSystem: $0) }
@@ -147,16 +146,6 @@ struct PlacementTests {
         #expect(failure?.message.contains("3 replicas, at least 2, the others as 2 replicas, at least 2") == true)
         #expect(try await ledgers[0].deposit(1, to: "x") == 1)
         await leave(nodes + [late])
-    }
-
-    @Test("Hosting a group of several shards throws `unsupported`")
-    func groupsOfSeveralShardsCannotBeHostedYet() async throws {
-        try await withCluster(of: 1) { nodes in
-            let failure = await #expect(throws: LockstepError.self) {
-                try await nodes[0].host("ledger", placement: .shards(2, replicas: 1)) { Ledger(actorSystem: $0) }
-            }
-            #expect(failure?.code == .unsupported)
-        }
     }
 
     @Test("A single replica among four nodes keeps answering through a view change")

@@ -18,47 +18,37 @@ struct ReplicaPlacementTests {
 
     private func plain(_ count: Int) -> [View.Member] { members((0..<count).map { ["host": "h\($0)"] }) }
 
-    private func ranks(_ shards: [[View.Member]]) -> [[Int]] { shards.map { $0.map(\.rank) } }
+    private func ranks(_ members: [View.Member]) -> [Int] { members.map(\.rank) }
 
     @Test("The `everyone` placement puts a replica on every member")
     func everyoneHasOne() throws {
-        #expect(ranks(try ReplicaPlacement.everyone.assign(PlacementContext(members: plain(4)))) == [[0, 1, 2, 3]])
+        #expect(ranks(try ReplicaPlacement.everyone.assign(PlacementContext(members: plain(4)))) == [0, 1, 2, 3])
     }
 
     @Test("Replicas go to the lowest ranks when members are alike")
     func theFirstHaveThemWhereAllAreAlike() throws {
-        #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: plain(5)))) == [[0, 1, 2]])
-        #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: plain(2)))) == [[0, 1]])
-        #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: []))) == [[]])
+        #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: plain(5)))) == [0, 1, 2])
+        #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: plain(2)))) == [0, 1])
+        #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: []))) == [])
     }
 
     @Test("Replicas are spread over zones, then racks, then hosts")
     func theyAreInDifferentZonesThenRacksThenHosts() throws {
         let zones = members([["zone": "a"], ["zone": "a"], ["zone": "b"], ["zone": "c"]])
-        #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: zones))) == [[0, 2, 3]])
+        #expect(ranks(try ReplicaPlacement.replicas(3).assign(PlacementContext(members: zones))) == [0, 2, 3])
         let racks = members([
             ["zone": "a", "rack": "1"], ["zone": "a", "rack": "1"], ["zone": "a", "rack": "2"],
         ])
-        #expect(ranks(try ReplicaPlacement.replicas(2).assign(PlacementContext(members: racks))) == [[0, 2]])
+        #expect(ranks(try ReplicaPlacement.replicas(2).assign(PlacementContext(members: racks))) == [0, 2])
         let hosts = members([["host": "x"], ["host": "x"], ["host": "y"]])
-        #expect(ranks(try ReplicaPlacement.replicas(2).assign(PlacementContext(members: hosts))) == [[0, 2]])
+        #expect(ranks(try ReplicaPlacement.replicas(2).assign(PlacementContext(members: hosts))) == [0, 2])
     }
 
     @Test("A member keeps its replica even if another would improve the spread")
     func memberKeepsItsReplicaDespiteABetterSpread() throws {
         let nodes = members([["zone": "a"], ["zone": "a"], ["zone": "b"]])
-        let request = PlacementContext(members: nodes, current: [[nodes[0], nodes[1]]])
-        #expect(ranks(try ReplicaPlacement.replicas(2).assign(request)) == [[0, 1]])
-    }
-
-    @Test("Shards are spread evenly, with their replicas in different zones")
-    func shardsAreSpreadEvenlyAndTheirReplicasApart() throws {
-        let nodes = members((0..<6).map { ["zone": "z\($0 % 3)", "host": "h\($0)"] })
-        let shards = try ReplicaPlacement.shards(8, replicas: 3).assign(PlacementContext(members: nodes))
-        #expect(shards.count == 8)
-        for shard in shards { #expect(Set(shard.map { $0.labels.zone }).count == 3) }
-        let loads = nodes.map { node in shards.count { $0.contains(node) } }
-        #expect(loads == [4, 4, 4, 4, 4, 4])
+        let request = PlacementContext(members: nodes, current: [nodes[0], nodes[1]])
+        #expect(ranks(try ReplicaPlacement.replicas(2).assign(request)) == [0, 1])
     }
 
     @Test(
@@ -67,22 +57,14 @@ struct ReplicaPlacementTests {
     func isStable(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let all = members((0..<12).map { ["zone": "z\($0 % 4)", "rack": "r\($0 % 6)", "host": "h\($0)"] })
-        let placement = ReplicaPlacement.shards(random.pick(1...5), replicas: random.pick(1...5))
-        var current: [[View.Member]] = []
+        let placement = ReplicaPlacement.replicas(random.pick(1...5))
+        var current: [View.Member] = []
         for _ in 0..<30 {
             let here = all.filter { _ in random.pick(0...3) > 0 }
-            let next = try placement.assign(
-                PlacementContext(members: here, current: current.map { $0.filter(here.contains) }))
-            #expect(
-                next
-                    == (try placement.assign(
-                        PlacementContext(members: here, current: current.map { $0.filter(here.contains) }))))
-            for (shard, replicas) in next.enumerated() {
-                let kept = current.indices.contains(shard) ? current[shard].filter(here.contains) : []
-                #expect(Set(kept).isSubset(of: replicas))
-                #expect(Set(replicas).count == replicas.count && Set(replicas).isSubset(of: here))
-                #expect(replicas == replicas.sorted { $0.rank < $1.rank })
-            }
+            let next = try placement.assign(PlacementContext(members: here, current: current))
+            #expect(Set(current.filter(here.contains)).isSubset(of: next))
+            #expect(Set(next).count == next.count && Set(next).isSubset(of: here))
+            #expect(next == next.sorted { $0.rank < $1.rank })
             current = next
         }
     }
@@ -91,7 +73,7 @@ struct ReplicaPlacementTests {
         "An invalid placement is rejected",
         arguments: [
             ReplicaPlacement.everyone(atLeast: 0), .replicas(0), .replicas(65), .replicas(3, atLeast: 4),
-            .replicas(3, atLeast: 0), .shards(0, replicas: 1), .shards(5000, replicas: 1),
+            .replicas(3, atLeast: 0),
             .custom(String(repeating: "x", count: 65)) { _ in [] },
         ])
     func invalidPlacementIsRejected(placement: ReplicaPlacement) {
@@ -103,7 +85,6 @@ struct ReplicaPlacementTests {
     func descriptionGivesKindAndCounts() {
         #expect("\(ReplicaPlacement.everyone)" == "everyone")
         #expect("\(ReplicaPlacement.replicas(3))" == "3 replicas, at least 2")
-        #expect("\(ReplicaPlacement.shards(4, replicas: 3, atLeast: 1))" == "4 shards of 3 replicas, at least 1")
         #expect("\(ReplicaPlacement.custom("mine") { _ in [] })" == "\"mine\"")
     }
 }

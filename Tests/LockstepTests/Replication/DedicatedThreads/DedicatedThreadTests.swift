@@ -7,6 +7,8 @@ import Testing
 
 /// Blocks at each message until the latch opens.
 private final class Recorder: MessageRunner {
+    func discardState() {}
+
     private let latch: Latch
     private let positions: Positions
     let updates: UInt64 = 0

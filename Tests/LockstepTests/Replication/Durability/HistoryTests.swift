@@ -102,10 +102,10 @@ struct HistoryTests {
             return ForwardedCalls.Origin(id: EffectID(group: "source", place: place), incarnation: 5)
         }
         var calls = ForwardedCalls()
-        calls.note(origins[0], failure: nil)
-        #expect(calls.outcome(of: origins[1]) == nil)
-        calls.note(origins[1], failure: nil)
-        #expect(origins.allSatisfy { calls.outcome(of: $0) != nil })
+        _ = calls.note(origins[0], upTo: origins[0].id.place, [])
+        #expect(calls.lastPlace(of: origins[1]) == nil)
+        _ = calls.note(origins[1], upTo: origins[1].id.place, [])
+        #expect(origins.allSatisfy { calls.lastPlace(of: $0) == $0.id.place })
     }
 
     @Test("A session outlives a restart, and a restore ends it with its watch and its holdings")

@@ -55,7 +55,7 @@ final class DurableMeasurement {
         members.killLast()
         report.missed = try perform(.makeMissed, onFirst: 1)["calls"][0]
         try members.startNext()
-        let last = SteppedMembers.names.count - 1
+        let last = members.names.count - 1
         var start = try members.figures(of: last)
         let total = start.take("total")
         guard total == answered else {
@@ -77,8 +77,7 @@ final class DurableMeasurement {
     }
 
     @discardableResult
-    private func perform(_ step: DurableStep, onFirst count: Int = SteppedMembers.names.count) throws -> [MessageFields]
-    {
+    private func perform(_ step: DurableStep, onFirst count: Int = members.names.count) throws -> [MessageFields] {
         let all = try members.perform(step, onFirst: count)
         if step != .pipelineInMemory { answered += all["calls"].reduce(0, +) }
         return all

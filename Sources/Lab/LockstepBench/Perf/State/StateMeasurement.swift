@@ -44,7 +44,7 @@ struct StateMeasurement {
         figures.status = try longestCall { try members.perform(StateStep.hashState) }
         figures.join = try longestCall {
             members.killLast()
-            let disk = directory(of: SteppedMembers.names.count - 1)
+            let disk = directory(of: members.names.count - 1)
             for name in try disk.list() { try disk.remove(name) }
             try check(members.startAll())
         }
@@ -59,7 +59,7 @@ struct StateMeasurement {
     }
 
     private func directory(of member: Int) -> LocalDisk {
-        LocalDisk("\(members.folder.path)/\(SteppedMembers.names[member])")
+        LocalDisk("\(members.folder.path)/\(members.names[member])")
     }
 
     private func longestCall(during event: () throws -> Void) throws -> UInt64 {
@@ -77,7 +77,7 @@ struct StateMeasurement {
     /// Returns the time from the start of all processes until each has answered a query.
     private func timeRestart() throws -> UInt64 {
         let before = try members.perform(StateStep.hashState)["hash"]
-        members.killLast(SteppedMembers.names.count)
+        members.killLast(members.names.count)
         let start = Stopwatch()
         try check(members.startAll())
         let time = start.nanoseconds

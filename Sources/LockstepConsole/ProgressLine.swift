@@ -1,7 +1,7 @@
 import Glibc
 
 /// A status line that is rewritten in place on standard error, only if that is a terminal.
-package struct ProgressLine {
+package struct ProgressLine: Sendable {
     private let isShown = isatty(STDERR_FILENO) == 1
 
     package init() {}

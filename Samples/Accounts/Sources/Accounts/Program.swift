@@ -1,0 +1,83 @@
+import Glibc
+import LockstepShards
+import Logging
+
+/// A member of the cluster, or one of its clients.
+@main
+struct Program {
+    static let numbers = 0..<1000
+
+    static func main() async throws {
+        let arguments = Array(CommandLine.arguments.dropFirst())
+        let number = arguments.last.flatMap(UInt16.init).map(Int.init)
+        do {
+            switch (arguments.first, number) {
+            case ("member", let port) where arguments.count > 1: try await serve(as: arguments[1], withPageAt: port)
+            case ("open", _): try await open(connect())
+            case ("transfer", let seconds?): try await transfer(for: seconds, in: connect())
+            case ("audit", _): try await audit(connect())
+            default:
+                print("Usage: Accounts member NAME [PORT] | open | transfer SECONDS | audit")
+                exit(64)
+            }
+        } catch let error as LockstepError {
+            print(error)
+            exit(error.exitCode)
+        }
+    }
+
+    static func serve(as name: String, withPageAt port: Int?) async throws {
+        var configuration = NodeConfiguration(
+            cluster: "accounts", name: name, expecting: 3, dataDirectory: "data/\(name)")
+        if let port { configuration.monitoring = Monitoring(listen: NodeAddress("127.0.0.1", port: port)) }
+        let node = try await Node.join(configuration, logger: Logger(label: name))
+        _ = try await node.host(
+            "accounts", shards: 8, placement: .replicas(3), options: .init(durability: .everyMember)
+        ) {
+            Accounts(actorSystem: $0)
+        }
+        try await node.run()
+    }
+
+    static func connect() async throws -> Accounts.Sharded {
+        try await Client.connect(ClientConfiguration(cluster: "accounts")).shards(Accounts.self, "accounts")
+    }
+
+    static func open(_ accounts: Accounts.Sharded) async throws {
+        var calls: [Call<Void>] = []
+        for number in numbers { calls.append(try await accounts.pipeline.open(number, with: 100)) }
+        for call in calls { try await call.value }
+        try await audit(accounts)
+    }
+
+    /// Makes sixteen transfers at a time, and reports their number each second. Any error but a refusal ends the program.
+    static func transfer(for seconds: Int, in accounts: Accounts.Sharded) async throws {
+        for _ in 0..<seconds {
+            var (made, refused, end) = (0, 0, ContinuousClock.now + .seconds(1))
+            while .now < end {
+                var calls: [Call<Void>] = []
+                for _ in 0..<16 {
+                    calls.append(
+                        try await accounts.pipeline.transfer(
+                            .random(in: 1...20), from: .random(in: numbers), to: .random(in: numbers)))
+                }
+                for call in calls {
+                    do {
+                        try await call.value
+                        made += 1
+                    } catch is TooLittleMoney {
+                        refused += 1
+                    }
+                }
+            }
+            print("\(made) transfers made, \(refused) refused")
+        }
+    }
+
+    /// Counts the money in one query of all accounts, which is exact while transfers go on.
+    static func audit(_ accounts: Accounts.Sharded) async throws {
+        let (money, counts) = (try await accounts.money(in: Array(numbers)), try await accounts.all.count())
+        print(
+            "The total is \(money), in \(counts.reduce(0, +)) accounts and \(try await accounts.shards.count) shards.")
+    }
+}

@@ -1,0 +1,58 @@
+import Distributed
+import LockstepShards
+
+/// The sharded actor of `lockstep-lab perf shards`.
+@Replicated
+distributed actor ShardedAccounts {
+    private var balances = KeyedMap<String, Int>()
+
+    @Keyed(by: "account")
+    distributed func deposit(_ amount: Int, to account: String) { balances[account, default: 0] += amount }
+
+    @Keyed(by: "payer", "payee")
+    distributed func transfer(_ amount: Int, from payer: String, to payee: String) {
+        balances[payer, default: 0] -= amount
+        balances[payee, default: 0] += amount
+    }
+
+    @Query distributed func total() -> Int { balances.values.reduce(0, +) }
+}
+
+/// The same accounts in one group.
+@Replicated
+distributed actor UnshardedAccounts {
+    private var balances = ReplicatedMap<String, Int>()
+
+    distributed func deposit(_ amount: Int, to account: String) { balances[account, default: 0] += amount }
+}
+
+/// A group that calls a ``CallCounter``.
+@Replicated
+distributed actor Forwarder: ResultAware {
+    private let target: GroupReference<CallCounter>
+    private var returned = 0
+    /// The calls of `forwardInTurn` that were not left yet.
+    private var waiting = 0
+
+    init(_ target: GroupID, actorSystem: LockstepSystem) {
+        self.target = GroupReference(target)
+        self.actorSystem = actorSystem
+    }
+
+    distributed func forward(_ number: Int) throws { try call(target).add(number, 1, 2) }
+
+    /// Leaves calls that each wait for the one before, as all calls between groups did before they traveled in batches.
+    distributed func forwardInTurn(_ count: Int) throws {
+        waiting = count - 1
+        try call(target).add(count, 1, 2)
+    }
+
+    func effectSucceeded(_ result: EffectResult) {
+        returned += 1
+        guard waiting > 0 else { return }
+        waiting -= 1
+        _ = try? call(target).add(waiting, 1, 2)
+    }
+
+    @Query distributed func returnedCount() -> Int { returned }
+}

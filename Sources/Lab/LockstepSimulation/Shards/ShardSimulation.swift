@@ -1,0 +1,106 @@
+import CLockstep
+import LockstepProtocol
+import LockstepShards
+import LockstepTesting
+
+/// A run of a sharded actor through every fault, while it is resized and its replicas are balanced, decided by a seed alone.
+///
+/// Half of the runs are durable, and go through a crash of all nodes.
+package struct ShardSimulation: Sendable {
+    private let seed: UInt64
+    private let faults: ClusterFaults
+    private let flaw: ShardFlaw?
+    private let isTraced: Bool
+
+    /// - Parameter flaw: A rule to take out, to see that the checkers notice.
+    package init(seed: UInt64, faults: ClusterFaults = .all, flaw: ShardFlaw? = nil, isTraced: Bool = false) {
+        (self.seed, self.faults, self.flaw, self.isTraced) = (seed, faults, flaw, isTraced)
+    }
+
+    /// Runs to the end, or to the first broken promise.
+    package func run() -> ClusterSimulation.Result {
+        var random = SeededRandom(seed: seed)
+        let setup = ShardSetup(&random, flaw: flaw)
+        guard let durable = setup.durable else {
+            return ClusterSimulation(seed: seed, rules: .all, isTraced: isTraced) { random in
+                var scenario = ClusterScenario.drawForCoordination(&random, faults: faults)
+                scenario.shardSizes = [setup.replicas]
+                return scenario
+            } workload: {
+                ShardWorkload($0, setup, ShardBook())
+            }.run()
+        }
+        return SimulatedProcess.runAlone { [random] in
+            defer { lockstep_simulate_time(0) }
+            return run(setup, durable, SharedRandom(random))
+        }
+    }
+
+    /// Runs one cluster until all nodes crash, and a second one on the same disks until all is done.
+    private func run(_ setup: ShardSetup, _ durable: DurableSetup, _ random: SharedRandom) -> ClusterSimulation.Result {
+        let (trace, book) = (SimulationTrace(isOn: isTraced), ShardBook())
+        let directories = "abcde".prefix(durable.nodeCount).map { SimulatedDirectory("/\($0)", random: random) }
+        var (time, incarnation, events): (Int64, UInt64, Int) = (0, 1, 0)
+        while true {
+            var scenario = random.draw {
+                ClusterScenario.draw(
+                    &$0, faults: faults, for: durable, nodeCount: durable.nodeCount, founders: durable.nodeCount,
+                    start: time)
+            }
+            scenario.firstIncarnation = incarnation
+            let world = ClusterWorld(scenario, rules: .all, random: random, trace: trace) {
+                ShardWorkload($0, setup, book)
+            }
+            defer { world.dissolve() }
+            world.disks = ClusterDisks(
+                directories, damagedPaths: [], durable, hasFaults: faults.contains(.crash), in: world)
+            trace.note(at: time, "a new cluster: \(scenario); \(durable)")
+            world.clock.schedule(at: time) { world.begin() }
+            if time == 0 { world.run(to: scenario.healTime) }
+            // A cluster that has lost its majority needs another restart.
+            let isDone = time > 0 && world.runUntilRest()
+            if isDone { world.check(book.finish) }
+            world.disks?.crashAll()
+            events += world.clock.eventCount
+            if isDone || world.violation != nil {
+                return ClusterSimulation.Result(
+                    seed: seed, scenario: scenario, violation: world.violation, eventCount: events,
+                    viewCount: Int(world.history.latest?.number ?? 1), hadMajority: true, counts: book.counts,
+                    trace: trace.lines)
+            }
+            (time, incarnation) = (world.clock.now + 1_000, incarnation + UInt64(world.processes.count))
+            for directory in directories { directory.failPower() }
+        }
+    }
+}
+
+/// The choices of a simulation of shards that stay the same through all restarts.
+struct ShardSetup: Sendable {
+    let firstCount: Int
+    let replicas: Int
+    /// Nil for shards in memory.
+    let durable: DurableSetup?
+    private(set) var tuning = ShardTuning()
+
+    init(_ random: inout SeededRandom, flaw: ShardFlaw?) {
+        firstCount = random.pick(1...ShardWorkload.shardsMax)
+        durable = random.oneIn(2) ? DurableSetup(&random) : nil
+        replicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
+        (tuning.partEntries, tuning.partSlots, tuning.flaw) = (1, 16_384, flaw)
+    }
+
+    var placement: ReplicaPlacement { .replicas(replicas, atLeast: 1) }
+
+    var options: GroupOptions {
+        var options = durable?.options ?? GroupOptions()
+        options.ringBytes = 4096
+        return options
+    }
+}
+
+extension SimulationCampaign {
+    /// Runs of shards, with faults.
+    package init(seeds: Range<UInt64>, shardsWith faults: ClusterFaults, flaw: ShardFlaw? = nil) {
+        self.init(seeds: seeds) { ShardSimulation(seed: $0, faults: faults, flaw: flaw).run().outcome }
+    }
+}

@@ -1,0 +1,213 @@
+import LockstepShards
+import LockstepTesting
+
+/// Programs that call a ``KeyedChronicle`` by key and resize it, while its replicas are balanced. The book outlives the cluster.
+///
+/// `@unchecked Sendable`: one thread steps all of a simulation.
+final class ShardWorkload: Workload, @unchecked Sendable {
+    /// The most shards. Their rings fill the memory of a simulated node.
+    static let shardsMax = 4
+    /// Keys in all quarters of the slots. Those with a hash tag share a slot, which takes several parts to move.
+    static let keys = ["b", "c", "d", "a", "{c}1", "{a}1", "{a}2", "{a}3"]
+
+    let setup: ShardSetup
+    let book: ShardBook
+    unowned let world: ClusterWorld
+    /// True once a program has found all calls after the faults, with no slot moving or held.
+    var isVerified = false
+
+    init(_ world: ClusterWorld, _ setup: ShardSetup, _ book: ShardBook) {
+        (self.world, self.setup, self.book) = (world, setup, book)
+    }
+
+    /// The end of all replicas does not excuse a durable group from going on.
+    var groups: [GroupID] {
+        guard setup.durable == nil else { return [] }
+        return [KeyedChronicle.family] + (0..<Self.shardsMax).map { GroupID("\(KeyedChronicle.family)/\($0)") }
+    }
+
+    func begin(in world: ClusterWorld) { supervise() }
+
+    func makeProgram(on engine: ClusterEngine) -> any Program { ShardProgram(engine, self) }
+
+    /// Balances the replicas, and restarts the nodes of a durable cluster.
+    private func supervise() {
+        world.clock.schedule(after: 2_000) { [unowned self] in supervise() }
+        if let process = world.alive.first(where: { $0.runs && $0.isMember }), world.random.oneIn(2) {
+            process.engine.begin { [member = process.engine.member] in member.pollers.balance() }
+            process.wake()
+        }
+        guard setup.durable != nil else { return }
+        let started = Set(world.processes.values.map(\.index))
+        for node in 0..<world.scenario.nodeCount where world.isHealed || started.contains(node) && world.random.oneIn(5)
+        {
+            world.startIfDown(node)
+        }
+    }
+
+    func heal() { world.disks?.heal() }
+
+    var isAtRest: Bool { isVerified }
+
+    var summary: String {
+        book.firstMissing.map { "call \($0) has not run" } ?? "a slot is held or moving, or a shard does not answer"
+    }
+
+    func finish(isAtRest: Bool) throws { try book.finish() }
+
+    var counts: [String: Int] { book.counts }
+
+    func dissolve() {}
+}
+
+/// The callers of one node.
+///
+/// `@unchecked Sendable`: one thread steps all of a simulation.
+private final class ShardProgram: Program, @unchecked Sendable {
+    private unowned let engine: ClusterEngine
+    private let workload: ShardWorkload
+    private var isDissolved = false
+    private var book: ShardBook { workload.book }
+    private var world: ClusterWorld { workload.world }
+    /// False once the node has died, so that its program gets no answer.
+    private var isAlive: Bool { !isDissolved && !engine.hasEnded }
+
+    init(_ engine: ClusterEngine, _ workload: ShardWorkload) { (self.engine, self.workload) = (engine, workload) }
+
+    func begin() { engine.begin { [self] in await run() } }
+
+    func end() {}
+
+    var isAtRest: Bool { true }
+
+    func dissolve() { isDissolved = true }
+
+    private func run() async {
+        let (setup, member) = (workload.setup, engine.member)
+        do {
+            let shards = try await Shards<KeyedChronicle>.host(
+                KeyedChronicle.family, count: setup.firstCount, on: member, setup.options, setup.tuning,
+                { KeyedChronicle(actorSystem: $0) }
+            ) { try await member.host($0, placement: setup.placement, options: $1, $2) }
+            let handle = KeyedChronicle.Sharded(shards)
+            await withDiscardingTaskGroup { tasks in
+                for _ in 0..<2 { tasks.addTask { await self.call(handle) } }
+            }
+            while isAlive, !workload.isVerified {
+                try? await verify(handle)
+                try await sleep(for: .milliseconds(20))
+            }
+        } catch {
+            guard isAlive else { return }
+            engine.process.note("does not host the shards: \(error)")
+            if setup.durable != nil { engine.process.tell(.leave(true)) }
+        }
+    }
+
+    private func call(_ handle: KeyedChronicle.Sharded) async {
+        while isAlive, !world.isHealed {
+            do {
+                switch world.random.pick(0...15) {
+                case 0...6: try await add(handle, count: world.random.pick(1...3))
+                case 7, 8: try await addLater(handle)
+                case 9...12: try await read(someKeys(), handle)
+                case 13: try await readAll(handle)
+                default: resize(handle)
+                }
+            } catch let violation as Violation {
+                if isAlive { world.report(violation) }
+            } catch {
+                if isAlive { engine.process.note("is told: \(error)") }
+            }
+            guard isAlive, (try? await sleep(for: .microseconds(world.random.pick(0...30_000)))) != nil else { return }
+        }
+    }
+
+    private func someKeys() -> [String] {
+        world.random.draw { Array($0.shuffled(ShardWorkload.keys).prefix($0.pick([1, 1, 2, 2, 3]))) }
+    }
+
+    /// Begins some updates in a pipeline, and then awaits them.
+    private func add(_ handle: KeyedChronicle.Sharded, count: Int) async throws {
+        var begun: [(number: UInt64, call: Call<[Int]>)] = []
+        for _ in 0..<count where isAlive {
+            let keys = someKeys()
+            let number = book.begin(keys, after: begun.last?.number)
+            engine.process.note("makes call \(number) for \(keys)")
+            if let call = try await outcome(of: number, { try await handle.pipeline.add(number, to: keys) }) {
+                begun.append((number, call))
+            }
+        }
+        for (number, call) in begun {
+            if let positions = try await outcome(of: number, { try await call.value }) {
+                try book.note(number, at: positions)
+            }
+        }
+    }
+
+    private func addLater(_ handle: KeyedChronicle.Sharded) async throws {
+        let (keys, entry, byTimer) = (someKeys(), someKeys()[0], world.random.oneIn(2))
+        let number = book.begin(keys)
+        engine.process.note("leaves call \(number) for \(keys)")
+        guard
+            try await outcome(
+                of: number, { try await handle.addLater(number, to: keys, from: entry, byTimer: byTimer) }) != nil
+        else { return }
+        book.noteAccepted(number)
+        book.count(byTimer ? "timers" : "calls of groups")
+    }
+
+    /// Returns the result of a step of an update; nil if it has failed, or if the node has died.
+    private func outcome<Value>(of number: UInt64, _ step: () async throws -> Value) async throws -> Value? {
+        do {
+            let value = try await step()
+            return isAlive ? value : nil
+        } catch let error as LockstepError {
+            guard isAlive else { return nil }
+            engine.process.note("is told of call \(number): \(error)")
+            if error.code == .shardsInconsistent || error.code == .keyNotNamed {
+                throw Violation(.integrity, error.message)
+            }
+            if error.code != .outcomeUnknown { try book.noteRefused(number) }
+            return nil
+        }
+    }
+
+    private func read(_ keys: [String], _ handle: KeyedChronicle.Sharded) async throws {
+        let least = book.lengths(of: keys)
+        let lists = try await handle.read(keys)
+        if isAlive { try book.note(lists, of: keys, least: least) }
+    }
+
+    private func readAll(_ handle: KeyedChronicle.Sharded) async throws {
+        // A lent slot shows its entries as they were, so only a key with an earlier call is certain to show.
+        let known = zip(ShardWorkload.keys, book.lengths(of: ShardWorkload.keys)).filter { $1 > 1 }.map(\.0)
+        let keys = try await handle.all.keys()
+        if isAlive { try book.note(all: keys.flatMap(\.self), known: known) }
+    }
+
+    private func resize(_ handle: KeyedChronicle.Sharded) {
+        let count = world.random.pick(1...ShardWorkload.shardsMax)
+        Task {
+            try await handle.shards.resize(to: count)
+            if isAlive { book.count("resizes") }
+        }
+    }
+
+    /// Checks the shards after the faults.
+    private func verify(_ handle: KeyedChronicle.Sharded) async throws {
+        do {
+            try await handle.shards.resize(to: handle.shards.count)
+            try await read(ShardWorkload.keys, handle)
+            let shards = try await handle.shards.verify()
+            guard isAlive, shards.allSatisfy({ $0.heldSlots == 0 }), shards.reduce(0, { $0 + $1.slots }) == 16_384
+            else { return }
+            if book.firstMissing == nil { workload.isVerified = true }
+        } catch let violation as Violation {
+            if isAlive { world.report(violation) }
+        } catch let error as LockstepError where isAlive {
+            engine.process.note("cannot verify: \(error)")
+            if error.code == .shardsInconsistent { world.report(Violation(.integrity, error.message)) }
+        }
+    }
+}

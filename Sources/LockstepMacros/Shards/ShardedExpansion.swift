@@ -1,0 +1,124 @@
+extension ActorDescription {
+    /// True if the actor can be hosted in shards.
+    var isSharded: Bool {
+        methods.flatMap(\.elements).contains { $0.keys != nil }
+            || properties.flatMap(\.elements).contains(where: \.isKeyedMap)
+    }
+
+    /// The members that an actor with keyed methods needs.
+    var shardMembers: [String] {
+        [
+            """
+            /// The slots that this replica owns, and the calls that wait for them.
+            \(access)let lockstepShard = LockstepShards.Shard()
+            """, shardedMember,
+        ]
+    }
+
+    private var shardedMember: String {
+        let maps = properties.flatMap {
+            $0.lines { $0.isKeyedMap && !$0.isConstant ? ["visit.visit(&actor.\($0.name), named: \($0.label))"] : [] }
+        }
+        let head = """
+            \(shardsProperty)
+
+            /// Makes a handle for some shards.
+            \(access)init(_ shards: LockstepShards.Shards<\(name)>) { self.shards = shards }
+
+            /// Returns the part of a replica that knows its slots.
+            \(access)static var shardOf: (isolated \(name)) -> LockstepShards.Shard { { $0.lockstepShard } }
+
+            /// Passes each keyed map of a replica to some work.
+            \(access)static var visitMaps: (isolated \(name), inout LockstepShards.KeyedMapVisit) -> Void {
+                { actor, visit in \(maps.joined(separator: "\n"))
+                }
+            }
+            """
+        let outlet = """
+            private let outlet: LockstepShards.KeyedOutlet
+
+            /// Makes what encodes the calls for an outlet.
+            \(access)init(_ outlet: LockstepShards.KeyedOutlet) { self.outlet = outlet }
+            """
+        let deferred = [outlet] + each { $0.keys != nil && $0.kind == .update ? $0.keyedDeferredMethod : nil }
+        let body =
+            [head] + each { $0.keys == nil ? nil : $0.keyedMethod } + [
+                "",
+                part("pipeline", typed: "Pipeline", is: "The keyed updates, begun without waiting for the ones before.")
+                {
+                    $0.keys != nil && $0.kind == .update ? $0.keyedPipelineMethod : nil
+                }, "",
+                part("all", typed: "All", is: "The methods without keys, which run in every shard.") {
+                    $0.keys == nil && $0.kind != .direct ? $0.allShardsMethod : nil
+                }, "", "/// The keyed updates, as an update of another group leaves them for later.",
+                deferred.inBraces(after: "\(access)struct Deferred: LockstepShards.DeferredKeyedCalls"),
+            ]
+        return """
+            /// The typed way to call the shards of ``\(name.withoutBackticks)`` by key.
+            \(body.inBraces(after: "\(access)struct Sharded: LockstepShards.ShardedHandle"))
+            """
+    }
+
+    private var shardsProperty: String {
+        "/// The shards that are called.\n\(access)let shards: LockstepShards.Shards<\(name)>"
+    }
+
+    private func each(_ method: (MethodDescription) -> String?) -> [String] {
+        methods.flatMap { $0.lines { element in method(element).map { ["", $0] } ?? [] } }
+    }
+
+    private func part(
+        _ property: String, typed name: String, is summary: String, _ method: (MethodDescription) -> String?
+    ) -> String {
+        // The type must not hide one that the methods name.
+        let type = name.avoiding(methods.flatMap(\.elements).flatMap(\.namesInHeading))
+        return """
+            /// \(summary)
+            \(access)var \(property): \(type) { \(type)(shards: self.shards) }
+
+            /// \(summary)
+            \(([shardsProperty] + each(method)).inBraces(after: "\(access)struct \(type): Sendable"))
+            """
+    }
+}
+
+extension MethodDescription {
+    /// Returns the expression for the method's keys.
+    ///
+    /// - Parameter values: The expressions for the arguments.
+    func namedKeys(among values: [String]) -> String {
+        let named = zip(parameters, values).filter { parameter, _ in
+            keys?.contains(parameter.name.withoutBackticks) == true
+        }
+        return "LockstepShards.NamedKeys()" + named.map { ".adding(\($1))" }.joined()
+    }
+
+    private var ownKeys: String { namedKeys(among: parameters.map(\.name)) }
+
+    fileprivate var keyedMethod: String {
+        encoding(
+            for: "await self.shards.\(isQuery ? "query" : "update")", after: ownKeys, effects: "async throws",
+            returning: result,
+            summary: "/// Runs `\(fullName)` in the shard of its keys.")
+    }
+
+    fileprivate var keyedPipelineMethod: String {
+        encoding(
+            for: "await self.shards.begin", after: ownKeys, effects: "async throws",
+            returning: "Lockstep.Call<\(result ?? "Void")>",
+            summary: "/// Begins `\(fullName)` in the shard of its keys.")
+    }
+
+    fileprivate var allShardsMethod: String {
+        encoding(
+            for: "await self.shards.\(isQuery ? "queryAll" : "updateAll")", effects: "async throws",
+            returning: "[\(result ?? "Void")]",
+            summary: "/// Runs `\(fullName)` in every shard.", attributes: result == nil ? ["@discardableResult"] : [])
+    }
+
+    fileprivate var keyedDeferredMethod: String {
+        encoding(
+            for: "self.outlet.leave", after: ownKeys, effects: "throws", returning: "Lockstep.EffectID",
+            summary: "/// Leaves a call of `\(fullName)`.", attributes: ["@discardableResult"])
+    }
+}

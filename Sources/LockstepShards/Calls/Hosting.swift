@@ -1,0 +1,137 @@
+import Logging
+
+extension Node {
+    /// Hosts an actor in shards, and returns the handle that calls it by key.
+    ///
+    /// ```swift
+    /// let accounts = try await node.host("accounts", shards: 16, placement: .replicas(3)) { Accounts(actorSystem: $0) }
+    /// try await accounts.transfer(5, from: "ann", to: "bob")
+    /// ```
+    ///
+    /// Each shard is a group, named `accounts/0`, `accounts/1` and so on. The group `accounts` itself is on every member, and records
+    /// which shard has which keys. Every member but witnesses hosts the actor, with the same arguments.
+    ///
+    /// - Parameters:
+    ///   - name: The actor's name.
+    ///   - shards: The number of shards with which the actor begins, from 1 to 1,024. Later only ``Shards/resize(to:progress:)``
+    ///     changes the number, and this node follows it by itself.
+    ///   - placement: Which members have the replicas of each shard.
+    ///   - options: The options of each shard. By default a shard has rings of 64 KiB, and the shards take turns at the pollers.
+    ///   - make: Makes a replica of a shard.
+    /// - Throws: The errors of hosting a group, or `invalidConfiguration` for a canary or a wrong number of shards.
+    public func host<Replica: ReplicatedActor>(
+        _ name: GroupID, shards: Int, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
+        options: GroupOptions = GroupOptions(),
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica>, Replica.Effect == Never {
+        try await host(name, shards: shards, placement: placement, options: options, performing: { _, _ in }, make)
+    }
+
+    /// Hosts an actor in shards whose updates leave effects to be done outside.
+    ///
+    /// `perform` performs an effect on one member, and runs again if it throws. See
+    /// ``host(_:shards:placement:options:_:)`` for the other parameters.
+    public func host<Replica: ReplicatedActor>(
+        _ name: GroupID, shards: Int, placement: ReplicaPlacement = .replicas(3, atLeast: 1),
+        options: GroupOptions = GroupOptions(),
+        performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
+        _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
+        let shards = try await Shards.host(name, count: shards, on: self, options, ShardTuning(), make) {
+            group, options, make in
+            try await self.host(group, placement: placement, options: options, performing: perform, make)
+        }
+        return Replica.Sharded(shards)
+    }
+}
+
+extension Client {
+    /// Returns a handle that calls a sharded actor by key.
+    ///
+    /// ```swift
+    /// let accounts = try await client.shards(Accounts.self, "accounts")
+    /// ```
+    ///
+    /// The client opens a session with a shard when it first calls that shard, and closes the session after some idle seconds. The
+    /// sessions with the shards of a `ClientAware` actor stay open.
+    ///
+    /// - Throws: `groupNotHosted` if no member hosts the actor in time, or `schemaMismatch` if it has another type or no shards.
+    public func shards<Replica: ReplicatedActor>(_ type: Replica.Type, _ name: GroupID) async throws -> Replica.Sharded
+    where Replica.Sharded: ShardedHandle<Replica> {
+        let openMap = { @Sendable in try await self.group(ShardMap.self, name) }
+        let groups = ShardGroups<Replica>(map: try await openMap(), openMap: openMap) { shard in
+            try await self.group(Replica.self, name.shard(shard), through: .key(name.shard(shard).name)).group
+        }
+        try await groups.open(0)
+        if !(type is any ClientAware.Type) {
+            Task.detached { [weak groups] in
+                repeat { try await sleep(for: .seconds(5)) } while groups?.closeUnused() != nil
+            }
+        }
+        return Replica.Sharded(Shards(name, groups, timeout: configuration.callTimeout))
+    }
+}
+
+extension Shards where Replica.Sharded: ShardedHandle<Replica> {
+    package typealias Make = @Sendable (LockstepSystem) throws -> Replica
+
+    /// Hosts the first shards and the map, and from then on the shards that the map asks for.
+    package static func host(
+        _ name: GroupID, count: Int, on host: some GroupHost, _ options: GroupOptions, _ tuning: ShardTuning,
+        _ make: @escaping Make,
+        hostShard: @escaping @Sendable (GroupID, GroupOptions, @escaping Make) async throws -> Replica.Handle
+    ) async throws -> Shards {
+        guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
+        guard !options.usesCanary else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`usesCanary` is true; shards have no canary, because a skipped update could lose keys. Leave it out.")
+        }
+        var common = options
+        common.ringBytes = options.ringBytes ?? 1 << 16
+        let open: ShardGroups<Replica>.Open = { [common] shard in
+            var options = common
+            options.poller = common.poller ?? shard % 8
+            options.allowedAtMemoryLimit.insert("lockstep.forget")
+            return try await hostShard(name.shard(shard), options) { system in
+                let actor = try make(system)
+                Shard.attach(actor, to: name, at: shard, tuning)
+                return actor
+            }.group
+        }
+        // The map comes last, so that all members host the first shards when it begins.
+        let first = try await concurrently(Array(0..<count), open)
+        (common.allowedAtMemoryLimit, common.execution, common.sends) = (["begin", "beginSurvey"], .inline, true)
+        let map = try await host.host(name, placement: .everyone, options: common) { ShardMap(actorSystem: $0) }
+        let groups = ShardGroups<Replica>(map: map, openMap: { map }) { shard in
+            shard < first.count ? first[shard] : try await open(shard)
+        }
+        Task.detached { await follow(map, groups, firstCount: count) }
+        return Shards(name, groups, timeout: map.group.usualTimeout, flaw: tuning.flaw)
+    }
+
+    /// Lets the map begin, hosts each further shard that it asks for, and checks the shards after a restore. Runs until the node leaves.
+    private static func follow(_ map: ShardMap.Handle, _ groups: ShardGroups<Replica>, firstCount: Int) async {
+        var failures = 0
+        while true {
+            do {
+                if try await map.groupCount() == 0 { try await map.begin(shards: firstCount) }
+                let summary = try await map.summary()
+                try await groups.open(first: summary.groupCount)
+                if !summary.isChecked, summary.halt == nil { _ = try await ShardControl(map).verify() }
+                failures = 0
+                try await map.group.wait(timeout: .seconds(3600)) { $0.groupCount() > summary.groupCount }
+            } catch {
+                let code = (error as? LockstepError)?.code
+                guard code != .notMember, code != .groupDeleted, code != .stateLost else { return }
+                if ![.timedOut, .excluded, .notExecuted, .outcomeUnknown, .groupNotActive].contains(code) {
+                    map.group.logger?.error(
+                        "this node cannot follow a sharded actor",
+                        metadata: ["group": "\(map.group.id)", "reason": "\(error)"])
+                }
+                failures += 1
+                guard (try? await sleep(for: .milliseconds(10 << min(failures, 9)))) != nil else { return }
+            }
+        }
+    }
+}

@@ -1,0 +1,148 @@
+import Synchronization
+
+/// The means to reach the shards of an actor, without its type. A generic router would be several times slower.
+protocol ShardLinks: Sendable {
+    func layout(by deadline: Int64) async throws -> SlotLayout
+
+    /// Returns the executor from which a shard is called fastest.
+    func executor(for shard: Int) -> (any TaskExecutor)?
+
+    /// Returns when a shard can be called.
+    nonisolated(nonsending) func open(_ shard: Int) async throws
+
+    nonisolated(nonsending) func run(_ calls: CallList, at shard: Int, by deadline: Int64) async throws
+        -> [ReplyOutcome]
+
+    nonisolated(nonsending) func outcomes(of tickets: [Int64], at shard: Int) async throws -> [TicketOutcome]
+}
+
+/// The groups of a sharded actor in this process. A member hosts each shard at its first use, and a client opens a session with it.
+final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
+    typealias Open = @Sendable (_ shard: Int) async throws -> Group<Replica>
+
+    private enum Entry {
+        case opening(Task<Group<Replica>, any Error>)
+        case open(Group<Replica>, isUsed: Bool)
+    }
+
+    private let openShard: Open
+    private let openMap: @Sendable () async throws -> ShardMap.Handle
+    private let map: Mutex<ShardMap.Handle>
+    private let entries = Mutex<[Int: Entry]>([:])
+
+    init(map: ShardMap.Handle, openMap: @escaping @Sendable () async throws -> ShardMap.Handle, _ open: @escaping Open)
+    {
+        self.map = Mutex(map)
+        (self.openMap, openShard) = (openMap, open)
+    }
+
+    /// Runs `body` with a shard's group. If a client's session has ended, and so nothing has run, it runs `body` again in a new session.
+    nonisolated(nonsending) func withGroup<Value>(
+        _ shard: Int, _ body: nonisolated(nonsending) (Group<Replica>) async throws -> Value
+    ) async throws -> Value {
+        do {
+            return try await body(group(shard))
+        } catch let error as LockstepError where error.code == .sessionExpired {
+            entries.withLock { $0[shard] = nil }
+            return try await body(group(shard))
+        }
+    }
+
+    /// Runs `body` with the map, whose calls have the time limit `timeout`.
+    nonisolated(nonsending) func withControl<Value>(
+        within timeout: Int64, _ body: nonisolated(nonsending) (ShardControl) async throws -> Value
+    ) async throws -> Value {
+        func control() -> ShardControl {
+            var group = map.withLock(\.group)
+            group.timeout = timeout
+            return ShardControl(ShardMap.Handle(group))
+        }
+        do {
+            return try await body(control())
+        } catch let error as LockstepError where error.code == .sessionExpired {
+            let fresh = try await openMap()
+            map.withLock { $0 = fresh }
+            return try await body(control())
+        }
+    }
+
+    nonisolated(nonsending) func group(_ shard: Int) async throws -> Group<Replica> {
+        let entry = entries.withLock { entries in
+            let entry = entries[shard] ?? .opening(Task.detached { try await self.openEntry(shard) })
+            entries[shard] = if case .open(let group, _) = entry { .open(group, isUsed: true) } else { entry }
+            return entry
+        }
+        switch entry {
+        case .open(let group, _): return group
+        case .opening(let task): return try await task.value
+        }
+    }
+
+    private func openEntry(_ shard: Int) async throws -> Group<Replica> {
+        do {
+            let group = try await openShard(shard)
+            entries.withLock { $0[shard] = .open(group, isUsed: true) }
+            return group
+        } catch {
+            entries.withLock { $0[shard] = nil }
+            throw error
+        }
+    }
+
+    /// Opens the first `count` shards, all at once.
+    func open(first count: Int) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
+            for shard in 0..<count { tasks.addTask { try await self.open(shard) } }
+            try await tasks.waitForAll()
+        }
+    }
+
+    /// Releases the groups that were not used since the last call. That ends a client's sessions, each of which costs updates.
+    func closeUnused() {
+        entries.withLock { entries in
+            for case (let shard, .open(let group, let isUsed)) in entries.sorted(by: { $0.key < $1.key }) {
+                entries[shard] = isUsed ? .open(group, isUsed: false) : nil
+            }
+        }
+    }
+
+    // MARK: - For the router
+
+    func layout(by deadline: Int64) async throws -> SlotLayout {
+        try await withControl(within: max(0, deadline - now())) { try await $0.summary().layout }
+    }
+
+    func executor(for shard: Int) -> (any TaskExecutor)? {
+        guard case .open(let group, _) = entries.withLock({ $0[shard] }) else { return nil }
+        return group.executor
+    }
+
+    nonisolated(nonsending) func open(_ shard: Int) async throws { _ = try await group(shard) }
+
+    nonisolated(nonsending) func run(_ calls: CallList, at shard: Int, by deadline: Int64) async throws
+        -> [ReplyOutcome]
+    {
+        try await withGroup(shard) { group in
+            var group = group
+            group.timeout = max(0, deadline - now())
+            return try await group.run(calls)
+        }
+    }
+
+    nonisolated(nonsending) func outcomes(of tickets: [Int64], at shard: Int) async throws -> [TicketOutcome] {
+        try await withGroup(shard) { group in
+            // Any replica that has an outcome has the right one.
+            try await Replica.Handle(group).reading(.local).group.ask(.outcomes, tickets)
+        }
+    }
+}
+
+extension Group {
+    /// Runs a query of the shard itself.
+    nonisolated(nonsending) func ask<Answer: Decodable>(_ method: ShardMethod, _ argument: some Encodable) async throws
+        -> Answer
+    {
+        let call = try method.call(argument)
+        return try WireReader.value(in: await query(call.method) { $0.add(encodedBytes: call.arguments) } as [UInt8])
+    }
+}

@@ -1,0 +1,367 @@
+import DequeModule
+import Synchronization
+
+/// Takes the keyed updates of this process to their shards.
+///
+/// Each shard has a lane with one batch on its way; the calls that wait meanwhile form the next batch. Calls that name the same slot run
+/// in the order in which they were submitted. For that, all unsent calls of a slot are in one lane, and a call with several slots
+/// waits at a gate for each slot.
+final class ShardRouter: Sendable {
+    /// The number of calls and of argument bytes without an outcome from which callers wait.
+    private static let (callsMax, bytesMax) = (1 << 15, 1 << 25)
+
+    /// `@unchecked Sendable`: the variables change only under the router's lock.
+    private final class Routed: @unchecked Sendable {
+        let call: EncodedCall
+        let slot: Int
+        /// All slots, if the call has several; otherwise empty.
+        let slots: [Int]
+        let deadline: Int64
+        let reply = PendingReply()
+        /// The number of gates at which it is not this call's turn yet.
+        @exclusivity(unchecked) var closedGates = 0
+        @exclusivity(unchecked) var hops = 0
+        /// True if the deadline has passed before the call was sent.
+        @exclusivity(unchecked) var isDropped = false
+
+        init(_ call: EncodedCall, slot: Int, slots: [Int], deadline: Int64) {
+            (self.call, self.slot, self.slots, self.deadline) = (call, slot, slots, deadline)
+        }
+    }
+
+    private struct Lane {
+        var waiting: Deque<Routed> = []
+        var sent: [Routed] = []
+        var postponed: [Int64: Routed] = [:]
+        /// The tickets whose outcomes this process has, and the shard may drop.
+        var fetched: [Int64] = []
+        var (isSending, isPolling) = (false, false)
+    }
+
+    private struct Gate {
+        var calls: Deque<Routed> = []
+        /// True if it is the turn of the first call.
+        var isOpen = false
+    }
+
+    private struct State {
+        /// The shard that is asked for each slot; empty until the layout is known.
+        var owners: [Int16] = []
+        /// The number of single-slot calls for each slot that have passed its gate and have no outcome.
+        var passed: [Int32] = []
+        var gates: [Int: Gate] = [:]
+        var lanes: [Lane] = []
+        var (calls, bytes) = (0, 0)
+        /// Answered when there is room for more calls; nil if no caller waits for that.
+        var room: PendingReply?
+        var alarm = DeadlineAlarm()
+        /// The lanes that need a task.
+        var woken: [Int] = []
+    }
+
+    private let links: any ShardLinks
+    private let ordersCalls: Bool
+    private let state = Mutex(State())
+
+    init(_ links: any ShardLinks, flaw: ShardFlaw?) { (self.links, ordersCalls) = (links, flaw != .pipeline) }
+
+    // MARK: - The owners of slots
+
+    /// Returns the shard that is believed to own a slot.
+    nonisolated(nonsending) func owner(of slot: Int, by deadline: Int64) async throws -> Int {
+        while true {
+            if let owner = state.withLock({ $0.owners.isEmpty ? nil : Int($0.owners[slot]) }) { return owner }
+            let layout = try await links.layout(by: deadline)
+            state.withLock { state in
+                guard state.owners.isEmpty else { return }
+                state.owners = layout.runs.flatMap { repeatElement(Int16($0.shard), count: $0.slots.count) }
+                state.passed = Array(repeating: 0, count: Slot.count)
+            }
+        }
+    }
+
+    /// Notes where a slot has moved, unless updates are on their way to its former shard. Their answers will tell.
+    func note(_ slot: Int, movedTo shard: Int) {
+        state.withLock { if $0.passed[slot] == 0, $0.gates[slot] == nil { $0.owners[slot] = Int16(shard) } }
+    }
+
+    // MARK: - Submitting
+
+    /// Gives an update its place among the calls of its slots, and returns its reply.
+    nonisolated(nonsending) func submit(_ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64) async throws
+        -> PendingReply
+    {
+        let slots = keys.others.isEmpty || !ordersCalls ? [] : keys.sorted.map(Slot.of).withoutRepeats
+        let routed = Routed(call, slot: keys.firstSlot, slots: slots.count > 1 ? slots : [], deadline: deadline)
+        while true {
+            try Task.checkCancellation()
+            let (isTaken, room) = change { state -> (Bool, PendingReply?) in
+                guard !state.owners.isEmpty else { return (false, nil) }
+                state.alarm.set(by: deadline, { self.expire() })
+                guard state.calls < Self.callsMax, state.bytes < Self.bytesMax else {
+                    state.room = state.room ?? PendingReply(onCancel: .waitsOn)
+                    return (false, state.room)
+                }
+                (state.calls, state.bytes) = (state.calls + 1, state.bytes + call.arguments.count)
+                add(routed, &state)
+                return (true, nil)
+            }
+            if isTaken { return routed.reply }
+            if let room {
+                try await room.value(as: Void.self)
+            } else {
+                _ = try await owner(of: routed.slot, by: deadline)
+            }
+            guard now() < deadline else { throw Self.unsent }
+        }
+    }
+
+    /// Changes the state, and then starts the tasks of lanes that have got work.
+    @inline(__always)
+    private func change<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
+        let (result, woken) = state.withLock { state in
+            (body(&state), state.woken.isEmpty ? nil : exchange(&state.woken, with: []))
+        }
+        // Detached, so that the calls of other tasks do not get the tracing context of this one.
+        for shard in woken ?? [] {
+            Task.detached(executorPreference: links.executor(for: shard)) { await self.sendAll(to: shard) }
+        }
+        return result
+    }
+
+    private func add(_ routed: Routed, _ state: inout State) {
+        if routed.slots.isEmpty {
+            guard state.gates.isEmpty || state.gates[routed.slot]?.calls.append(routed) == nil else { return }
+            state.passed[routed.slot] += 1
+            return enqueue(routed, &state)
+        }
+        routed.closedGates = routed.slots.count
+        for slot in routed.slots {
+            state.gates[slot, default: Gate()].calls.append(routed)
+            advanceGate(of: slot, &state)
+        }
+    }
+
+    /// Lets the calls at a slot's gate go on, up to the first one that has several slots.
+    private func advanceGate(of slot: Int, _ state: inout State) {
+        while let first = state.gates[slot]?.calls.first, first.slots.isEmpty {
+            state.gates[slot]?.calls.removeFirst()
+            state.passed[slot] += 1
+            enqueue(first, &state)
+        }
+        guard let first = state.gates[slot]?.calls.first else { return state.gates[slot] = nil }
+        guard state.passed[slot] == 0, state.gates[slot]?.isOpen == false else { return }
+        state.gates[slot]?.isOpen = true
+        first.closedGates -= 1
+        if first.closedGates == 0 { enqueue(first, &state) }
+    }
+
+    private func enqueue(_ routed: Routed, _ state: inout State) {
+        let shard = Int(state.owners[routed.slot])
+        while state.lanes.count <= shard { state.lanes.append(Lane()) }
+        state.lanes[shard].waiting.append(routed)
+        wake(shard, &state)
+    }
+
+    private func wake(_ shard: Int, _ state: inout State) {
+        if !exchange(&state.lanes[shard].isSending, with: true) { state.woken.append(shard) }
+    }
+
+    /// Forgets a call that has an outcome, or whose caller has given up.
+    private func finish(_ routed: Routed, _ state: inout State) {
+        (state.calls, state.bytes) = (state.calls - 1, state.bytes - routed.call.arguments.count)
+        if routed.slots.isEmpty {
+            state.passed[routed.slot] -= 1
+            if !state.gates.isEmpty, state.passed[routed.slot] == 0 { advanceGate(of: routed.slot, &state) }
+        }
+        for slot in routed.slots {
+            state.gates[slot]?.calls.removeFirst()
+            state.gates[slot]?.isOpen = false
+            advanceGate(of: slot, &state)
+        }
+        if state.calls <= Self.callsMax / 2, state.bytes <= Self.bytesMax / 2 { state.room.take()?.succeed(()) }
+        if state.calls == 0 { state.alarm.clear() }
+    }
+
+    // MARK: - Sending
+
+    private func sendAll(to shard: Int) async {
+        while true {
+            // Until the shard is open, the calls count as unsent.
+            var failure: (any Error)?
+            do { try await links.open(shard) } catch { failure = error }
+            guard let (calls, fetched) = change({ takeBatch(for: shard, &$0) }) else { return }
+            let outcomes: [ReplyOutcome]
+            if let failure {
+                outcomes = calls.map { _ in ReplyOutcome(error: failure) }
+            } else {
+                // These calls bounce between two shards until the first part of their slot has arrived.
+                if let hops = calls.map(\.hops).min(), hops > 2 {
+                    try? await sleep(for: .microseconds(100 * min(hops, 200)))
+                }
+                outcomes = await send(calls, forgetting: fetched, to: shard)
+            }
+            note(outcomes, from: shard)
+        }
+    }
+
+    /// Returns the calls of a lane's next batch, with the tickets to forget; nil if its task may end.
+    private func takeBatch(for shard: Int, _ state: inout State) -> ([Routed], [Int64])? {
+        var (calls, bytes) = ([Routed](), 0)
+        while bytes < CallList.usualBytes, let next = state.lanes[shard].waiting.popFirst() {
+            guard !next.isDropped, !next.reply.isAnswered else {
+                finish(next, &state)
+                continue
+            }
+            calls.append(next)
+            bytes += next.call.arguments.count + CallList.overhead
+        }
+        let fetched = exchange(&state.lanes[shard].fetched, with: [])
+        (state.lanes[shard].sent, state.lanes[shard].isSending) = (calls, !calls.isEmpty || !fetched.isEmpty)
+        return state.lanes[shard].isSending ? (calls, fetched) : nil
+    }
+
+    /// Returns an outcome for each call.
+    private func send(_ calls: [Routed], forgetting tickets: [Int64], to shard: Int) async -> [ReplyOutcome] {
+        do {
+            var list = CallList()
+            for routed in calls { list.append(routed.call) }
+            if !tickets.isEmpty { list.append(try ShardMethod.forget.call(tickets)) }
+            let deadline = calls.lazy.map(\.deadline).max() ?? Duration.seconds(5).deadline
+            return Array(try await links.run(list, at: shard, by: deadline).prefix(calls.count))
+        } catch let error as LockstepError
+            where calls.count > 1 && (error.mayConcernOneCall || error.code == .messageTooLarge)
+        {
+            var outcomes: [ReplyOutcome] = []
+            for routed in calls {
+                outcomes += await send([routed], forgetting: outcomes.isEmpty ? tickets : [], to: shard)
+            }
+            return outcomes
+        } catch {
+            // The identity of the batch says nothing about one of its calls.
+            let error = (error as? LockstepError).map { LockstepError($0.code, $0.message, cause: $0.cause) } ?? error
+            return calls.map { _ in ReplyOutcome(error: error) }
+        }
+    }
+
+    private func note(_ outcomes: [ReplyOutcome], from shard: Int) {
+        let (finished, startsPolling) = change { state in
+            var (finished, moved) = ([(routed: Routed, outcome: ReplyOutcome)](), [Routed]())
+            finished.reserveCapacity(outcomes.count)
+            for (routed, outcome) in zip(exchange(&state.lanes[shard].sent, with: []), outcomes) {
+                switch outcome.error.flatMap({ $0 as? Redirection }) {
+                case .postponed(let ticket): state.lanes[shard].postponed[ticket] = routed
+                case .moved(let owner) where (0..<ShardMap.shardsMax).contains(owner):
+                    (state.owners[routed.slot], routed.hops) = (Int16(owner), routed.hops + 1)
+                    moved.append(routed)
+                default: finished.append((routed, outcome))
+                }
+            }
+            // The later calls for the slots that have moved follow, before any gate lets more calls pass.
+            if !moved.isEmpty {
+                for routed in moved + exchange(&state.lanes[shard].waiting, with: []) { enqueue(routed, &state) }
+            }
+            for (routed, _) in finished { finish(routed, &state) }
+            let needsPolling = !state.lanes[shard].postponed.isEmpty && !state.lanes[shard].isPolling
+            if needsPolling { state.lanes[shard].isPolling = true }
+            return (finished, needsPolling)
+        }
+        for (routed, outcome) in finished { routed.reply.answer(with: outcome) }
+        if startsPolling { Task { await pollAll(at: shard) } }
+    }
+
+    // MARK: - Postponed calls
+
+    /// Asks a shard for the outcomes of tickets, sooner after an answer that had some, until none is left.
+    private func pollAll(at shard: Int) async {
+        var start = now()
+        while let tickets = change({ takeTickets(of: shard, &$0) }) {
+            let outcomes: [(Int64, ReplyOutcome)]
+            do {
+                outcomes = try await links.outcomes(of: tickets, at: shard).map {
+                    ($0.ticket, ReplyOutcome($0.outcome))
+                }
+            } catch let error as LockstepError
+                where [.shardsInconsistent, .clientClosed, .groupDeleted, .stateLost].contains(error.code)
+            {
+                outcomes = tickets.map { ($0, ReplyOutcome(error: LockstepError.unknown(after: error))) }
+            } catch {
+                // The shard keeps the outcomes, and the callers have deadlines.
+                outcomes = []
+            }
+            let finished = change { state in
+                outcomes.compactMap { ticket, outcome -> (PendingReply, ReplyOutcome)? in
+                    guard let routed = state.lanes[shard].postponed.removeValue(forKey: ticket) else { return nil }
+                    state.lanes[shard].fetched.append(ticket)
+                    finish(routed, &state)
+                    return (routed.reply, outcome)
+                }
+            }
+            for (reply, outcome) in finished { reply.answer(with: outcome) }
+            if !finished.isEmpty { start = now() }
+            try? await pause(since: start)
+        }
+    }
+
+    /// Returns the oldest tickets whose callers still wait; nil if the polling task may end.
+    private func takeTickets(of shard: Int, _ state: inout State) -> [Int64]? {
+        var tickets: [Int64] = []
+        for (ticket, routed) in state.lanes[shard].postponed.sorted(by: { $0.key < $1.key }) {
+            guard routed.reply.isAnswered else {
+                tickets.append(ticket)
+                continue
+            }
+            state.lanes[shard].postponed[ticket] = nil
+            finish(routed, &state)
+        }
+        // A busy lane takes the fetched tickets along with its next calls.
+        if tickets.isEmpty || state.lanes[shard].fetched.count > 512, !state.lanes[shard].fetched.isEmpty {
+            wake(shard, &state)
+        }
+        state.lanes[shard].isPolling = !tickets.isEmpty
+        return tickets.isEmpty ? nil : Array(tickets.prefix(4096))
+    }
+
+    // MARK: - Deadlines
+
+    private static let unsent = LockstepError(
+        .notExecuted,
+        "The call was not sent, because earlier calls for its shard or its keys had no answer before its deadline. `lockstep status` shows whether a shard is suspended."
+    )
+
+    private static let unanswered = LockstepError(
+        .outcomeUnknown,
+        "The call was sent, and had no outcome before its deadline. It may still run. `lockstep status` shows whether a shard is suspended."
+    )
+
+    private func expire() {
+        let present = now()
+        let late = state.withLock { state in
+            var (late, next) = ([(PendingReply, LockstepError)](), Int64.max)
+            func visit(_ routed: Routed, isSent: Bool, grace: Int64 = 0) {
+                guard !routed.reply.isAnswered, !routed.isDropped else { return }
+                let deadline = routed.deadline.deadline(after: grace)
+                guard deadline <= present else { return next = min(next, deadline) }
+                routed.isDropped = !isSent
+                late.append((routed.reply, isSent ? Self.unanswered : Self.unsent))
+            }
+            for lane in state.lanes {
+                // The batch has the same deadline as its last call, and its own error says more.
+                for routed in lane.sent { visit(routed, isSent: true, grace: 20_000_000) }
+                for (_, routed) in lane.postponed.sorted(by: { $0.key < $1.key }) { visit(routed, isSent: true) }
+                for routed in lane.waiting { visit(routed, isSent: false) }
+            }
+            for (_, gate) in state.gates.sorted(by: { $0.key < $1.key }) {
+                for routed in gate.calls where routed.slots.isEmpty || routed.closedGates > 0 {
+                    visit(routed, isSent: false)
+                }
+            }
+            state.alarm.clear()
+            // Many deadlines that are close together share one alarm.
+            if next < .max { state.alarm.set(by: max(next, present + 2_000_000), { self.expire() }) }
+            state.room.take()?.succeed(())
+            return late
+        }
+        for (reply, error) in late { reply.fail(error) }
+    }
+}

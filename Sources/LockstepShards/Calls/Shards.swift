@@ -1,0 +1,258 @@
+/// The shards of an actor, as its members and clients call them. The actor's `Sharded` handle wraps this with its methods.
+public struct Shards<Replica: ReplicatedActor>: Sendable {
+    /// The name under which the actor is hosted.
+    public let id: GroupID
+    let groups: ShardGroups<Replica>
+    private let router: ShardRouter
+    var consistency = Consistency.linearizable
+    /// The time limit of a call, in nanoseconds.
+    var timeout: Int64
+
+    init(_ id: GroupID, _ groups: ShardGroups<Replica>, timeout: Duration, flaw: ShardFlaw? = nil) {
+        (self.id, self.groups, self.timeout) = (id, groups, timeout.nanoseconds)
+        router = ShardRouter(groups, flaw: flaw)
+    }
+
+    /// The number of shards. During a resize it is the new number.
+    public var count: Int {
+        get async throws { try await groups.withControl(within: timeout) { try await $0.summary().count } }
+    }
+
+    /// Returns the handle of one shard, for its status, its published changes, its past, and its `@PerShard` state.
+    ///
+    /// - Throws: `groupNotHosted` if there is no such shard.
+    public func shard(_ index: Int) async throws -> Replica.Handle {
+        let count = try await groups.withControl(within: timeout) { try await $0.map.groupCount() }
+        guard index == 0 || (0..<count).contains(index) else {
+            throw LockstepError(.groupNotHosted, "\"\(id)\" has no shard \(index). Ask for one below \(count).")
+        }
+        return Replica.Handle(try await groups.group(index))
+    }
+
+    /// Returns the index of the shard that has a key. During a resize the key may have moved on already.
+    public func index(of key: some ShardKey) async throws -> Int {
+        try await groups.withControl(within: timeout) { try await $0.summary().layout[key.slot] }
+    }
+
+    // MARK: - Administration
+
+    /// Changes the number of shards while calls go on, and returns when all slots have moved.
+    ///
+    /// As few slots move as possible. The resize goes on if this task or its process ends; call the method again to wait for it. The
+    /// shards that a smaller number leaves empty keep their groups, and serve a later growth.
+    ///
+    /// - Parameters:
+    ///   - count: The new number, from 1 to 1,024.
+    ///   - progress: Receives the number of slots that have yet to move, from time to time.
+    /// - Throws: `groupSuspended` if a shard does not answer, `notExecuted` during a resize to another number, or the errors of
+    ///   ``verify()``.
+    public func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
+        try await groups.withControl(within: timeout) { try await $0.resize(to: count, progress: progress) }
+    }
+
+    /// Checks that each slot has exactly one owner, and that no message between two shards was lost. Calls go on meanwhile.
+    ///
+    /// - Returns: The state of each shard, by index.
+    /// - Throws: `shardsInconsistent`, or `groupSuspended` if a shard does not answer.
+    @discardableResult
+    public func verify() async throws -> [ShardStatus] {
+        try await groups.withControl(within: timeout) { try await $0.verify() }
+    }
+
+    /// Lets shards go on that have stopped with `shardsInconsistent`. It does nothing to shards that agree.
+    ///
+    /// A slot that two shards have keeps the entries of one of them, and a slot that no shard has begins empty. An update of several
+    /// keys that was under way may have changed only some of them.
+    ///
+    /// - Returns: The number of slots that no shard had, or that several had.
+    @discardableResult
+    public func repairAcceptingLoss() async throws -> Int {
+        try await groups.withControl(within: timeout) { try await $0.repair() }
+    }
+
+    // MARK: - For the code that `@Replicated` generates
+
+    /// Runs an update in the shard of its keys, and returns its result.
+    ///
+    /// - Throws: The method's error, or a `LockstepError`.
+    public nonisolated(nonsending) func update<Result: Codable & Sendable>(
+        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> Result {
+        try await submit(EncodedCall(method, arguments), keys).value()
+    }
+
+    /// Runs an update that has no result.
+    public nonisolated(nonsending) func update(
+        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws {
+        try await submit(EncodedCall(method, arguments), keys).value(as: Void.self)
+    }
+
+    /// Sends an update, and returns as soon as it has its place among this process's calls for its keys.
+    @inlinable
+    public nonisolated(nonsending) func begin<Result: Sendable>(
+        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> Call<Result> {
+        Call(routed: try await submit(keys, method, arguments))
+    }
+
+    @usableFromInline
+    nonisolated(nonsending) func submit(
+        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> PendingReply {
+        if CallerTurn.isOver(lookingOneIn: 32) { await Task.yield() }
+        return try await submit(EncodedCall(method, arguments), keys)
+    }
+
+    private nonisolated(nonsending) func submit(_ call: EncodedCall, _ keys: NamedKeys, by deadline: Int64? = nil)
+        async throws -> PendingReply
+    {
+        try keys.check()
+        return try await router.submit(call, keys, by: deadline ?? coarseDeadline(after: timeout))
+    }
+
+    /// Runs a query in the shard of its keys. If these are not all free in one shard, the query runs like an update.
+    public nonisolated(nonsending) func query<Result: Codable & Sendable>(
+        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> Result {
+        try await query(keys, method, arguments) { try await $0.query(method, arguments) }
+    }
+
+    /// Runs a query that has no result but may throw.
+    public nonisolated(nonsending) func query(
+        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws {
+        try await query(keys, method, arguments) { try await $0.query(method, arguments) as Void }
+    }
+
+    private nonisolated(nonsending) func query<Result: Sendable>(
+        _ keys: NamedKeys, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void,
+        ask: nonisolated(nonsending) (Group<Replica>) async throws -> Result
+    ) async throws -> Result {
+        try keys.check()
+        let (slot, deadline) = (keys.firstSlot, now().deadline(after: timeout))
+        var shard = try await router.owner(of: slot, by: deadline)
+        for _ in 0..<4 {
+            do {
+                return try await groups.withGroup(shard) { try await ask(limited($0, by: deadline)) }
+            } catch let redirection as Redirection {
+                guard case .moved(let owner) = redirection, (0..<ShardMap.shardsMax).contains(owner) else { break }
+                router.note(slot, movedTo: owner)
+                shard = owner
+            }
+        }
+        let read = try ShardMethod.read.call(OrderedQuery(call: EncodedCall(method, arguments), keys: keys.sorted))
+        do {
+            return try await submit(read, keys, by: deadline).value()
+        } catch let error as LockstepError where error.code == .outcomeUnknown {
+            try Task.checkCancellation()
+            throw LockstepError(
+                .notExecuted, "The query was not answered, and changes nothing: ask again. Cause: \(error.message)")
+        }
+    }
+
+    private func limited(_ group: Group<Replica>, by deadline: Int64) -> Group<Replica> {
+        var group = Replica.Handle(group).reading(consistency).group
+        group.timeout = max(0, deadline - now())
+        return group
+    }
+
+    /// Runs an update without keys in every shard, and returns the results by index. The shards run it independently of each other.
+    ///
+    /// - Throws: The error of the first shard that has one. The other shards may have run the update.
+    public nonisolated(nonsending) func updateAll<Result: Sendable>(
+        _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [Result] {
+        var list = CallList()
+        list.append(try EncodedCall(method, arguments))
+        let deadline = now().deadline(after: timeout)
+        let count = try await groups.withControl(within: timeout) { try await $0.summary().groupCount }
+        return try await Self.concurrently(Array(0..<count)) { [groups, list] in
+            try await groups.run(list, at: $0, by: deadline)[0].value()
+        }
+    }
+
+    /// Runs a query without keys over all slots, and returns one result for each shard.
+    ///
+    /// Each entry is seen exactly once. During a resize a shard may therefore give several results, each for some of its slots.
+    public nonisolated(nonsending) func queryAll<Result: Sendable>(
+        _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [Result] {
+        let (call, start, deadline) = (try EncodedCall(method, arguments), now(), now().deadline(after: timeout))
+        let summary = try await groups.withControl(within: timeout) { try await $0.summary() }
+        var (wanted, results) = (summary.layout.slotsByShard, [Result]())
+        while true {
+            let questions = wanted.sorted { $0.key < $1.key }
+            let answers: [SlotQuery.Answer] = try await Self.concurrently(questions) { shard, slots in
+                try await groups.withGroup(shard) {
+                    try await limited($0, by: deadline).ask(.ask, SlotQuery(call: call, slots: Array(slots.ranges)))
+                }
+            }
+            wanted = [:]
+            for ((shard, slots), answer) in zip(questions, answers) {
+                if let outcome = answer.outcome { results.append(try ReplyOutcome(outcome).value()) }
+                let missing = slots.subtracting(RangeSet(answer.covered))
+                for (owner, owned) in answer.pointers?.slotsByShard ?? [shard: missing] {
+                    let next = owned.intersection(missing)
+                    if !next.isEmpty { wanted[owner, default: RangeSet()].formUnion(next) }
+                }
+            }
+            if wanted.isEmpty { return results }
+            guard now() < deadline else {
+                throw LockstepError(
+                    .notExecuted, "Some slots of \"\(id)\" were moving until the query's deadline. Ask again.")
+            }
+            try await pause(since: start)
+        }
+    }
+
+    /// Returns the results of `body` for all inputs, in their order. It throws only when all have ended.
+    static func concurrently<Input: Sendable, Output: Sendable>(
+        _ inputs: [Input], _ body: @escaping @Sendable (Input) async throws -> Output
+    ) async throws -> [Output] {
+        try await withTaskGroup(of: (Int, Swift.Result<Output, any Error>).self) { tasks in
+            for (place, input) in inputs.enumerated() {
+                tasks.addTask {
+                    do { return (place, .success(try await body(input))) } catch { return (place, .failure(error)) }
+                }
+            }
+            return await tasks.reduce(into: []) { $0.append($1) }
+        }.sorted { $0.0 < $1.0 }.map { try $0.1.get() }
+    }
+}
+
+/// The typed way to call a sharded actor: the type `Sharded` that `@Replicated` adds to an actor with ``Keyed(by:)`` methods.
+public protocol ShardedHandle<Replica>: Sendable {
+    /// The actor whose shards this calls.
+    associatedtype Replica: ReplicatedActor
+    /// The interface through which an update of another group leaves keyed updates for later.
+    associatedtype Deferred: DeferredKeyedCalls
+
+    /// The shards that are called.
+    var shards: Shards<Replica> { get }
+
+    /// Makes a handle for some shards.
+    init(_ shards: Shards<Replica>)
+
+    /// Returns the part of a replica that knows its slots.
+    static var shardOf: (isolated Replica) -> Shard { get }
+
+    /// Passes each ``KeyedMap`` of a replica to some work.
+    static var visitMaps: (isolated Replica, inout KeyedMapVisit) -> Void { get }
+}
+
+extension ShardedHandle {
+    /// Returns a handle whose queries are answered with the given consistency.
+    public func reading(_ consistency: Consistency) -> Self {
+        var shards = shards
+        shards.consistency = consistency
+        return Self(shards)
+    }
+
+    /// Returns a handle whose calls have the time limit `timeout`, in place of the node's or the client's `callTimeout`.
+    public func within(_ timeout: Duration) -> Self {
+        var shards = shards
+        shards.timeout = min(max(timeout, .zero).nanoseconds, .max - 1)
+        return Self(shards)
+    }
+}

@@ -1,0 +1,65 @@
+import Glibc
+
+/// The keys that the running method of a sharded actor may use.
+///
+/// A ``KeyedMap`` is a value that knows no actor, so it finds the scope through its thread. This type holds that unsafe reference.
+@usableFromInline
+final class KeyScope {
+    private static let current = {
+        var key = pthread_key_t()
+        pthread_key_create(&key, nil)
+        return key
+    }()
+
+    @exclusivity(unchecked) private var keys = NamedKeys()
+    /// The keys of a call that has many.
+    @exclusivity(unchecked) private var many: Set<UInt64>?
+    /// The first access that was refused, in words.
+    @exclusivity(unchecked) private var violation: String?
+
+    /// Restricts this thread to some keys until ``end()``.
+    @usableFromInline
+    func begin(_ keys: NamedKeys) {
+        (self.keys, many) = (keys, keys.others.count > 16 ? Set(keys.others) : nil)
+        pthread_setspecific(Self.current, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    /// Ends the restriction, and throws if an access was refused.
+    @usableFromInline
+    func end() throws {
+        pthread_setspecific(Self.current, nil)
+        guard let violation = violation.take() else { return }
+        throw LockstepError(
+            .keyNotNamed,
+            """
+            The method \(violation), which did nothing; its other changes remain. Pass each key as an argument, and name that \
+            parameter in `@Keyed(by:)`. Only a query without keys may read a whole map.
+            """)
+    }
+
+    private static var ofThisThread: KeyScope? {
+        pthread_getspecific(current).map { Unmanaged<KeyScope>.fromOpaque($0).takeUnretainedValue() }
+    }
+
+    /// Returns whether the running method may use a key; nil outside the methods of a sharded actor.
+    ///
+    /// - Parameter digest: Nil if the key cannot be encoded.
+    @usableFromInline
+    static func permits(_ digest: UInt64?, name: () -> String) -> Bool? {
+        guard let scope = ofThisThread else { return nil }
+        if let digest, digest == scope.keys.first || scope.many?.contains(digest) ?? scope.keys.others.contains(digest)
+        {
+            return true
+        }
+        scope.violation = scope.violation ?? "has used the key \(name().prefix(200)) without naming it"
+        return false
+    }
+
+    /// Returns whether the running code may visit or count all entries.
+    @usableFromInline
+    static func permitsAll() -> Bool {
+        guard let scope = ofThisThread else { return true }
+        scope.violation = scope.violation ?? "has counted or visited all entries of a `KeyedMap`"
+        return false
+    }
+}

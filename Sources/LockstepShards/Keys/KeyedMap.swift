@@ -1,0 +1,100 @@
+/// A dictionary whose entries move between the shards of an actor with their keys.
+///
+/// ```swift
+/// private var balances = KeyedMap<String, Int>()
+///
+/// @Keyed(by: "account")
+/// distributed func deposit(_ amount: Int, to account: String) { balances[account, default: 0] += amount }
+///
+/// @Query distributed func total() -> Int { balances.values.reduce(0, +) }
+/// ```
+///
+/// A method sees only the keys that it names in ``Keyed(by:)``, wherever the other keys are. Any other access does nothing, and the
+/// call throws `keyNotNamed`. A query without keys may read all entries of its shard.
+///
+/// In all other respects the type is a `ReplicatedMap`, whose entries are in the order of their slots.
+public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapProtocol {
+    /// A key and its value.
+    public typealias Element = (key: Key, value: Value)
+
+    @usableFromInline var entries = ReplicatedMap<Key, Value>()
+    /// True in a shard, whose entries only keyed methods may change.
+    @usableFromInline var isGuarded = false
+
+    /// Creates an empty map.
+    @inlinable public init() {}
+
+    /// Returns the digest of a key; nil if the running code may not use the key.
+    @inlinable
+    func permitted(_ key: Key, toChange: Bool) -> UInt64? {
+        let digest = try? key.digest
+        return KeyScope.permits(digest, name: { String(reflecting: key) }) ?? !(toChange && isGuarded) ? digest : nil
+    }
+
+    /// The value of a key; nil if there is none. Assigning nil removes the key.
+    @inlinable
+    public subscript(key: Key) -> Value? {
+        get { permitted(key, toChange: false).flatMap { entries[key, digest: $0] } }
+        _modify {
+            if let digest = permitted(key, toChange: true) {
+                yield &entries[key, digest: digest]
+            } else {
+                var unused: Value?
+                yield &unused
+            }
+        }
+    }
+
+    /// The value of a key, or `value` if there is none. A change through this subscript adds the key.
+    @inlinable
+    public subscript(key: Key, default value: @autoclosure () -> Value) -> Value {
+        get { self[key] ?? value() }
+        _modify {
+            if let digest = permitted(key, toChange: true) {
+                yield &entries[key, digest: digest, default: value]
+            } else {
+                var unused = value()
+                yield &unused
+            }
+        }
+    }
+
+    /// Removes a key, and returns its value; nil if there was none.
+    @inlinable @discardableResult
+    public mutating func removeValue(forKey key: Key) -> Value? { self[key].take() }
+
+    /// Removes all entries, which no method of a sharded actor may do.
+    public mutating func removeAll() { removeAll { _ in true } }
+
+    /// A hash of all entries, which is the same in every process for equal maps.
+    @inlinable public var digest: UInt64 { entries.digest }
+
+    /// The present point in the map's history.
+    public var revision: ReplicatedRevision { entries.revision }
+
+    /// Returns the entries that have not changed since a revision; nil if the map does not descend from it.
+    public func unchangedRuns(since revision: ReplicatedRevision) -> [UnchangedRun]? {
+        entries.unchangedRuns(since: revision)
+    }
+
+    /// Reads one entry of a snapshot and adds it. Returns false if its key was already present.
+    @inlinable
+    public mutating func add(from reader: inout WireReader) throws -> Bool {
+        let key = try reader.read(Key.self)
+        return entries.insert(try reader.read(Value.self), for: key, digest: try key.digest)
+    }
+
+    /// The position after the last entry.
+    @inlinable public var endIndex: ReplicatedIndex { KeyScope.permitsAll() ? entries.endIndex : startIndex }
+
+    /// The entry at a position, which must be valid.
+    @inlinable public subscript(position: ReplicatedIndex) -> Element { entries[position] }
+
+    /// Returns an iterator, which is faster than a walk by positions.
+    @inlinable
+    public func makeIterator() -> ReplicatedMap<Key, Value>.Iterator {
+        (KeyScope.permitsAll() ? entries : ReplicatedMap()).makeIterator()
+    }
+}
+
+extension KeyedMap: Equatable where Value: Equatable {}

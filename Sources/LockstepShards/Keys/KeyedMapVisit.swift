@@ -1,0 +1,129 @@
+/// Encoded entries of one ``KeyedMap``: keys and values in turn.
+@Wire
+struct MapEntries: Codable, Sendable {
+    /// The name of the property.
+    let name: String
+    let bytes: [UInt8]
+}
+
+/// One piece of work on all keyed maps of an actor. The code that `@Replicated` generates passes each map to it.
+///
+/// The work has the types of the entries only here, where the compiler can specialize it.
+public struct KeyedMapVisit {
+    @usableFromInline
+    enum Work {
+        case count
+        case copy
+        /// Copies and removes, up to the limits.
+        case take
+        case remove
+        /// Replaces each map by one with only the chosen entries, until ``Work/showAll``.
+        case show
+        case showAll
+        case protect
+    }
+
+    @usableFromInline var work: Work
+    /// The digests of the chosen entries, in ascending order.
+    @usableFromInline var chosen: [ClosedRange<UInt64>]
+    @usableFromInline var (entriesLeft, bytesLeft) = (Int.max, Int.max)
+    /// The entries that are added after the work.
+    var additions: [MapEntries] = []
+    /// The maps as they were before ``Work/show``.
+    @usableFromInline var hidden: [Any] = []
+
+    /// The number of chosen entries, and of all entries.
+    @usableFromInline var (count, total) = (0, 0)
+    var copied: [MapEntries] = []
+    /// False if a limit has stopped the work.
+    @usableFromInline var isComplete = true
+    /// The error of an entry that could not be encoded, and so was neither copied nor removed.
+    @usableFromInline var failure: (any Error)?
+    /// The additions that could not be decoded.
+    var unreadable: [MapEntries] = []
+
+    init(_ work: Work, _ chosen: [ClosedRange<UInt64>] = [], adding additions: [MapEntries] = []) {
+        (self.work, self.chosen, self.additions) = (work, chosen, additions)
+    }
+
+    init(_ work: Work, keys: [UInt64], adding additions: [MapEntries] = []) {
+        self.init(work, keys.map { $0...$0 }, adding: additions)
+    }
+
+    init(_ work: Work, slots: some Sequence<Range<Int>>) { self.init(work, slots.map(Slot.digests)) }
+
+    /// Does the work on one map.
+    ///
+    /// - Parameter name: The name of the property in snapshots.
+    @inlinable
+    public mutating func visit<Key, Value>(_ map: inout KeyedMap<Key, Value>, named name: String) {
+        switch work {
+        case .count:
+            (count, total) = (
+                count + chosen.reduce(0) { $0 + map.entries.ranks(ofDigests: $1).count }, total + map.entries.count
+            )
+        case .copy, .take, .remove: extract(from: &map.entries, named: name)
+        case .show: show(in: &map.entries)
+        case .showAll: if let all = hidden.removeFirst() as? ReplicatedMap<Key, Value> { map.entries = all }
+        case .protect: map.isGuarded = true
+        }
+        add(named: name) { _ = try map.add(from: &$0) }
+    }
+
+    @inlinable
+    mutating func extract<Key: ShardKey, Value>(from map: inout ReplicatedMap<Key, Value>, named name: String) {
+        var writer = WireWriter()
+        for digests in chosen {
+            let ranks = map.ranks(ofDigests: digests)
+            var rank = ranks.lowerBound
+            for _ in ranks {
+                guard entriesLeft > 0, writer.count < bytesLeft else {
+                    isComplete = false
+                    break
+                }
+                let (digest, key, value) = map.entry(at: rank)
+                let start = writer.count
+                do {
+                    if work != .remove { try KeyedMap<Key, Value>.write((key, value), to: &writer) }
+                    entriesLeft -= 1
+                    if work == .copy { rank += 1 } else { map[key, digest: digest] = nil }
+                } catch {
+                    writer.truncate(to: start)
+                    (failure, rank) = (error, rank + 1)
+                }
+            }
+        }
+        if writer.count > 0 { note(writer.bytes, named: name) }
+    }
+
+    /// Keeps the chosen entries, by adding those or by removing the others, whichever are fewer.
+    @inlinable
+    mutating func show<Key, Value>(in map: inout ReplicatedMap<Key, Value>) {
+        let all = map
+        hidden.append(all)
+        let shown = RangeSet(chosen.map(all.ranks(ofDigests:)))
+        let isFew = shown.ranges.reduce(0) { $0 + $1.count } < all.count / 2
+        if isFew { map = ReplicatedMap() }
+        for rank in (isFew ? shown : RangeSet(0..<all.count).subtracting(shown)).ranges.joined() {
+            let (digest, key, value) = all.entry(at: rank)
+            map[key, digest: digest] = isFew ? .some(value) : nil
+        }
+    }
+
+    @usableFromInline
+    mutating func note(_ bytes: [UInt8], named name: String) {
+        copied.append(MapEntries(name: name, bytes: bytes))
+        bytesLeft -= bytes.count
+    }
+
+    @usableFromInline
+    mutating func add(named name: String, _ addOne: (inout WireReader) throws -> Void) {
+        for entries in additions where entries.name == name {
+            do {
+                try WireReader.readAll(of: entries.bytes, addOne)
+            } catch {
+                unreadable.append(entries)
+            }
+        }
+    }
+}

@@ -1,0 +1,88 @@
+/// A value that names entries of a ``KeyedMap``, and decides which shard has them.
+///
+/// Strings and integers are keys. For a type of your own, declare the conformance: `struct OrderID: ShardKey { … }`.
+public protocol ShardKey: Hashable, Codable, Sendable {
+    /// The bytes that decide the key's ``slot``. Equal keys must have equal bytes, in every release.
+    ///
+    /// A string has its UTF-8, an integer has its decimal digits, and any other type has its encoding by default.
+    var keyBytes: [UInt8] { get throws }
+}
+
+extension ShardKey {
+    /// The encoding of the key.
+    public var keyBytes: [UInt8] { get throws { try WireWriter.bytes(of: self) } }
+
+    /// The key's slot, from 0 to 16,383: the same as in Redis Cluster.
+    ///
+    /// It is the CRC-16/XMODEM of ``keyBytes``, modulo 16,384. If there are bytes between the first `{` and the next `}`, only those
+    /// count. So `{ann}.savings` and `{ann}.checking` are always in one shard.
+    public var slot: Int { get throws { Slot.of(digest: try digest) } }
+
+    /// The slot in the upper bits, and a hash of the bytes in the others. A ``KeyedMap`` is sorted by this number.
+    @inlinable var digest: UInt64 {
+        get throws {
+            if Self.self == String.self, let text = self as? String { return Slot.digest(of: text) }
+            if Self.self == Int.self, let number = self as? Int { return Slot.digest(of: String(number)) }
+            return Slot.digest(of: try keyBytes)
+        }
+    }
+}
+
+extension ShardKey where Self: BinaryInteger {
+    /// The decimal digits.
+    public var keyBytes: [UInt8] { Array(String(self).utf8) }
+}
+
+extension String: ShardKey {
+    /// The UTF-8 of the string.
+    public var keyBytes: [UInt8] { Array(utf8) }
+}
+
+extension Int: ShardKey {}
+extension Int32: ShardKey {}
+extension Int64: ShardKey {}
+extension UInt: ShardKey {}
+extension UInt32: ShardKey {}
+extension UInt64: ShardKey {}
+
+/// The 16,384 parts of the key space, which move between shards whole.
+@usableFromInline
+enum Slot {
+    static let count = 1 << 14
+    static let all = 0..<count
+    private static let shift: UInt64 = 50
+
+    /// The remainders of all bytes for the polynomial 0x1021.
+    private static let remainders = (0..<256).map { (byte: UInt16) in
+        (0..<8).reduce(byte << 8) { crc, _ in crc & 0x8000 == 0 ? crc << 1 : crc << 1 ^ 0x1021 }
+    }
+
+    static func of(digest: UInt64) -> Int { Int(digest >> shift) }
+
+    /// Returns the digests of the keys in some slots, of which there must be at least one.
+    static func digests(in slots: Range<Int>) -> ClosedRange<UInt64> {
+        UInt64(slots.lowerBound) << shift...(UInt64(slots.upperBound) << shift) &- 1
+    }
+
+    @usableFromInline
+    static func digest(of text: String) -> UInt64 {
+        var text = text
+        return text.withUTF8(digest(of:))
+    }
+
+    @usableFromInline
+    static func digest(of bytes: [UInt8]) -> UInt64 { bytes.withUnsafeBufferPointer(digest(of:)) }
+
+    private static func digest(of bytes: UnsafeBufferPointer<UInt8>) -> UInt64 {
+        var hashed = bytes[...]
+        if let open = bytes.firstIndex(of: UInt8(ascii: "{")),
+            let close = bytes[open...].firstIndex(of: UInt8(ascii: "}")),
+            close > open + 1
+        {
+            hashed = bytes[open + 1..<close]
+        }
+        let remainders = remainders
+        let crc = hashed.reduce(0 as UInt16) { $0 << 8 ^ remainders[Int(UInt8(truncatingIfNeeded: $0 >> 8) ^ $1)] }
+        return UInt64(Int(crc) % count) << shift | StableHash.of(UnsafeRawBufferPointer(bytes)) >> (64 - shift)
+    }
+}

@@ -1,0 +1,108 @@
+/// The state of one shard, as ``Shards/verify()`` has found it.
+public struct ShardStatus: Sendable, Codable, Hashable {
+    /// The shard's index. Its group has the name of the actor's group, a slash, and this number.
+    public let index: Int
+    /// The number of slots that the shard owns.
+    public let slots: Int
+    /// The number of entries in all keyed maps of the shard.
+    public let entries: Int
+    /// The number of slots whose calls wait, for an update of several shards or for a move.
+    public let heldSlots: Int
+}
+
+/// The operations on all shards of an actor that need no knowledge of its type.
+package struct ShardControl: Sendable {
+    let map: ShardMap.Handle
+
+    init(_ map: ShardMap.Handle) { self.map = map }
+
+    package init(_ client: Client, _ family: GroupID) async throws {
+        map = try await client.group(ShardMap.self, family)
+    }
+
+    private var timeout: Duration {
+        map.group.timeout == .max ? map.group.usualTimeout : .nanoseconds(map.group.timeout)
+    }
+
+    /// Returns the map's state as soon as the shards have begun, and are known to agree.
+    func summary() async throws -> ShardMap.Summary {
+        let (deadline, start) = (timeout.deadline, now())
+        while true {
+            let summary = try await map.summary()
+            if let reason = summary.halt { throw LockstepError.inconsistent(map.group.id, reason) }
+            if summary.isChecked { return summary }
+            guard now() < deadline else {
+                throw LockstepError(
+                    .groupNotActive,
+                    "The shards of \"\(map.group.id)\" have not begun, or have not all answered since a restore. Start all members."
+                )
+            }
+            try await pause(since: start)
+        }
+    }
+
+    /// See ``Shards/verify()``.
+    package func verify() async throws -> [ShardStatus] {
+        let survey = try await survey()
+        if let reason = survey.halt { throw LockstepError.inconsistent(map.group.id, reason) }
+        if let damage = survey.reports.lazy.compactMap(\.damage).first {
+            throw LockstepError(
+                .shardsInconsistent,
+                "In \"\(map.group.id)\", \(damage). Check that the entries decode all that they encode.")
+        }
+        return survey.reports.map {
+            ShardStatus(
+                index: $0.shard, slots: RangeSet($0.slots).slotCount, entries: $0.entries, heldSlots: $0.heldSlots)
+        }
+    }
+
+    /// Returns a complete survey that has begun after this call.
+    private func survey(consequence: String = "Nothing was changed") async throws -> ShardMap.Progress {
+        let (deadline, start) = (timeout.deadline, now())
+        while try await map.groupCount() == 0, now() < deadline { try await pause(since: start) }
+        let earlier = try await map.reports().number
+        var progress: ShardMap.Progress
+        repeat {
+            try await pause(since: start)
+            progress = try await map.reports()
+            guard progress.reports.count == progress.shardCount || progress.isOutdated else { continue }
+            if progress.number > earlier, !progress.isOutdated { return progress }
+            try await map.beginSurvey()
+        } while now() < deadline
+        let silent = Set(0..<progress.shardCount).subtracting(progress.reports.map(\.shard)).sorted()
+        throw LockstepError(
+            .groupSuspended,
+            """
+            The shards \(silent.prefix(16).map(String.init).joined(separator: ", ")) of "\(map.group.id)" did not answer within \
+            \(timeout). \(consequence). They are suspended, or wait for a shard that is. `lockstep status` shows why.
+            """)
+    }
+
+    /// See ``Shards/resize(to:progress:)``.
+    package func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
+        guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
+        _ = try await verify()
+        try await map.resize(to: count)
+        let start = now()
+        var surveyedAt = start
+        while case let summary = try await summary(), summary.movingSlots > 0, summary.count == count {
+            progress(summary.movingSlots)
+            try await pause(since: start)
+            // One order may take long, so a survey tells whether the shards are still there.
+            guard now() - surveyedAt > timeout.nanoseconds else { continue }
+            _ = try await survey(consequence: "The resize goes on when they do")
+            surveyedAt = now()
+        }
+    }
+
+    /// See ``Shards/repairAcceptingLoss()``.
+    package func repair() async throws -> Int {
+        guard try await survey().halt != nil else { return 0 }
+        return try await map.repair()
+    }
+}
+
+/// Waits between two questions: for a quarter of the time since the first, and at most 50 milliseconds.
+func pause(since start: Int64) async throws {
+    try await sleep(for: .nanoseconds(min(max((now() - start) / 4, 20_000), 50_000_000)))
+}

@@ -1,0 +1,197 @@
+/// The owners of all slots of a sharded actor. Its group has the name of the family, and a replica on every member.
+///
+/// The map orders moves, and hears of each when it is complete. Calls do not pass through it, and an outdated copy only costs hops.
+@Replicated
+distributed actor ShardMap {
+    /// The most shards of one actor.
+    static let shardsMax = 1024
+
+    /// The state that callers need.
+    struct Summary: Codable, Sendable {
+        /// The number of shards that have slots, or will have them when a resize is complete.
+        var count = 0
+        /// The number of groups, which includes the shards that a resize has emptied.
+        var groupCount = 0
+        var layout = SlotLayout(shards: 1)
+        /// The number of slots that a resize has yet to move.
+        var movingSlots = 0
+        /// False from a restore until a survey has found that the shards agree.
+        var isChecked = false
+        /// The reason why the shards have stopped.
+        var halt: String?
+    }
+
+    private struct Survey: Codable, Sendable {
+        var number = 0
+        var epoch = 0
+        var history: HistoryID?
+        var shardCount = 0
+        /// The slots that the shards may report in any state, because they were moving at some time.
+        var moving: [Range<Int>] = []
+        /// The orders that were unfinished when the survey began.
+        var orders: [Int] = []
+        var reports = ReplicatedSortedMap<Int, ShardReport>()
+    }
+
+    private var state = Summary()
+    private var epoch = 0
+    /// The latest epoch that a shard has named. It is above `epoch` if the map comes from an older backup.
+    private var latestEpoch = 0
+    /// The number of messages to each shard in this epoch.
+    private var sent: [Int] = []
+    private var orders: [MoveOrder] = []
+    private var ordersEver = 0
+    private var survey = Survey()
+    /// The history of this group in which the shards were last known to agree.
+    private var checkedHistory: HistoryID?
+
+    /// Assigns the slots, unless that was done before.
+    distributed func begin(shards count: Int) throws {
+        guard epoch == 0 else { return }
+        (state.count, state.groupCount, state.layout) = (count, count, SlotLayout(shards: count))
+        try beginEpoch()
+    }
+
+    @Query
+    distributed func summary() -> Summary {
+        var summary = state
+        summary.movingSlots = orders.reduce(0) { $0 + RangeSet($1.slots).slotCount }
+        summary.isChecked = epoch > 0 && checkedHistory == context.history
+        return summary
+    }
+
+    @Query distributed func groupCount() -> Int { state.groupCount }
+
+    private func beginEpoch() throws {
+        (epoch, sent, orders, state.halt, checkedHistory) = (epoch + 1, [], [], nil, context.history)
+        try beginNewShards()
+    }
+
+    private func beginNewShards() throws {
+        for shard in sent.count..<state.groupCount {
+            sent.append(0)
+            try send(.begin(state.layout), to: shard)
+        }
+    }
+
+    private func send(_ content: ShardMessage.Content, to shard: Int) throws {
+        sent[shard] += 1
+        let message = ShardMessage(from: ShardMessage.map, epoch: epoch, sequence: sent[shard], content: content)
+        try actorSystem.leave(ShardMethod.receive.call(message), toRuntimeOf: id.shard(shard))
+    }
+
+    // MARK: - Resizing
+
+    /// Begins to move slots until `count` shards have equal shares.
+    distributed func resize(to count: Int) throws {
+        if let reason = state.halt { throw LockstepError.inconsistent(id, reason) }
+        guard epoch > 0, (1...Self.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
+        // A slot's next move is ordered only after its last move is complete.
+        guard orders.isEmpty else {
+            guard count != state.count else { return }
+            throw LockstepError(
+                .notExecuted, "\"\(id)\" is being resized to \(state.count) shards. Wait until that is complete.")
+        }
+        (state.count, state.groupCount) = (count, max(count, state.groupCount))
+        try beginNewShards()
+        for (from, to, slots) in state.layout.moves(toShards: count) {
+            ordersEver += 1
+            let order = MoveOrder(number: ordersEver, from: from, to: to, slots: slots)
+            orders.append(order)
+            survey.moving += slots
+            try send(.move(order), to: from)
+        }
+    }
+
+    distributed func noteMoved(_ number: Int, inEpoch epoch: Int) {
+        guard epoch == self.epoch, let place = orders.firstIndex(where: { $0.number == number }) else { return }
+        let order = orders.remove(at: place)
+        for slots in order.slots { state.layout.assign(slots, to: order.to) }
+    }
+
+    // MARK: - Verifying
+
+    /// Asks all shards for a report, unless a survey is under way.
+    distributed func beginSurvey() throws {
+        guard epoch > 0, survey.reports.count >= survey.shardCount || isOutdated else { return }
+        survey = Survey(
+            number: survey.number + 1, epoch: epoch, history: context.history, shardCount: state.groupCount,
+            moving: orders.flatMap(\.slots),
+            orders: orders.map(\.number))
+        for shard in 0..<state.groupCount { try send(.survey(survey.number), to: shard) }
+    }
+
+    /// True if the last survey will not be completed, or says nothing about the present shards.
+    private var isOutdated: Bool { survey.epoch != epoch || survey.history != context.history }
+
+    distributed func note(_ report: ShardReport) throws {
+        guard report.survey == survey.number, !isOutdated else { return }
+        survey.reports[report.shard] = report
+        let (claimed, assigned) = (RangeSet(report.slots), state.layout.slots(of: report.shard))
+        if let slot = claimed.symmetricDifference(assigned).subtracting(RangeSet(survey.moving)).ranges.first?
+            .lowerBound
+        {
+            let verb = claimed.contains(slot) ? "has" : "lacks"
+            try halt(
+                because: "shard \(report.shard) \(verb) slot \(slot), which belongs to shard \(state.layout[slot])",
+                inEpoch: epoch)
+        }
+        // The shard had received the orders before the survey, and has reported their ends before this.
+        let lost = orders.first {
+            $0.from == report.shard && survey.orders.contains($0.number) && !report.orders.contains($0.number)
+        }
+        if lost != nil {
+            try halt(because: "shard \(report.shard) has finished a move that the map still waits for", inEpoch: epoch)
+        }
+        if survey.reports.count == survey.shardCount, state.halt == nil { checkedHistory = context.history }
+    }
+
+    /// Returns the reports on the last survey so far.
+    @Query
+    distributed func reports() -> Progress {
+        Progress(
+            number: survey.number, isOutdated: isOutdated, shardCount: survey.shardCount,
+            reports: Array(survey.reports.values), halt: state.halt)
+    }
+
+    struct Progress: Codable, Sendable {
+        let number: Int
+        let isOutdated: Bool
+        let shardCount: Int
+        let reports: [ShardReport]
+        let halt: String?
+    }
+
+    /// Stops all shards.
+    distributed func halt(because reason: String, inEpoch epoch: Int) throws {
+        latestEpoch = max(latestEpoch, epoch)
+        guard epoch >= self.epoch, state.halt == nil else { return }
+        state.halt = reason
+        for shard in sent.indices { try send(.halt(reason: reason), to: shard) }
+    }
+
+    /// Gives each slot to one shard that has it, by the last survey, and lets the shards go on. Returns the number of slots that no
+    /// shard had, or that several had.
+    distributed func repair() throws -> Int {
+        guard state.halt != nil, !isOutdated, survey.reports.count == survey.shardCount else { return 0 }
+        let former = state.layout
+        var claims = [Int](repeating: 0, count: Slot.count)
+        for report in survey.reports.values {
+            for slot in report.slots.joined() {
+                if claims[slot] == 0 || former[slot] == report.shard {
+                    state.layout.assign(slot..<slot + 1, to: report.shard)
+                }
+                claims[slot] += 1
+            }
+        }
+        epoch = max(epoch, latestEpoch)
+        try beginEpoch()
+        return claims.count { $0 != 1 }
+    }
+}
+
+extension LockstepError {
+    static func badShardCount(_ count: Int) -> LockstepError {
+        LockstepError(.invalidConfiguration, "An actor has 1 to \(ShardMap.shardsMax) shards, not \(count).")
+    }
+}

@@ -1,0 +1,226 @@
+import DequeModule
+
+/// The part of a sharded actor's replica that knows its slots. Only the code that `@Replicated` generates uses this type.
+///
+/// `docs/internals/shards.md` has the protocol. An actor that is hosted as one ordinary group has all slots.
+public final class Shard {
+    /// The replicated state of a shard, beside the actor's own.
+    @Wire
+    struct State: Codable, Sendable {
+        /// See ``ShardMessage/epoch``; 0 until the map has assigned the slots.
+        var epoch = 0
+        /// This shard for the slots that it owns. For another slot, the shard that this one has given it to, or that had it when the
+        /// epoch began.
+        var pointers = SlotLayout(shards: 1)
+        var holds: [Int: SlotHold] = [:]
+        /// The calls and the messages that have come before their epoch.
+        var earlyCalls: [Errand] = []
+        var earlyMessages: [ShardMessage] = []
+        /// The number of messages to and from each shard.
+        var sent: [Int: Int] = [:]
+        var received: [Int: Int] = [:]
+        var orders: [MoveOrder] = []
+        /// The slots that this shard has given up, and whose entries it still sends.
+        var leaving: Range<Int>?
+        var lastTicket: Int64 = 0
+        /// The last survey, and the number of shards that have not answered this shard's ping for it.
+        var survey = 0
+        var pongsAwaited = 0
+        /// Entries of other shards that could not be decoded here.
+        var unreadable: [MapEntries] = []
+        /// The reason why the shard runs no call.
+        var halt: String?
+    }
+
+    /// The state of a shard that was read from a snapshot.
+    public struct Saved {
+        fileprivate let state: State
+        fileprivate let outcomes: ReplicatedSortedMap<Int64, KeptOutcome>
+    }
+
+    /// The reason why the actor's methods are running.
+    enum Mode {
+        case delivery
+        /// All keys of the call are present.
+        case errand
+        case slotQuery
+    }
+
+    private static let (stateName, outcomesName) = ("lockstep.shard", "lockstep.outcomes")
+
+    /// Nil unless the actor is hosted in shards.
+    @exclusivity(unchecked) private(set) var place: (family: GroupID, index: Int)?
+    private(set) var tuning = ShardTuning()
+    @exclusivity(unchecked) var state = State()
+    /// The outcomes that their callers have not fetched yet, by ticket. A ticket is at least the time at which its call was accepted.
+    var outcomes = ReplicatedSortedMap<Int64, KeptOutcome>()
+    @exclusivity(unchecked) var mode = Mode.delivery
+    @usableFromInline let scope = KeyScope()
+
+    /// Creates the state of an actor that has all slots.
+    public init() {}
+
+    /// Makes a new instance of an actor one shard of several.
+    static func attach<Actor: ReplicatedActor>(_ actor: Actor, to family: GroupID, at index: Int, _ tuning: ShardTuning)
+    where Actor.Sharded: ShardedHandle<Actor> {
+        actor.inIsolationOfItsMaker { actor in
+            let shard = Actor.Sharded.shardOf(actor)
+            (shard.place, shard.tuning) = ((family, index), tuning)
+            shard.update(of: actor)?.visit(KeyedMapVisit(.protect))
+        }
+    }
+
+    /// Returns true if this shard owns a slot, and no call waits for it.
+    func isFree(_ slot: Int) -> Bool {
+        state.pointers[slot] == place?.index && (state.holds.isEmpty || state.holds[slot] == nil)
+    }
+
+    // MARK: - Calls
+
+    /// Returns true if a method may run now. Otherwise it has answered the call, and may run the method later.
+    public func admits<Actor: ReplicatedActor>(
+        _ call: inout Delivery, _ keys: NamedKeys, isQuery: Bool, in actor: isolated Actor
+    ) -> Bool where Actor.Sharded: ShardedHandle<Actor> {
+        do {
+            if try mayRun(keys, isQuery: isQuery) { return true }
+            call.fail(try update(of: actor)?.accept(call.call, keys.sorted) ?? Redirection.busy)
+        } catch {
+            call.fail(error)
+        }
+        return false
+    }
+
+    private func mayRun(_ keys: NamedKeys, isQuery: Bool) throws -> Bool {
+        try keys.check()
+        guard isQuery || mode != .slotQuery else {
+            throw LockstepError(.unsupported, "The method is not a query: call it as an update.")
+        }
+        guard let place, mode != .errand, keys.first != nil else { return true }
+        try checkRunning()
+        if state.epoch > 0, keys.allSlotsSatisfy(isFree) || isWronglyFree(keys, isQuery: isQuery) { return true }
+        guard isQuery else { return false }
+        let owner = state.pointers[keys.firstSlot]
+        throw state.epoch == 0 || owner == place.index ? Redirection.busy : Redirection.moved(to: owner)
+    }
+
+    private func isWronglyFree(_ keys: NamedKeys, isQuery: Bool) -> Bool {
+        guard let flaw = tuning.flaw else { return false }
+        if flaw == .readLeaving { return isQuery && keys.others.isEmpty && state.holds[keys.firstSlot] == nil }
+        return flaw == (isQuery ? .readLent : .writeLent)
+            && keys.allSlotsSatisfy { state.pointers[$0] == place?.index && state.holds[$0]?.isArriving != true }
+    }
+
+    func checkRunning() throws(LockstepError) {
+        if let reason = state.halt, let place { throw .inconsistent(place.family, reason) }
+    }
+
+    /// Runs a method, which may use only the keys that it has named.
+    ///
+    /// - Throws: `keyNotNamed` if the method has used another key; otherwise the method's error.
+    @inlinable
+    public func run<Value>(_ keys: NamedKeys, _ method: () throws -> Value) throws -> Value {
+        scope.begin(keys)
+        let value: Value
+        do {
+            value = try method()
+        } catch {
+            try scope.end()
+            throw error
+        }
+        try scope.end()
+        return value
+    }
+
+    /// Runs a call of a method that the actor itself does not have.
+    public func deliver<Actor: ReplicatedActor>(_ call: inout Delivery, in actor: isolated Actor)
+    where Actor.Sharded: ShardedHandle<Actor> {
+        guard let method = ShardMethod(number: call.method), mode == .delivery, let update = update(of: actor) else {
+            return call.rejectUnknownMethod()
+        }
+        do {
+            let result = try update.run(method, try call.argument() as [UInt8])
+            if let result { call.reply { result } } else { call.reply {} }
+        } catch {
+            call.fail(error)
+        }
+    }
+
+    private func update<Actor: ReplicatedActor>(of actor: isolated Actor) -> ShardUpdate?
+    where Actor.Sharded: ShardedHandle<Actor> {
+        guard let (family, index) = place else { return nil }
+        return ShardUpdate(
+            shard: self, family: family, index: index, system: actor.actorSystem, runCall: { actor.run($0) },
+            visitMaps: { Actor.Sharded.visitMaps(actor, &$0) })
+    }
+
+    /// Adds the methods of a shard to the schema of its actor.
+    public static func describe(to schema: inout SchemaBuilder) {
+        for method in ShardMethod.allCases {
+            schema.add(
+                method.number, method.rawValue, kind: method.isQuery ? .query : .update, taking: [[UInt8].self],
+                returning: [UInt8].self)
+        }
+    }
+
+    // MARK: - As state of the replica
+
+    /// Adds the shard's state to the hash of its actor.
+    public func hashState(into hasher: inout StateHasher) {
+        hasher.combine(state, named: Self.stateName)
+        hasher.combine(outcomes, named: Self.outcomesName)
+    }
+
+    /// Adds the shard's state to a snapshot of its actor.
+    public func writeState(to writer: inout StateWriter) {
+        writer.write(state, named: Self.stateName)
+        writer.write(outcomes, named: Self.outcomesName)
+    }
+
+    /// Reads the shard's state from a snapshot, and changes nothing yet.
+    public func readState(from reader: StateReader) throws -> Saved {
+        Saved(
+            state: try reader.read(Self.stateName, or: state),
+            outcomes: try reader.read(Self.outcomesName, or: outcomes))
+    }
+
+    /// Takes the state that was read, after the actor has taken its own.
+    public func restore<Actor: ReplicatedActor>(_ saved: Saved, in actor: isolated Actor)
+    where Actor.Sharded: ShardedHandle<Actor> {
+        (state, outcomes) = (saved.state, saved.outcomes)
+        update(of: actor)?.visit(KeyedMapVisit(.protect))
+    }
+}
+
+/// An outcome in the state of a shard. Hashes leave out its error, whose text may differ from replica to replica.
+struct KeptOutcome: Codable, WireCodable, Sendable {
+    let outcome: EncodedOutcome
+
+    init(_ outcome: EncodedOutcome) { self.outcome = outcome }
+
+    init(wire reader: inout WireReader) throws { outcome = try reader.read() }
+
+    init(from decoder: any Decoder) throws { outcome = try EncodedOutcome(from: decoder) }
+
+    func encode(to encoder: any Encoder) throws { try outcome.encode(to: encoder) }
+
+    func write(to writer: inout WireWriter) throws {
+        guard writer.unifiesNaN else { return try writer.write(outcome) }
+        if case .result(let bytes) = outcome { try writer.write(bytes) } else { try writer.write(false) }
+    }
+}
+
+extension LockstepError {
+    static func inconsistent(_ family: GroupID, _ reason: String) -> LockstepError {
+        LockstepError(
+            .shardsInconsistent,
+            """
+            The shards of "\(family)" have stopped, because they disagree: \(reason). Restore all of them from backups of one \
+            moment, or go on with `lockstep shards repair --accept-loss`.
+            """)
+    }
+}
+
+extension GroupID {
+    /// Returns the group of one shard of this family.
+    func shard(_ index: Int) -> GroupID { GroupID("\(name)/\(index)") }
+}

@@ -1,0 +1,32 @@
+/// A rule of the shards that a simulation can take out, to see that its checkers notice.
+package enum ShardFlaw: String, CaseIterable, Sendable {
+    /// A query reads a slot that is lent.
+    case readLent = "read-lent"
+    /// An update changes a slot that is lent.
+    case writeLent = "write-lent"
+    /// A slot arrives without the mark that it is lent.
+    case loanStays = "loan-stays"
+    /// A slot moves without the calls that wait for it.
+    case queueStays = "queue-stays"
+    /// The target of a move serves a slot before its last part.
+    case ownEarly = "own-early"
+    /// A shard answers queries for a slot that it has given away.
+    case readLeaving = "read-leaving"
+    /// Updates visit their slots in different orders.
+    case anyOrder = "any-order"
+    /// Borrowed entries go to the shard that had the slot first, instead of following it.
+    case backToLender = "back-to-lender"
+    /// A pipelined call does not wait for an earlier call that names the same slot among others.
+    case pipeline
+}
+
+/// The settings of shards that only tests and simulations change.
+package struct ShardTuning: Sendable {
+    /// The most entries in one part of a move. A shard runs nothing else while it encodes or decodes them.
+    package var partEntries = 64
+    /// The most slots that a shard gives up at once.
+    package var partSlots = 256
+    package var flaw: ShardFlaw?
+
+    package init() {}
+}

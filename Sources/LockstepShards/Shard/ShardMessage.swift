@@ -1,0 +1,164 @@
+import DequeModule
+
+/// A call that could not run where and when it arrived. It visits the slots of its keys in ascending order, borrows the entries of each
+/// but the last, and runs at the last.
+@Wire
+struct Errand: Codable, Sendable {
+    /// The receiver of the outcome.
+    @Wire
+    enum Caller: Codable, Sendable {
+        case timer
+        /// A task, which asks the shard that has accepted its call for the outcome.
+        case ticket(shard: Int, number: Int64)
+        case group(ReturnAddress)
+    }
+
+    let call: EncodedCall
+    let caller: Caller
+    /// The digests of the keys that are not borrowed yet, in ascending order.
+    var keys: [UInt64]
+    var borrowed: [Loan] = []
+}
+
+/// The entries of some keys in one slot.
+@Wire
+struct Loan: Codable, Sendable {
+    let keys: [UInt64]
+    var entries: [MapEntries]
+
+    var slot: Int { Slot.of(digest: keys[0]) }
+}
+
+/// The reasons why the calls for a slot wait, and these calls.
+@Wire
+struct SlotHold: Codable, Sendable {
+    var isLent = false
+    var isArriving = false
+    /// The loan that has come back while the slot was arriving.
+    var returned: Loan?
+    var queue: Deque<Errand> = []
+}
+
+/// The map's order to a shard to give some of its slots to another shard.
+@Wire
+struct MoveOrder: Codable, Sendable {
+    let number: Int
+    let from: Int
+    let to: Int
+    var slots: [Range<Int>]
+}
+
+/// A piece of a move. An empty part only asks whether the target answers.
+@Wire
+struct MovePart: Codable, Sendable {
+    var slots = 0..<0
+    /// Nil unless this is the first part of the slots.
+    var holds: [Int: SlotHold]?
+    var entries: [MapEntries] = []
+    var isLast = false
+}
+
+/// A message to a shard, from another shard or from the map. The outbox delivers the messages of one sender once, and in order.
+@Wire
+struct ShardMessage: Codable, Sendable {
+    /// The number that stands for the map among the senders.
+    static let map = -1
+
+    @Wire
+    enum Content: Codable, Sendable {
+        case visit(Errand)
+        case back(Loan)
+        case outcome(ticket: Int64, EncodedOutcome)
+        case part(MovePart)
+        case receipt
+        /// Asks a shard to compare its count of the messages to the sender with the sender's count, and to answer.
+        case ping(survey: Int, received: Int)
+        case pong(survey: Int)
+        /// Begins an epoch, in which the shard owns its slots of this layout.
+        case begin(SlotLayout)
+        case move(MoveOrder)
+        case survey(Int)
+        case halt(reason: String)
+    }
+
+    let from: Int
+    /// The number of times that the map has assigned all slots: once at the start, and once for each repair.
+    let epoch: Int
+    /// The number of the message among those of this sender, receiver and epoch, from 1.
+    let sequence: Int
+    let content: Content
+}
+
+/// A shard's answer to a survey.
+struct ShardReport: Codable, Sendable {
+    let shard: Int
+    let survey: Int
+    /// The slots that the shard owns and has whole.
+    let slots: [Range<Int>]
+    /// The numbers of the orders that the shard has not finished.
+    let orders: [Int]
+    let entries: Int
+    let heldSlots: Int
+    /// A description of entries that have not survived a move or a loan.
+    let damage: String?
+}
+
+/// The methods that every shard has beside those of its actor. Each takes and returns a value as bytes, so that the
+/// schema of the actor stays small.
+enum ShardMethod: String, CaseIterable {
+    /// Takes a ``ShardMessage``.
+    case receive = "lockstep.receive(_:)"
+    /// Runs an ``OrderedQuery`` as an update.
+    case read = "lockstep.read(_:)"
+    /// Drops the outcomes of some tickets.
+    case forget = "lockstep.forget(_:)"
+    /// Returns the outcomes of those of some tickets that have one.
+    case outcomes = "lockstep.outcomes(_:)"
+    /// Answers a ``SlotQuery``.
+    case ask = "lockstep.ask(_:)"
+
+    private static let numbers = allCases.map { (method: $0, number: ActorSchema.number(of: $0.rawValue)) }
+
+    init?(number: UInt32) {
+        guard let method = Self.numbers.first(where: { $0.number == number })?.method else { return nil }
+        self = method
+    }
+
+    var number: UInt32 { Self.numbers.first { $0.method == self }?.number ?? 0 }
+
+    var isQuery: Bool { self == .outcomes || self == .ask }
+
+    /// Returns a call of the method.
+    func call(_ argument: some Encodable) throws -> EncodedCall {
+        try EncodedCall(number) { try $0.add(WireWriter.bytes(of: argument)) }
+    }
+}
+
+/// A query whose keys were not all free in one shard.
+@Wire
+struct OrderedQuery: Codable, Sendable {
+    let call: EncodedCall
+    let keys: [UInt64]
+}
+
+/// A query without keys that sees only some slots.
+struct SlotQuery: Codable, Sendable {
+    let call: EncodedCall
+    let slots: [Range<Int>]
+
+    struct Answer: Codable, Sendable {
+        /// The slots that the query has seen.
+        let covered: [Range<Int>]
+        /// The shard's pointers, if it lacks some of the slots.
+        let pointers: SlotLayout?
+        /// Nil if the shard has none of the slots.
+        let outcome: EncodedOutcome?
+    }
+}
+
+/// The outcome of a ticket.
+@Wire
+struct TicketOutcome: Codable, Sendable {
+    let ticket: Int64
+    let outcome: EncodedOutcome
+}

@@ -1,0 +1,146 @@
+import DequeModule
+
+// Calls whose keys are not all free in the shard at which they arrive.
+extension ShardUpdate {
+    /// The most calls that wait for one slot before tasks are refused.
+    private static let queueMax = 1 << 16
+
+    /// Takes an update that cannot run now, and returns the answer to its caller.
+    ///
+    /// A task is told if the first slot has moved, and calls again. A timer and another group cannot, so their calls are passed on.
+    func accept(_ call: EncodedCall, _ keys: [UInt64]) throws -> Redirection {
+        var (caller, ticket) = (Errand.Caller.timer, 0 as Int64)
+        switch system.origin {
+        case .timer: break
+        case .group(let address): caller = .group(address)
+        case .task:
+            let slot = Slot.of(digest: keys.first ?? 0)
+            if shard.state.epoch > 0, case let owner = shard.state.pointers[slot], owner != index {
+                return .moved(to: owner)
+            }
+            guard (shard.state.holds[slot]?.queue.count ?? 0) + shard.state.earlyCalls.count < Self.queueMax else {
+                throw LockstepError(
+                    .overloaded,
+                    "\(Self.queueMax) calls wait for slot \(slot) of \"\(family)\", which is the limit. Make fewer calls at once."
+                )
+            }
+            // With the time in it, a ticket is not used again after a restore.
+            ticket = max(shard.state.lastTicket + 1, system.context.now.nanoseconds)
+            (shard.state.lastTicket, caller) = (ticket, .ticket(shard: index, number: ticket))
+        }
+        let isReversed = flaw == .anyOrder && system.context.version.isMultiple(of: 2)
+        let errand = Errand(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
+        if shard.state.epoch == 0 { shard.state.earlyCalls.append(errand) } else { try carry(errand) }
+        return .postponed(ticket: ticket)
+    }
+
+    /// Takes an errand as far as it can go in this shard.
+    func carry(_ errand: consuming Errand) throws {
+        var released: Deque<Int> = []
+        try advance(errand, hasTurnAt: nil, &released)
+        try drain(released)
+    }
+
+    /// Takes back the entries that an errand has borrowed, and lets the calls for their slot go on.
+    func takeBack(_ loan: Loan) throws {
+        var released: Deque<Int> = []
+        try giveBack(loan, &released)
+        try drain(released)
+    }
+
+    /// Runs the calls that wait for some slots, each slot until it is lent again.
+    func drain(_ slots: Deque<Int>) throws {
+        var released = slots
+        while let slot = released.popFirst() {
+            while shard.state.holds[slot]?.isLent == false, let errand = shard.state.holds[slot]?.queue.popFirst() {
+                try advance(errand, hasTurnAt: slot, &released)
+            }
+            if shard.state.holds[slot]?.isLent == false { shard.state.holds[slot] = nil }
+        }
+    }
+
+    /// - Parameters:
+    ///   - turn: The slot in whose queue the errand was first.
+    ///   - released: Receives the slots of this shard whose loans have come back.
+    private func advance(_ errand: consuming Errand, hasTurnAt turn: Int?, _ released: inout Deque<Int>) throws {
+        func isFree(_ key: UInt64) -> Bool { Slot.of(digest: key) == turn || shard.isFree(Slot.of(digest: key)) }
+        while !errand.keys.allSatisfy(isFree) {
+            let slot = Slot.of(digest: errand.keys[0])
+            guard isFree(errand.keys[0]) else {
+                guard case let owner = shard.state.pointers[slot], owner != index else {
+                    return shard.state.holds[slot, default: SlotHold()].queue.append(errand)
+                }
+                return try send(.visit(errand), to: owner)
+            }
+            let keys = Array(errand.keys.prefix { Slot.of(digest: $0) == slot })
+            let copy = visit(KeyedMapVisit(.copy, keys: keys))
+            if let error = copy.failure {
+                return try finish(errand, with: Self.notEncoded(error, hasRun: false), &released)
+            }
+            shard.state.holds[slot, default: SlotHold()].isLent = true
+            errand.keys.removeFirst(keys.count)
+            errand.borrowed.append(Loan(keys: keys, entries: copy.copied))
+        }
+        let outcome = run(&errand)
+        try finish(errand, with: outcome, &released)
+    }
+
+    /// Runs the method with the borrowed entries in the maps, and takes them out again. This is the commit.
+    private func run(_ errand: inout Errand) -> EncodedOutcome {
+        // This shard may have the lent entries too, if it owns their slot or takes part in its move.
+        let own = errand.borrowed.map { visit(KeyedMapVisit(.take, keys: $0.keys, adding: $0.entries)) }
+        let isComplete = own.allSatisfy(\.unreadable.isEmpty)
+        shard.mode = .errand
+        var outcome = isComplete ? runCall(errand.call) : Self.notDecoded
+        shard.mode = .delivery
+        for (place, former) in own.enumerated() {
+            let keys = errand.borrowed[place].keys
+            let changed = visit(KeyedMapVisit(.take, keys: keys))
+            if let error = changed.failure { outcome = Self.notEncoded(error, hasRun: true) }
+            if isComplete, changed.failure == nil { errand.borrowed[place].entries = changed.copied }
+            if changed.failure != nil || !former.copied.isEmpty {
+                visit(KeyedMapVisit(.remove, keys: keys, adding: former.copied))
+            }
+            // The lender still has these entries.
+            shard.state.unreadable.removeLast(former.unreadable.count)
+        }
+        return outcome
+    }
+
+    private func finish(_ errand: Errand, with outcome: EncodedOutcome, _ released: inout Deque<Int>) throws {
+        for loan in errand.borrowed { try giveBack(loan, &released) }
+        switch errand.caller {
+        case .ticket(index, let ticket): keep(outcome, of: ticket)
+        case .ticket(let shard, let ticket): try send(.outcome(ticket: ticket, outcome), to: shard)
+        case .group(let address): try system.complete(address, with: outcome)
+        case .timer: system.noteTimer(outcome)
+        }
+    }
+
+    /// Sends borrowed entries after their slot, or puts them into it. They pass the calls that wait for the slot.
+    private func giveBack(_ loan: Loan, _ released: inout Deque<Int>) throws {
+        let (slot, owner) = (loan.slot, shard.state.pointers[loan.slot])
+        if flaw == .backToLender, owner != index, shard.state.orders.contains(where: { $0.to == owner }) { return }
+        guard owner == index else { return try send(.back(loan), to: owner) }
+        guard shard.state.holds[slot]?.isArriving != true else {
+            shard.state.holds[slot]?.returned = loan
+            return
+        }
+        visit(KeyedMapVisit(.remove, keys: loan.keys, adding: loan.entries))
+        shard.state.holds[slot]?.isLent = false
+        released.append(slot)
+    }
+
+    private static func notEncoded(_ error: any Error, hasRun: Bool) -> EncodedOutcome {
+        let consequence = hasRun ? "The method has run, but its change of that entry is lost" : "The method did not run"
+        let message =
+            "An entry cannot be encoded to travel between shards: \(error). \(consequence). Fix its `encode(to:)`."
+        return EncodedOutcome(.failure(LockstepError(.encodingFailed, message)))
+    }
+
+    private static var notDecoded: EncodedOutcome {
+        let message =
+            "The method did not run, because an entry of another shard cannot be decoded. Fix its `init(from:)`."
+        return EncodedOutcome(.failure(LockstepError(.decodingFailed, message)))
+    }
+}

@@ -1,0 +1,73 @@
+import DequeModule
+
+// A shard gives up a few slots at a time, and sends the next part when the target has confirmed the last. So only those slots wait.
+extension ShardUpdate {
+    /// The size after which a part gets no further entry.
+    private static let partBytes = 1 << 15
+
+    func begin(_ order: MoveOrder) throws {
+        shard.state.orders.append(order)
+        if shard.state.orders.count == 1 { try send(.part(MovePart()), to: order.to) }
+    }
+
+    func sendNextPart() throws {
+        guard let order = shard.state.orders.first else { return }
+        var part = MovePart()
+        if let leaving = shard.state.leaving {
+            part.slots = leaving
+        } else if let slots = order.slots.first {
+            part.slots = firstChunk(of: slots)
+            part.holds = giveUp(part.slots, to: order.to)
+            shard.state.orders[0].slots = Array(RangeSet(order.slots).subtracting(RangeSet(part.slots)).ranges)
+        } else {
+            shard.state.orders.removeFirst()
+            try map.noteMoved(order.number, inEpoch: shard.state.epoch)
+            if let next = shard.state.orders.first { try send(.part(MovePart()), to: next.to) }
+            return
+        }
+        var work = KeyedMapVisit(.take, slots: [part.slots])
+        (work.entriesLeft, work.bytesLeft) = (shard.tuning.partEntries, Self.partBytes)
+        work = visit(work)
+        (part.entries, part.isLast, shard.state.leaving) = (
+            work.copied, work.isComplete, work.isComplete ? nil : part.slots
+        )
+        try send(.part(part), to: order.to)
+    }
+
+    /// Returns the first slots of a range whose entries fit into one part, and at least one slot.
+    private func firstChunk(of slots: Range<Int>) -> Range<Int> {
+        var chunk = slots.prefix(shard.tuning.partSlots)
+        while chunk.count > 1, visit(KeyedMapVisit(.count, slots: [chunk])).count > shard.tuning.partEntries {
+            chunk = chunk.prefix(chunk.count / 2)
+        }
+        return chunk
+    }
+
+    /// Points some slots at another shard, and returns their loans and waiting calls, which move with them.
+    private func giveUp(_ slots: Range<Int>, to target: Int) -> [Int: SlotHold] {
+        shard.state.pointers.assign(slots, to: target)
+        var holds: [Int: SlotHold] = [:]
+        for slot in slots where !shard.state.holds.isEmpty { holds[slot] = shard.state.holds.removeValue(forKey: slot) }
+        for slot in holds.keys where flaw == .loanStays { holds[slot]?.isLent = false }
+        for slot in holds.keys where flaw == .queueStays { holds[slot]?.queue = [] }
+        return holds
+    }
+
+    func take(_ part: MovePart, from source: Int) throws {
+        try send(.receipt, to: source)
+        guard !part.slots.isEmpty else { return }
+        if let holds = part.holds {
+            shard.state.pointers.assign(part.slots, to: index)
+            shard.state.holds.merge(holds) { $1 }
+            if !part.isLast, flaw != .ownEarly {
+                for slot in part.slots { shard.state.holds[slot, default: SlotHold()].isArriving = true }
+            }
+        }
+        visit(KeyedMapVisit(.count, adding: part.entries))
+        guard part.isLast, !shard.state.holds.isEmpty else { return }
+        let held = part.slots.filter { shard.state.holds[$0] != nil }
+        for slot in held { shard.state.holds[slot]?.isArriving = false }
+        for slot in held { if let loan = shard.state.holds[slot]?.returned.take() { try takeBack(loan) } }
+        try drain(Deque(held))
+    }
+}

@@ -1,0 +1,190 @@
+/// A shard with the means to use its actor, during one update or query.
+struct ShardUpdate {
+    /// The time for which a shard keeps an outcome that its caller does not fetch, in nanoseconds from the call's acceptance.
+    private static let outcomeLifetime: Int64 = 600_000_000_000
+
+    let shard: Shard
+    let family: GroupID
+    let index: Int
+    let system: LockstepSystem
+    let runCall: (EncodedCall) -> EncodedOutcome
+    let visitMaps: (inout KeyedMapVisit) -> Void
+
+    var flaw: ShardFlaw? { shard.tuning.flaw }
+
+    @discardableResult
+    func visit(_ work: consuming KeyedMapVisit) -> KeyedMapVisit {
+        visitMaps(&work)
+        if !work.unreadable.isEmpty { shard.state.unreadable += work.unreadable }
+        return work
+    }
+
+    /// Runs a method of the shard itself, and returns the encoded result of a query.
+    func run(_ method: ShardMethod, _ argument: [UInt8]) throws -> [UInt8]? {
+        switch method {
+        case .receive: try receive(WireReader.value(in: argument))
+        case .read:
+            let query: OrderedQuery = try WireReader.value(in: argument)
+            try shard.checkRunning()
+            throw try accept(query.call, query.keys)
+        case .forget:
+            for ticket in try WireReader.value(in: argument) as [Int64] { shard.outcomes.removeValue(forKey: ticket) }
+        case .outcomes:
+            try shard.checkRunning()
+            var bytes = 0
+            let known = try (WireReader.value(in: argument) as [Int64]).compactMap { ticket -> TicketOutcome? in
+                guard bytes < 1 << 15, let outcome = shard.outcomes[ticket]?.outcome else { return nil }
+                bytes += outcome.byteCount
+                return TicketOutcome(ticket: ticket, outcome: outcome)
+            }
+            return try WireWriter.bytes(of: known)
+        case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument)))
+        }
+        return nil
+    }
+
+    // MARK: - Messages
+
+    func send(_ content: ShardMessage.Content, to target: Int) throws {
+        let sequence = shard.state.sent[target, default: 0] + 1
+        let message = ShardMessage(from: index, epoch: shard.state.epoch, sequence: sequence, content: content)
+        try system.leave(ShardMethod.receive.call(message), toRuntimeOf: family.shard(target))
+        shard.state.sent[target] = sequence
+    }
+
+    var map: ShardMap.Deferred { ShardMap.Deferred(Outlet(system, toRuntimeOf: family)) }
+
+    private func receive(_ message: ShardMessage) throws {
+        if case .begin(let layout) = message.content, message.epoch > shard.state.epoch {
+            return try begin(message.epoch, layout)
+        }
+        // The map's `begin` precedes its other messages, unless this shard comes from an older backup.
+        let isEarly = message.epoch > shard.state.epoch && message.from != ShardMessage.map
+        guard !isEarly else { return shard.state.earlyMessages.append(message) }
+        // A repair has given up the work of earlier epochs.
+        guard message.epoch == shard.state.epoch || message.from == ShardMessage.map else { return }
+        let expected = shard.state.received[message.from, default: 0] + 1
+        shard.state.received[message.from] = message.sequence
+        if message.sequence != expected || message.epoch != shard.state.epoch {
+            try halt(
+                "shard \(index) has received message \(message.sequence) of \(name(of: message.from)) in place of \(expected)",
+                inEpoch: message.epoch)
+        }
+        switch message.content {
+        case .survey(let number): try beginSurvey(number)
+        case .ping(let survey, let received):
+            try compare(received, with: message.from)
+            try send(.pong(survey: survey), to: message.from)
+        case .pong(let survey): try notePong(of: survey)
+        case .halt(let reason):
+            shard.state.halt = shard.state.halt ?? reason
+            shard.state.pongsAwaited = min(shard.state.pongsAwaited, 1)
+            try notePong(of: shard.state.survey)
+        case _ where shard.state.halt != nil, .begin: break
+        case .visit(let errand): try carry(errand)
+        case .back(let loan): try takeBack(loan)
+        case .outcome(let ticket, let outcome): keep(outcome, of: ticket)
+        case .part(let part): try take(part, from: message.from)
+        case .receipt: try sendNextPart()
+        case .move(let order): try begin(order)
+        }
+    }
+
+    private func name(of sender: Int) -> String { sender == ShardMessage.map ? "the map" : "shard \(sender)" }
+
+    /// Begins an epoch. The shard drops the entries of other slots: those that every instance begins with, or that a repair gives up.
+    private func begin(_ epoch: Int, _ layout: SlotLayout) throws {
+        let former = shard.state
+        shard.state = Shard.State(
+            epoch: epoch, pointers: layout, received: [ShardMessage.map: 1], lastTicket: former.lastTicket,
+            unreadable: former.unreadable)
+        visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
+        for errand in former.earlyCalls { try carry(errand) }
+        for message in former.earlyMessages { try receive(message) }
+    }
+
+    // MARK: - Outcomes
+
+    func keep(_ outcome: EncodedOutcome, of ticket: Int64) {
+        let oldest = system.context.now.nanoseconds - Self.outcomeLifetime
+        // Two at a time, so that no update takes long.
+        for _ in 0..<2 {
+            guard let first = shard.outcomes.first?.key, first < oldest else { break }
+            shard.outcomes.removeValue(forKey: first)
+        }
+        shard.outcomes[ticket] = KeptOutcome(outcome)
+    }
+
+    // MARK: - Queries of whole shards
+
+    /// The slots that this shard owns and has whole.
+    private var wholeSlots: RangeSet<Int> {
+        guard shard.state.epoch > 0 else { return RangeSet() }
+        let arriving = shard.state.holds.filter(\.value.isArriving).keys.sorted().map { $0..<$0 + 1 }
+        return shard.state.pointers.slots(of: index).subtracting(RangeSet(arriving))
+    }
+
+    private func answer(_ query: SlotQuery) throws -> SlotQuery.Answer {
+        try shard.checkRunning()
+        let wanted = RangeSet(query.slots)
+        let covered = wholeSlots.intersection(wanted)
+        let pointers = covered == wanted || shard.state.epoch == 0 ? nil : shard.state.pointers
+        guard !covered.isEmpty || wanted.isEmpty else {
+            return SlotQuery.Answer(covered: [], pointers: pointers, outcome: nil)
+        }
+        let counted = visit(KeyedMapVisit(.count, slots: covered.ranges))
+        var shown = counted.count < counted.total ? visit(KeyedMapVisit(.show, slots: covered.ranges)) : nil
+        shard.mode = .slotQuery
+        defer {
+            shard.mode = .delivery
+            shown?.work = .showAll
+            if let shown { visit(shown) }
+        }
+        return SlotQuery.Answer(covered: Array(covered.ranges), pointers: pointers, outcome: runCall(query.call))
+    }
+
+    // MARK: - Surveys
+
+    /// Stops all calls, because shards have gone on from different moments.
+    private func halt(_ reason: String, inEpoch epoch: Int = 0) throws {
+        shard.state.halt = shard.state.halt ?? reason
+        try map.halt(because: reason, inEpoch: max(epoch, shard.state.epoch))
+    }
+
+    /// Pings every shard with which this one has exchanged messages. A lost message shows as a gap before the ping or its answer.
+    private func beginSurvey(_ number: Int) throws {
+        let known = Set(shard.state.sent.keys).union(shard.state.received.keys).subtracting([ShardMessage.map]).sorted()
+        // Shards that disagree may be in different epochs, and then do not answer each other.
+        let peers = shard.state.halt == nil ? known : []
+        (shard.state.survey, shard.state.pongsAwaited) = (number, peers.count + 1)
+        for peer in peers {
+            try send(.ping(survey: number, received: shard.state.received[peer, default: 0]), to: peer)
+        }
+        try notePong(of: number)
+    }
+
+    private func compare(_ received: Int, with peer: Int) throws {
+        guard received > shard.state.sent[peer, default: 0] else { return }
+        try halt("shard \(peer) has received messages that shard \(index) has not sent")
+    }
+
+    private func notePong(of survey: Int) throws {
+        guard survey == shard.state.survey, shard.state.pongsAwaited > 0 else { return }
+        shard.state.pongsAwaited -= 1
+        guard shard.state.pongsAwaited == 0 else { return }
+        let state = shard.state
+        let present = state.pointers.slots(of: index).union(RangeSet(state.leaving ?? 0..<0))
+        let counted = visit(KeyedMapVisit(.count, slots: present.ranges))
+        let damage: String? =
+            if counted.count < counted.total {
+                "shard \(index) has \(counted.total - counted.count) entries of other shards, which it could not encode"
+            } else {
+                state.unreadable.first.map { "shard \(index) keeps entries of \"\($0.name)\" that it could not decode" }
+            }
+        try map.note(
+            ShardReport(
+                shard: index, survey: survey, slots: Array(wholeSlots.ranges), orders: state.orders.map(\.number),
+                entries: counted.total,
+                heldSlots: state.holds.count, damage: damage))
+    }
+}

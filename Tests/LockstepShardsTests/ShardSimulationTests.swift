@@ -1,0 +1,22 @@
+import LockstepShards
+import LockstepSimulation
+import Testing
+
+@Suite("Simulated shards", .timeLimit(.minutes(5)))
+struct ShardSimulationTests {
+    @Test("Calls by key are strictly serializable through moves, rebalancing and every fault")
+    func keepsItsPromises() {
+        var counts: [String: Int] = [:]
+        for seed in 1...40 as ClosedRange<UInt64> {
+            let result = ShardSimulation(seed: seed).run()
+            #expect(result.violation == nil, "lockstep-lab sim --shards --replay \(seed)")
+            counts.merge(result.counts, uniquingKeysWith: +)
+        }
+        #expect(counts.count == 8 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
+    }
+
+    @Test("The checkers notice each rule that is taken out", arguments: ShardFlaw.allCases)
+    func notices(flaw: ShardFlaw) {
+        #expect((1...200).contains { ShardSimulation(seed: $0, faults: [], flaw: flaw).run().violation != nil })
+    }
+}
