@@ -356,7 +356,7 @@ let package = Package(
             dependencies: [
                 "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepConsole",
                 "LockstepDemo", "LockstepFleet", "LockstepLab", "LockstepLog", "LockstepNetwork", "LockstepSettings",
-                "LockstepTesting",
+                "LockstepShards", "LockstepTesting",
                 swiftConfiguration,
             ],
             swiftSettings: swiftSettings

@@ -73,7 +73,8 @@ extension NodeStatus {
             ["\(placement)replicas by member: \(load)", row("shard", "entries", "updates/s", "state", "replicas")]
             + rows + problems
             + shards[0].methods
-        let state = map.state(on: node, hasMajority: hearsMajority)
+        let states = Set(([map] + shards).map { $0.state(on: node, hasMajority: hearsMajority) })
+        let state = states.subtracting(["active", "no replica here"]).min().map { "at least one \($0)" } ?? "active"
         return "  \(map.id): \(shards[0].schema.type) in \(shards.count) shards, \(state)\n"
             + lines.map { "    \($0)\n" }.joined()
     }

@@ -23,16 +23,15 @@ package struct DirectoryCopy {
     ///   - change: Changes the metadata of each group.
     package func fill(
         from store: LogStore, as empty: Manifest, coding: ManifestCoding,
-        change: (inout GroupHistory) -> Void = { _ in }
+        change: (_ group: String, inout GroupHistory) -> Void = { _, _ in }
     ) throws {
         for name in try disk.list() where LogStore.number(of: name) != nil { try disk.remove(name) }
         var manifest = empty
-        manifest.groups = store.manifest.groups.mapValues { history in
-            var history = history
+        for (group, var history) in store.manifest.groups {
             // Closes the last extent: copied segments keep their former identity, and the numbers of new ones begin again.
             history.truncate(to: history.end)
-            change(&history)
-            return history
+            change(group, &history)
+            manifest.groups[group] = history
         }
         let sizes = manifest.groups.values.flatMap { history in
             history.snapshots.flatMap(\.layers).map { ($0.file, $0.bytes) }

@@ -116,7 +116,7 @@ private struct RestartedNode {
         let store = try LogStore.open(LocalDisk("\(root)/\(source)"), .read)
         let manifest = Manifest(owner: store.manifest.owner, identity: randomNumber())
         try DirectoryCopy(on: LocalDisk("\(root)/\(target)")).fill(from: store, as: manifest, coding: .wire) {
-            $0.stored.vote.sets = []
+            $1.stored.vote.sets = []
         }
     }
 

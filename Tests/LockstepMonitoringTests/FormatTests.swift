@@ -40,7 +40,7 @@ struct FormatTests {
             let json = try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any]
             let group = (json?["groups"] as? [[String: Any]])?.first
             #expect(group?["name"] as? String == name)
-            #expect(group?["shards"] as? [[String: [String]]] == [["replicas": ["a"]]])
+            #expect(group?["replicas"] as? [String] == ["a"])
         }
     }
 

@@ -38,6 +38,12 @@ distributed actor Accounts {
     distributed func annotate(_ account: String, with note: [UInt8]) { notes[account] = note }
 
     @Keyed(by: "account")
+    distributed func extendNote(of account: String, by more: [UInt8]) { notes[account, default: []] += more }
+
+    @Keyed(by: "account")
+    distributed func copyNote(of account: String) -> [UInt8]? { notes[account] }
+
+    @Keyed(by: "account")
     distributed func depositLater(_ amount: Int, to other: String, from account: String) throws {
         try after(.zero).deposit(amount, to: other)
     }

@@ -27,6 +27,25 @@ struct DurableShardTests {
         }
     }
 
+    @Test("A shard that was deleted during a survey is noticed by the next survey, and a repair lets it begin empty")
+    func deletedShard() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            func host() async throws -> Accounts.Sharded {
+                try await hostAccounts(on: [cluster[cluster.names[0]]], shards: 2, options: durable)[0]
+            }
+            let accounts = try await host()
+            try await accounts.fill()
+            try await cluster[cluster.names[0]].delete("accounts/1")
+            await #expect(throws: LockstepError.self) { try await accounts.within(.milliseconds(200)).shards.verify() }
+            try await cluster.restart()
+            let again = try await host()
+            let error = await #expect(throws: LockstepError.self) { try await again.shards.verify() }
+            #expect(error?.code == .shardsInconsistent)
+            #expect(try await again.shards.repairAcceptingLoss() == 8192)
+            #expect(try await again.deposit(1, to: "a") == 1)
+        }
+    }
+
     /// Each shard is on one node. The backup of "b" is from before a resize, and that of "a" from after it.
     @Test("Shards from backups of different times stop with a clear error, until they are repaired")
     func differentTimes() async throws {
@@ -57,7 +76,7 @@ struct DurableShardTests {
         try await run { try await $0.shards.resize(to: 1) }
         try FileManager.default.removeItem(atPath: "\(folder.path)/b")
         try FileManager.default.moveItem(atPath: "\(folder.path)/old", toPath: "\(folder.path)/b")
-        try await run { accounts in
+        try await run { (accounts: Accounts.Sharded) async throws in
             let error = await #expect(throws: LockstepError.self) { try await accounts.shards.verify() }
             #expect(error?.code == .shardsInconsistent)
             let refusal = await #expect(throws: LockstepError.self) { try await accounts.deposit(1, to: "a") }

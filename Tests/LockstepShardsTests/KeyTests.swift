@@ -11,15 +11,10 @@ struct KeyTests {
         arguments: [
             ("123456789", 12739), ("", 0), ("foo", 12182), ("bar", 5061), ("hello", 866), ("somekey", 11058),
             ("foo{hash_tag}", 2515),
-            ("{foo}.following", 12182), ("x{bar}{zap}", 5061),
+            ("{foo}.following", 12182), ("x{bar}{zap}", 5061), ("foo{}{bar}", 8363), ("foo{bar", 15278),
+            ("foo{{bar}}zap", 4015), ("}{a}", 15495), ("\u{E9}", 10180),
         ])
     func slotsOfRedis(key: String, slot: Int) throws { #expect(try key.slot == slot) }
-
-    @Test("An empty or open hash tag does not count, and a tag ends at the first closing brace")
-    func hashTags() throws {
-        #expect(try "foo{}{bar}".slot != "bar".slot && "foo{bar".slot != "bar".slot)
-        #expect(try "foo{{bar}}zap".slot == "{bar".slot)
-    }
 
     @Test("An integer has the slot of its digits")
     func integers() throws {

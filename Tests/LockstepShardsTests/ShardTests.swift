@@ -28,7 +28,8 @@ struct KeyedCallTests {
                 }
                 #expect(try await handle.balance(of: names[2 + place]) == 600)
                 #expect(try await handle.balance(of: "nobody") == nil)
-                #expect(try await handle.sum(of: names) == 100_000 && handle.sum(of: []) == 0)
+                #expect(try await handle.sum(of: names) == 100_000)
+                #expect(try await handle.sum(of: []) == 0)
                 let totals = try await handle.all.total()
                 #expect(totals.count == 4 && totals.allSatisfy { $0 > 0 } && totals.reduce(0, +) == 100_000)
             }
@@ -74,9 +75,19 @@ struct KeyedCallTests {
             #expect(await code { try await accounts.tip("ann") } == .keyNotNamed)
             #expect(await code { _ = try await accounts.count(beside: "ann") } == .keyNotNamed)
             #expect(await code { try await plain.tip("ann") } == .keyNotNamed)
-            #expect(try await accounts.all.total() == [0, 0, 0, 0] && plain.total() == 0)
+            #expect(try await accounts.all.total() == [0, 0, 0, 0])
+            #expect(try await plain.total() == 0)
             try await plain.deposit(5, to: "ann")
             #expect(try await plain.transfer(2, from: "ann", to: "bob") == 3)
+        }
+    }
+
+    @Test("The name of a group without shards is refused before any shard is hosted")
+    func takenName() async throws {
+        try await withCluster(of: 2) { nodes in
+            _ = try await nodes[0].host("accounts") { Accounts(actorSystem: $0) }
+            #expect(await code { _ = try await hostAccounts(on: [nodes[1]]) } == .schemaMismatch)
+            #expect(try await nodes[1].status.groups.isEmpty)
         }
     }
 
@@ -119,7 +130,7 @@ struct ResizeTests {
             #expect(try await handles[0].sum(of: names) == 20_000)
             #expect(try await handles[2].all.total().reduce(0, +) == 20_000)
             for number in 0..<5 { #expect(try await handles[1].note(of: "{a}\(number)") == large) }
-            #expect(try await nodes[0].status.groups.allSatisfy { $0.divergence == nil })
+            #expect(await nodes[0].report().groups.allSatisfy { $0.replica.divergence == nil })
         }
     }
 
@@ -136,17 +147,41 @@ struct ResizeTests {
         }
     }
 
+    @Test(
+        "Entries and loans above the members' limit on values travel between shards, and large results come one by one")
+    func aboveTheValueLimit() async throws {
+        try await withCluster(of: 3, configure: { $0.valueLimitBytes = 1 << 16 }) { nodes in
+            let accounts = try await hostAccounts(on: nodes, shards: 2, placement: .replicas(1))[0]
+            let (some, note) = (Array(names.prefix(12)), [UInt8](repeating: 7, count: 15_000))
+            for name in some { try await accounts.annotate(name, with: note) }
+            #expect(try await accounts.sum(of: some) == 0)
+            for _ in 0..<6 { try await accounts.extendNote(of: "long", by: note) }
+            try await accounts.shards.resize(to: 1)
+            try await accounts.shards.resize(to: 3)
+            #expect(try await accounts.shards.verify().reduce(0) { $0 + $1.entries } == 13)
+            let client = try await connect(to: nodes[0])
+            let remote = try await client.shards(Accounts.self, "accounts")
+            var calls: [Call<[UInt8]?>] = []
+            for name in some + some { calls.append(try await remote.pipeline.copyNote(of: name)) }
+            for call in calls { #expect(try await call.value == note) }
+            await client.close()
+        }
+    }
+
     @Test("A resize changes nothing while a shard is suspended")
     func suspendedShard() async throws {
         try await withCluster(of: 2) { nodes in
-            let placement = ReplicaPlacement.custom("none for shard 1") { $0.group == "accounts/1" ? [] : $0.members }
+            let placement = ReplicaPlacement.custom("none for shard 0") { $0.group == "accounts/0" ? [] : $0.members }
             let accounts = try await hostAccounts(on: nodes, placement: placement)[0]
-            #expect(try await accounts.deposit(1, to: "b") == 1)
+            #expect(try await accounts.deposit(1, to: "c") == 1)
             let error = await #expect(throws: LockstepError.self) {
                 try await accounts.within(.seconds(2)).shards.resize(to: 8)
             }
-            #expect(error?.code == .groupSuspended && error?.message.contains("The shards 1 of") == true)
+            #expect(error?.code == .groupSuspended && error?.message.contains("The shards 0 of") == true)
             #expect(try await accounts.shards.count == 4)
+            let client = try await connect(to: nodes[0])
+            #expect(try await client.shards(Accounts.self, "accounts").deposit(1, to: "a") == 1)
+            await client.close()
         }
     }
 }

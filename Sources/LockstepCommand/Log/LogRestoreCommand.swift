@@ -50,7 +50,9 @@ struct LogRestoreCommand: ParsableCommand {
         let origin = id ?? .random(in: 1 ... .max)
         let manifest = Manifest(owner: LogOwner(cluster: cluster, node: name), identity: randomNumber())
         try LogCommand.copy(to: to) { copy in
-            try copy.fill(from: source, as: manifest, coding: .wire) { $0.restore(as: origin) }
+            try copy.fill(from: source, as: manifest, coding: .wire) { group, history in
+                history.restore(as: origin, isComplete: source.manifest.incompleteGroups?.contains(group) != true)
+            }
         }
         Terminal.write(
             "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)\(source.manifest.gaps)Start the other nodes empty, or restore them with --id \(origin).\n"

@@ -55,14 +55,14 @@ extension Client {
     /// The client opens a session with a shard when it first calls that shard, and closes the session after some idle seconds. The
     /// sessions with the shards of a `ClientAware` actor stay open.
     ///
-    /// - Throws: `groupNotHosted` if no member hosts the actor in time, or `schemaMismatch` if it has another type or no shards.
+    /// - Throws: `groupNotHosted` if no member hosts the actor in time, or `schemaMismatch` if it has no shards. If it has another type,
+    ///   the calls throw `schemaMismatch`.
     public func shards<Replica: ReplicatedActor>(_ type: Replica.Type, _ name: GroupID) async throws -> Replica.Sharded
     where Replica.Sharded: ShardedHandle<Replica> {
         let openMap = { @Sendable in try await self.group(ShardMap.self, name) }
         let groups = ShardGroups<Replica>(map: try await openMap(), openMap: openMap) { shard in
             try await self.group(Replica.self, name.shard(shard), through: .key(name.shard(shard).name)).group
         }
-        try await groups.open(0)
         if !(type is any ClientAware.Type) {
             Task.detached { [weak groups] in
                 repeat { try await sleep(for: .seconds(5)) } while groups?.closeUnused() != nil
@@ -99,13 +99,17 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 return actor
             }.group
         }
-        // The map comes last, so that all members host the first shards when it begins.
-        let first = try await concurrently(Array(0..<count), open)
         (common.allowedAtMemoryLimit, common.execution, common.sends) = (["begin", "beginSurvey"], .inline, true)
-        let map = try await host.host(name, placement: .everyone, options: common) { ShardMap(actorSystem: $0) }
-        let groups = ShardGroups<Replica>(map: map, openMap: { map }) { shard in
-            shard < first.count ? first[shard] : try await open(shard)
+        let map: ShardMap.Handle
+        do {
+            map = try await host.host(name, placement: .everyone, options: common) { ShardMap(actorSystem: $0) }
+        } catch let error as LockstepError where error.code == .schemaMismatch {
+            throw LockstepError(
+                .schemaMismatch, "\"\(name)\" is a group without shards. Host the sharded actor under another name.",
+                cause: error)
         }
+        let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)
+        try await groups.open(first: count)
         Task.detached { await follow(map, groups, firstCount: count) }
         return Shards(name, groups, timeout: map.group.usualTimeout, flaw: tuning.flaw)
     }

@@ -89,10 +89,14 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         }
     }
 
-    /// Opens the first `count` shards, all at once.
+    /// Opens the first `count` shards, all at once. A shard that has lost its state fails only its own calls.
     func open(first count: Int) async throws {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            for shard in 0..<count { tasks.addTask { try await self.open(shard) } }
+            for shard in 0..<count {
+                tasks.addTask {
+                    do { try await self.open(shard) } catch let error as LockstepError where error.code == .stateLost {}
+                }
+            }
             try await tasks.waitForAll()
         }
     }
@@ -109,7 +113,14 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
     // MARK: - For the router
 
     func layout(by deadline: Int64) async throws -> SlotLayout {
-        try await withControl(within: max(0, deadline - now())) { try await $0.summary().layout }
+        do {
+            return try await withControl(within: max(0, deadline - now())) { try await $0.summary().layout }
+        } catch let error as LockstepError where error.code == .noAnswer {
+            throw LockstepError(
+                .notExecuted,
+                "The call was not sent, because no member has said in time which shard has its key. Try again.",
+                cause: error)
+        }
     }
 
     func executor(for shard: Int) -> (any TaskExecutor)? {

@@ -32,6 +32,7 @@ final class ShardRouter: Sendable {
     private struct Lane {
         var waiting: Deque<Routed> = []
         var sent: [Routed] = []
+        var window = BatchWindow()
         var postponed: [Int64: Routed] = [:]
         /// The tickets whose outcomes this process has, and the shard may drop.
         var fetched: [Int64] = []
@@ -208,7 +209,9 @@ final class ShardRouter: Sendable {
     /// Returns the calls of a lane's next batch, with the tickets to forget; nil if its task may end.
     private func takeBatch(for shard: Int, _ state: inout State) -> ([Routed], [Int64])? {
         var (calls, bytes) = ([Routed](), 0)
-        while bytes < CallList.usualBytes, let next = state.lanes[shard].waiting.popFirst() {
+        while bytes < CallList.usualBytes, calls.count < state.lanes[shard].window.calls,
+            let next = state.lanes[shard].waiting.popFirst()
+        {
             guard !next.isDropped, !next.reply.isAnswered else {
                 finish(next, &state)
                 continue
@@ -239,7 +242,14 @@ final class ShardRouter: Sendable {
             return outcomes
         } catch {
             // The identity of the batch says nothing about one of its calls.
-            let error = (error as? LockstepError).map { LockstepError($0.code, $0.message, cause: $0.cause) } ?? error
+            var error = (error as? LockstepError).map { LockstepError($0.code, $0.message, cause: $0.cause) } ?? error
+            // A client has tried the other members too, so the refusal of the last one would mislead.
+            if let refusal = error as? LockstepError, refusal.code == .notReplica {
+                error = LockstepError(
+                    .notExecuted,
+                    "No replica of shard \(shard) took the call before its deadline. `lockstep status` shows why.",
+                    cause: refusal)
+            }
             return calls.map { _ in ReplyOutcome(error: error) }
         }
     }
@@ -248,6 +258,7 @@ final class ShardRouter: Sendable {
         let (finished, startsPolling) = change { state in
             var (finished, moved) = ([(routed: Routed, outcome: ReplyOutcome)](), [Routed]())
             finished.reserveCapacity(outcomes.count)
+            state.lanes[shard].window.note(outcomes)
             for (routed, outcome) in zip(exchange(&state.lanes[shard].sent, with: []), outcomes) {
                 switch outcome.error.flatMap({ $0 as? Redirection }) {
                 case .postponed(let ticket): state.lanes[shard].postponed[ticket] = routed
@@ -278,11 +289,9 @@ final class ShardRouter: Sendable {
         while let tickets = change({ takeTickets(of: shard, &$0) }) {
             let outcomes: [(Int64, ReplyOutcome)]
             do {
-                outcomes = try await links.outcomes(of: tickets, at: shard).map {
-                    ($0.ticket, ReplyOutcome($0.outcome))
-                }
+                outcomes = try await fetch(tickets, from: shard)
             } catch let error as LockstepError
-                where [.shardsInconsistent, .clientClosed, .groupDeleted, .stateLost].contains(error.code)
+                where [.shardsInconsistent, .clientClosed, .notMember, .groupDeleted, .stateLost].contains(error.code)
             {
                 outcomes = tickets.map { ($0, ReplyOutcome(error: LockstepError.unknown(after: error))) }
             } catch {
@@ -299,21 +308,28 @@ final class ShardRouter: Sendable {
             }
             for (reply, outcome) in finished { reply.answer(with: outcome) }
             if !finished.isEmpty { start = now() }
-            try? await pause(since: start)
+            guard (try? await pause(since: start)) != nil else { return }
+        }
+    }
+
+    /// Returns the outcomes that some tickets have. A result that is too large fails only its own call.
+    private func fetch(_ tickets: [Int64], from shard: Int) async throws -> [(Int64, ReplyOutcome)] {
+        do {
+            return try await links.outcomes(of: tickets, at: shard).map { ($0.ticket, ReplyOutcome($0.outcome)) }
+        } catch let error as LockstepError where error.code == .resultTooLarge {
+            guard tickets.count > 1 else { return tickets.map { ($0, ReplyOutcome(error: error)) } }
+            let half = tickets.count / 2
+            return try await fetch(Array(tickets[..<half]), from: shard) + fetch(Array(tickets[half...]), from: shard)
         }
     }
 
     /// Returns the oldest tickets whose callers still wait; nil if the polling task may end.
     private func takeTickets(of shard: Int, _ state: inout State) -> [Int64]? {
-        var tickets: [Int64] = []
-        for (ticket, routed) in state.lanes[shard].postponed.sorted(by: { $0.key < $1.key }) {
-            guard routed.reply.isAnswered else {
-                tickets.append(ticket)
-                continue
-            }
-            state.lanes[shard].postponed[ticket] = nil
-            finish(routed, &state)
+        let abandoned = state.lanes[shard].postponed.compactMap { $1.reply.isAnswered ? $0 : nil }
+        for ticket in abandoned.sorted() {
+            if let routed = state.lanes[shard].postponed.removeValue(forKey: ticket) { finish(routed, &state) }
         }
+        let tickets = state.lanes[shard].postponed.keys.sorted()
         // A busy lane takes the fetched tickets along with its next calls.
         if tickets.isEmpty || state.lanes[shard].fetched.count > 512, !state.lanes[shard].fetched.isEmpty {
             wake(shard, &state)

@@ -85,6 +85,7 @@ public struct KeyedMapVisit {
                 let start = writer.count
                 do {
                     if work != .remove { try KeyedMap<Key, Value>.write((key, value), to: &writer) }
+                    try Self.check(entryBytes: writer.count - start)
                     entriesLeft -= 1
                     if work == .copy { rank += 1 } else { map[key, digest: digest] = nil }
                 } catch {
@@ -108,6 +109,14 @@ public struct KeyedMapVisit {
             let (digest, key, value) = all.entry(at: rank)
             map[key, digest: digest] = isFew ? .some(value) : nil
         }
+    }
+
+    /// Throws for an entry that no message between shards could carry.
+    @usableFromInline
+    static func check(entryBytes bytes: Int) throws {
+        guard bytes > 512 << 20 else { return }
+        throw LockstepError(
+            .messageTooLarge, "An entry takes \(bytes) bytes, and only 512 MiB can travel between shards. Split it.")
     }
 
     @usableFromInline

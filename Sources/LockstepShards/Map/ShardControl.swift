@@ -65,9 +65,11 @@ package struct ShardControl: Sendable {
         repeat {
             try await pause(since: start)
             progress = try await map.reports()
-            guard progress.reports.count == progress.shardCount || progress.isOutdated else { continue }
-            if progress.number > earlier, !progress.isOutdated { return progress }
-            try await map.beginSurvey()
+            if progress.number == earlier || progress.isOutdated {
+                try await map.beginSurvey(replacing: earlier)
+            } else if progress.reports.count == progress.shardCount {
+                return progress
+            }
         } while now() < deadline
         let silent = Set(0..<progress.shardCount).subtracting(progress.reports.map(\.shard)).sorted()
         throw LockstepError(
@@ -82,7 +84,7 @@ package struct ShardControl: Sendable {
     package func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
         guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
         _ = try await verify()
-        try await map.resize(to: count)
+        try await map.resize(to: count, among: map.group.members.count)
         let start = now()
         var surveyedAt = start
         while case let summary = try await summary(), summary.movingSlots > 0, summary.count == count {

@@ -23,6 +23,7 @@ distributed actor ShardMap {
 
     private struct Survey: Codable, Sendable {
         var number = 0
+        var began = Timestamp(nanoseconds: 0)
         var epoch = 0
         var history: HistoryID?
         var shardCount = 0
@@ -83,7 +84,7 @@ distributed actor ShardMap {
     // MARK: - Resizing
 
     /// Begins to move slots until `count` shards have equal shares.
-    distributed func resize(to count: Int) throws {
+    distributed func resize(to count: Int, among members: Int) throws {
         if let reason = state.halt { throw LockstepError.inconsistent(id, reason) }
         guard epoch > 0, (1...Self.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
         // A slot's next move is ordered only after its last move is complete.
@@ -94,9 +95,12 @@ distributed actor ShardMap {
         }
         (state.count, state.groupCount) = (count, max(count, state.groupCount))
         try beginNewShards()
-        for (from, to, slots) in state.layout.moves(toShards: count) {
+        let moves = state.layout.moves(toShards: count)
+        // All sources move at once, and together leave each member about 2 milliseconds between two parts.
+        let pause = min(6000 * Set(moves.map(\.from)).count / max(members, 3), 32_000)
+        for (from, to, slots) in moves {
             ordersEver += 1
-            let order = MoveOrder(number: ordersEver, from: from, to: to, slots: slots)
+            let order = MoveOrder(number: ordersEver, from: from, to: to, slots: slots, pause: pause)
             orders.append(order)
             survey.moving += slots
             try send(.move(order), to: from)
@@ -112,10 +116,14 @@ distributed actor ShardMap {
     // MARK: - Verifying
 
     /// Asks all shards for a report, unless a survey is under way.
-    distributed func beginSurvey() throws {
-        guard epoch > 0, survey.reports.count >= survey.shardCount || isOutdated else { return }
+    ///
+    /// - Parameter stale: A survey that is given up if it is some seconds old. It may wait for a shard that was deleted.
+    distributed func beginSurvey(replacing stale: Int?) throws {
+        let isStale = stale == survey.number && survey.began + .seconds(2) < context.now
+        guard epoch > 0, survey.reports.count >= survey.shardCount || isOutdated || isStale else { return }
         survey = Survey(
-            number: survey.number + 1, epoch: epoch, history: context.history, shardCount: state.groupCount,
+            number: survey.number + 1, began: context.now, epoch: epoch, history: context.history,
+            shardCount: state.groupCount,
             moving: orders.flatMap(\.slots),
             orders: orders.map(\.number))
         for shard in 0..<state.groupCount { try send(.survey(survey.number), to: shard) }

@@ -63,11 +63,13 @@ public final class Shard {
     /// Makes a new instance of an actor one shard of several.
     static func attach<Actor: ReplicatedActor>(_ actor: Actor, to family: GroupID, at index: Int, _ tuning: ShardTuning)
     where Actor.Sharded: ShardedHandle<Actor> {
-        actor.inIsolationOfItsMaker { actor in
+        // The compiler would add a check of the executor to a closure.
+        func attach(_ actor: isolated Actor) {
             let shard = Actor.Sharded.shardOf(actor)
             (shard.place, shard.tuning) = ((family, index), tuning)
             shard.update(of: actor)?.visit(KeyedMapVisit(.protect))
         }
+        actor.inIsolationOfItsMaker(attach)
     }
 
     /// Returns true if this shard owns a slot, and no call waits for it.

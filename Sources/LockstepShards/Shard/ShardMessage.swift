@@ -18,6 +18,7 @@ struct Errand: Codable, Sendable {
     /// The digests of the keys that are not borrowed yet, in ascending order.
     var keys: [UInt64]
     var borrowed: [Loan] = []
+    var borrowedBytes = 0
 }
 
 /// The entries of some keys in one slot.
@@ -46,6 +47,8 @@ struct MoveOrder: Codable, Sendable {
     let from: Int
     let to: Int
     var slots: [Range<Int>]
+    /// The microseconds that the source waits before it gives up further slots, so that calls find the pollers free.
+    let pause: Int
 }
 
 /// A piece of a move. An empty part only asks whether the target answers.
@@ -68,7 +71,8 @@ struct ShardMessage: Codable, Sendable {
     enum Content: Codable, Sendable {
         case visit(Errand)
         case back(Loan)
-        case outcome(ticket: Int64, EncodedOutcome)
+        /// The outcome of a ticket, with a loan that takes the same way.
+        case outcome(ticket: Int64, EncodedOutcome, Loan?)
         case part(MovePart)
         case receipt
         /// Asks a shard to compare its count of the messages to the sender with the sender's count, and to answer.
@@ -110,6 +114,8 @@ enum ShardMethod: String, CaseIterable {
     case receive = "lockstep.receive(_:)"
     /// Runs an ``OrderedQuery`` as an update.
     case read = "lockstep.read(_:)"
+    /// Ends the pause of a move in an epoch.
+    case resume = "lockstep.resume(_:)"
     /// Drops the outcomes of some tickets.
     case forget = "lockstep.forget(_:)"
     /// Returns the outcomes of those of some tickets that have one.

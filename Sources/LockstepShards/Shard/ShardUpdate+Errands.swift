@@ -4,6 +4,8 @@ import DequeModule
 extension ShardUpdate {
     /// The most calls that wait for one slot before tasks are refused.
     private static let queueMax = 1 << 16
+    /// The most bytes that a call borrows. It is no setting, because all replicas must decide alike.
+    private static let loanBytesMax = 256 << 20
 
     /// Takes an update that cannot run now, and returns the answer to its caller.
     ///
@@ -30,6 +32,8 @@ extension ShardUpdate {
         }
         let isReversed = flaw == .anyOrder && system.context.version.isMultiple(of: 2)
         let errand = Errand(call: call, caller: caller, keys: isReversed ? keys.reversed() : keys)
+        // A shard that has begun empty again waits for an epoch that has long begun. A survey reveals that.
+        if shard.state.epoch == 0, shard.state.earlyCalls.isEmpty { try map.beginSurvey(replacing: nil) }
         if shard.state.epoch == 0 { shard.state.earlyCalls.append(errand) } else { try carry(errand) }
         return .postponed(ticket: ticket)
     }
@@ -77,6 +81,10 @@ extension ShardUpdate {
             if let error = copy.failure {
                 return try finish(errand, with: Self.notEncoded(error, hasRun: false), &released)
             }
+            errand.borrowedBytes += copy.copied.reduce(0) { $0 + $1.bytes.count }
+            guard errand.borrowedBytes <= Self.loanBytesMax else {
+                return try finish(errand, with: Self.tooLarge, &released)
+            }
             shard.state.holds[slot, default: SlotHold()].isLent = true
             errand.keys.removeFirst(keys.count)
             errand.borrowed.append(Loan(keys: keys, entries: copy.copied))
@@ -108,10 +116,16 @@ extension ShardUpdate {
     }
 
     private func finish(_ errand: Errand, with outcome: EncodedOutcome, _ released: inout Deque<Int>) throws {
-        for loan in errand.borrowed { try giveBack(loan, &released) }
+        var (loans, companion) = (errand.borrowed[...], nil as Loan?)
+        if case .ticket(let entry, _) = errand.caller, entry != index, let first = loans.first,
+            shard.state.pointers[first.slot] == entry
+        {
+            companion = loans.removeFirst()
+        }
+        for loan in loans { try giveBack(loan, &released) }
         switch errand.caller {
         case .ticket(index, let ticket): keep(outcome, of: ticket)
-        case .ticket(let shard, let ticket): try send(.outcome(ticket: ticket, outcome), to: shard)
+        case .ticket(let shard, let ticket): try send(.outcome(ticket: ticket, outcome, companion), to: shard)
         case .group(let address): try system.complete(address, with: outcome)
         case .timer: system.noteTimer(outcome)
         }
@@ -136,6 +150,12 @@ extension ShardUpdate {
         let message =
             "An entry cannot be encoded to travel between shards: \(error). \(consequence). Fix its `encode(to:)`."
         return EncodedOutcome(.failure(LockstepError(.encodingFailed, message)))
+    }
+
+    private static var tooLarge: EncodedOutcome {
+        let message =
+            "The method did not run, because it would borrow more than \(loanBytesMax) bytes from shards. Name fewer keys."
+        return EncodedOutcome(.failure(LockstepError(.messageTooLarge, message)))
     }
 
     private static var notDecoded: EncodedOutcome {

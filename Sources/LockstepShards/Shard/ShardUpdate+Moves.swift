@@ -10,6 +10,19 @@ extension ShardUpdate {
         if shard.state.orders.count == 1 { try send(.part(MovePart()), to: order.to) }
     }
 
+    /// Sends the next part, after the order's pause unless calls wait for that part.
+    func noteReceipt() throws {
+        guard let order = shard.state.orders.first, !order.slots.isEmpty, shard.state.leaving == nil else {
+            return try sendNextPart()
+        }
+        let (epoch, due) = (
+            try WireWriter.bytes(of: shard.state.epoch), system.context.now + .microseconds(order.pause)
+        )
+        let timer = try? Outlet(system, due: due).leave(ShardMethod.resume.number) { try $0.add(epoch) }
+        // A shard that has no room for another timer goes on at once.
+        if timer == nil { try sendNextPart() }
+    }
+
     func sendNextPart() throws {
         guard let order = shard.state.orders.first else { return }
         var part = MovePart()

@@ -27,6 +27,8 @@ struct ShardUpdate {
             let query: OrderedQuery = try WireReader.value(in: argument)
             try shard.checkRunning()
             throw try accept(query.call, query.keys)
+        case .resume:
+            if try WireReader.value(in: argument) == shard.state.epoch, shard.state.halt == nil { try sendNextPart() }
         case .forget:
             for ticket in try WireReader.value(in: argument) as [Int64] { shard.outcomes.removeValue(forKey: ticket) }
         case .outcomes:
@@ -83,9 +85,11 @@ struct ShardUpdate {
         case _ where shard.state.halt != nil, .begin: break
         case .visit(let errand): try carry(errand)
         case .back(let loan): try takeBack(loan)
-        case .outcome(let ticket, let outcome): keep(outcome, of: ticket)
+        case .outcome(let ticket, let outcome, let loan):
+            keep(outcome, of: ticket)
+            if let loan { try takeBack(loan) }
         case .part(let part): try take(part, from: message.from)
-        case .receipt: try sendNextPart()
+        case .receipt: try noteReceipt()
         case .move(let order): try begin(order)
         }
     }

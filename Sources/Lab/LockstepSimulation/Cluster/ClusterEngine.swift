@@ -230,7 +230,7 @@ final class ClusterEngine: @unchecked Sendable {
         guard !isTurning else { return statesBefore }
         let groups = process.world.workload.groups
         return GroupStates(
-            hasCatalogue: member.hasCatalogue, known: Set(groups.filter(member.knows)),
+            hasCatalogue: member.hasCatalogue, known: Set(member.known(of: groups)),
             held: Set(groups.filter(member.has)))
     }
 

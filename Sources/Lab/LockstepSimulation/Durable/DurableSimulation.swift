@@ -146,7 +146,7 @@ private final class DurableRun {
                 let directory = SimulatedDirectory(former.path, random: random)
                 let manifest = Manifest(owner: backup.manifest.owner, identity: random.next())
                 try DirectoryCopy(on: SimulatedDisk(directory)).fill(from: backup, as: manifest, coding: .wire) {
-                    $0.restore(as: origin)
+                    $1.restore(as: origin)
                 }
                 return directory
             }

@@ -107,12 +107,12 @@ package final class SimulatedMember: @unchecked Sendable {
     /// True if this node knows the groups of the cluster.
     package var hasCatalogue: Bool { loop?.catalogue.isWhole ?? false }
 
-    /// True if a group has begun as far as this node knows, and may have a state that can be lost.
-    package func knows(_ group: GroupID) -> Bool {
-        guard let loop, loop.catalogue.isWhole else { return false }
+    /// Returns the groups that have begun as far as this node knows, and may have a state that can be lost.
+    package func known(of groups: [GroupID]) -> [GroupID] {
+        guard let loop, loop.catalogue.isWhole, !groups.isEmpty else { return [] }
         // A group may have begun for others.
         let state = loop.isWedged ? loop.receivedCatalogue : loop.catalogue.state
-        return state.hasBegun(group)
+        return groups.filter(state.hasBegun)
     }
 
     /// Returns the error that stops this node in a group whose members do not agree or have damaged its memory.

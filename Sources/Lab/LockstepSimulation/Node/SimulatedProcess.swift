@@ -73,7 +73,12 @@ package final class SimulatedProcess: Surroundings {
         }
         guard let thread = state.withLock({ $0.threads.first(where: \.mayGoOn) }) else { return false }
         thread.goOn()
-        if thread.hasEnded { state.withLock { $0.threads.removeAll { $0 === thread } } }
+        guard thread.hasEnded else { return true }
+        state.withLock { state in
+            state.threads.removeAll { $0 === thread }
+            // A thread's sleep has no deadline here. So a thread that polls for the work of another thread looks again now.
+            for other in state.threads { other.wake() }
+        }
         return true
     }
 

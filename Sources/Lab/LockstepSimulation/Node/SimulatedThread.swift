@@ -50,6 +50,9 @@ final class SimulatedThread: Sendable {
 
     var mayGoOn: Bool { state.withLock { $0.awaited.map { $0.word.pointer.pointee != $0.value } ?? true } }
 
+    /// Lets the thread go on without a cause, as a futex may.
+    func wake() { state.withLock { $0.awaited = nil } }
+
     /// Runs the thread until it waits or ends.
     func goOn() {
         state.withLock { ($0.awaited, $0.time) = (nil, now()) }

@@ -60,6 +60,11 @@ package struct ShardSimulation: Sendable {
             // A cluster that has lost its majority needs another restart.
             let isDone = time > 0 && world.runUntilRest()
             if isDone { world.check(book.finish) }
+            for process in world.alive {
+                for group in ShardWorkload.allGroups {
+                    process.note("at its end, \(group) \(process.engine.member.condition(of: group))")
+                }
+            }
             world.disks?.crashAll()
             events += world.clock.eventCount
             if isDone || world.violation != nil {

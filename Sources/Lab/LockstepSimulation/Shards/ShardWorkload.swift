@@ -7,6 +7,7 @@ import LockstepTesting
 final class ShardWorkload: Workload, @unchecked Sendable {
     /// The most shards. Their rings fill the memory of a simulated node.
     static let shardsMax = 4
+    static let allGroups = [KeyedChronicle.family] + (0..<shardsMax).map { GroupID("\(KeyedChronicle.family)/\($0)") }
     /// Keys in all quarters of the slots. Those with a hash tag share a slot, which takes several parts to move.
     static let keys = ["b", "c", "d", "a", "{c}1", "{a}1", "{a}2", "{a}3"]
 
@@ -21,10 +22,7 @@ final class ShardWorkload: Workload, @unchecked Sendable {
     }
 
     /// The end of all replicas does not excuse a durable group from going on.
-    var groups: [GroupID] {
-        guard setup.durable == nil else { return [] }
-        return [KeyedChronicle.family] + (0..<Self.shardsMax).map { GroupID("\(KeyedChronicle.family)/\($0)") }
-    }
+    var groups: [GroupID] { setup.durable == nil ? Self.allGroups : [] }
 
     func begin(in world: ClusterWorld) { supervise() }
 
@@ -94,7 +92,8 @@ private final class ShardProgram: Program, @unchecked Sendable {
                 for _ in 0..<2 { tasks.addTask { await self.call(handle) } }
             }
             while isAlive, !workload.isVerified {
-                try? await verify(handle)
+                // On slow disks, one query of all keys takes longer than the callers' usual limit.
+                try? await verify(handle.within(.seconds(1)))
                 try await sleep(for: .milliseconds(20))
             }
         } catch {

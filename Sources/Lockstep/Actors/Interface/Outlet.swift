@@ -7,7 +7,7 @@ public struct Outlet: Sendable {
 
     private let destination: Destination
 
-    init(_ system: LockstepSystem, due: Timestamp) { destination = .timer(system, due: due) }
+    package init(_ system: LockstepSystem, due: Timestamp) { destination = .timer(system, due: due) }
 
     package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ target: GroupReference<Target>) {
         // The name of the type in the schema, without the work of making the schema.

@@ -79,11 +79,15 @@ extension ActorReplica {
         if let reason = done.failure { return note(EncodedOutcome(reason: reason), of: done.place, on: actor) }
         guard case .calls = job else { return }
         var outcomes = (done.outcomes ?? [])[...]
-        let hearsOfAll = actor is any ResultAware
-        for place in places where hearsOfAll || !outcomes.isEmpty {
+        let aware = actor as? any ResultAware
+        for place in places where aware != nil || !outcomes.isEmpty {
             outcomes = outcomes.drop { $0.place < place }
             let outcome = outcomes.first?.place == place ? outcomes.removeFirst().outcome : nil
-            if let outcome = outcome ?? (hearsOfAll ? .result([]) : nil) { note(outcome, of: place, on: actor) }
+            if case .result(let bytes) = outcome ?? .result([]) {
+                aware?.note(EffectResult(id: EffectID(group: actor.id, place: place), bytes: bytes))
+            } else if let outcome {
+                note(outcome, of: place, on: actor)
+            }
         }
     }
 

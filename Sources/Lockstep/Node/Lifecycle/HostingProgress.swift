@@ -71,11 +71,15 @@ final class HostingProgress: Sendable {
 
     /// Waits until the node is complete and lacks a group, and tells the cluster.
     func run() async throws {
+        // The last reading in which the node lacked no group.
+        var settled: UInt64?
         while true {
-            // Listing the groups takes long if there are thousands, so it waits for a pause in the hosting.
-            let reading = try await catalogue.first { isHosting || !awaitedGroups($0).isEmpty }
-            guard !isHosting, case let groups = awaitedGroups(reading), !groups.isEmpty, isComplete(without: groups)
-            else {
+            // Listing the groups takes long if there are thousands, so it waits for a pause in the hosting, and is done rarely.
+            try await catalogue.first { _ in catalogue.count != settled }
+            let count = catalogue.count
+            let groups = isHosting ? nil : catalogue.latest.map(awaitedGroups)
+            guard let groups, !groups.isEmpty, isComplete(without: groups) else {
+                settled = groups == [] ? count : nil
                 try await sleep(for: Self.pause / 4)
                 continue
             }

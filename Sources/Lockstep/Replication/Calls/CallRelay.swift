@@ -56,7 +56,9 @@ enum CallRelay {
         _ message: CallArguments, to target: GroupID, of type: String?, through sender: View.Member, by deadline: Int64,
         from registry: GroupRegistry
     ) async throws -> [UInt8] {
-        try registry.parts.limit.check(call: message.byteCount)
+        // The runtime's own messages name no type. They carry state that the group has accepted, and must arrive.
+        try (type == nil ? ValueLimit(bytes: ValueLimit.range.upperBound) : registry.parts.limit).check(
+            call: message.byteCount)
         guard sender.incarnation != registry.view.me.incarnation else {
             return try await channel(to: target, of: type, in: registry).relay(message, by: deadline)
         }

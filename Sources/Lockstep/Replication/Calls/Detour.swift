@@ -27,6 +27,7 @@ final class Detour: Sendable {
         var waiting: Deque<Update> = []
         var waitingBytes = 0
         var sent: [Update] = []
+        var window = BatchWindow()
         /// Answered when the message on its way has ended; nil if no task is sending.
         var round: PendingReply?
         var alarm = DeadlineAlarm()
@@ -137,6 +138,7 @@ final class Detour: Sendable {
                 bytes += next.call.arguments.count + CallList.overhead
                 if let first = state.sent.first,
                     !sendsBatches || first.travelsAlone || next.travelsAlone || bytes > CallList.usualBytes
+                        || state.sent.count >= state.window.calls
                 {
                     break
                 }
@@ -159,13 +161,15 @@ final class Detour: Sendable {
         let deadline = updates.map(\.reply.deadline).reduce(0, max)
         do {
             guard updates.count > 1 else {
-                return updates[0].reply.answer(
-                    with: ReplyOutcome(try await run(updates[0].call, updates[0].baggage, by: deadline)))
+                let outcome = ReplyOutcome(try await run(updates[0].call, updates[0].baggage, by: deadline))
+                state.withLock { $0.window.note([outcome]) }
+                return updates[0].reply.answer(with: outcome)
             }
             let list = updates.reduce(into: CallList()) { $0.append($1.call) }
             let outcome = try await run(
                 EncodedCall(method: RuntimeMethod.batch, arguments: list.calls.bytes), [], by: deadline)
             let outcomes: BatchOutcomes = try WireReader.value(in: try outcome.value)
+            state.withLock { $0.window.note(outcomes.all) }
             for (update, outcome) in zip(updates, try outcomes.checked(count: updates.count)) {
                 update.reply.answer(with: outcome)
             }

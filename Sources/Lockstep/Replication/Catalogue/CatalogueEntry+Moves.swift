@@ -21,7 +21,19 @@ extension CatalogueEntry {
     /// True if the next view would take the move a step further.
     var moveAwaitsView: Bool {
         guard stage == .active, let move else { return false }
-        return move.isDrained || move.to.map { hosts[$0]?.status == .spare } == true
+        return move.isDrained || isPromoting || move.to.map { hosts[$0]?.status == .spare } == true
+    }
+
+    /// True while the new replica of a move is given the state. A view would start that transfer again.
+    var isMovingState: Bool { stage == .active && move?.to.map { hosts[$0]?.status == .restoring } == true }
+
+    /// True if the new replica of a durable group has caught up, and becomes a holder in the next view. That is not urgent, because
+    /// the group has all its holders.
+    var isPromoting: Bool {
+        guard let to = move?.to, let durable, durable.stage == .established, !durable.isHolder(to), isStaying(to) else {
+            return false
+        }
+        return replicas.allSatisfy { $0 == to || isStaying($0) && durable.isHolder($0) }
     }
 
     /// Returns the replicas of a new view after the next step of the move.

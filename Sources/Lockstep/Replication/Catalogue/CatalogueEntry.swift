@@ -85,7 +85,9 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// Records that a member hosts the group, and returns its place. The place of its first registration stays: the
     /// others may have read it.
-    mutating func add(_ registration: Registration, of member: View.Member, in view: View, _ loads: ReplicaLoads)
+    mutating func add(
+        _ registration: Registration, of member: View.Member, isLeaving: Bool, in view: View, _ loads: ReplicaLoads
+    )
         -> ShardPlace
     {
         let node = member.incarnation
@@ -97,7 +99,7 @@ struct CatalogueEntry: Codable, Sendable {
         hosts[node] = Host(
             place: place, schema: registration.schema, usesCanary: registration.usesCanary,
             runsInline: registration.runsInline, build: registration.build, status: known?.status ?? .spare,
-            isLeaving: known?.isLeaving ?? false
+            isLeaving: isLeaving
         )
         if stage == .active, plan.isCustom { poll.ask() }
         activateIfComplete(in: view, loads)
@@ -388,7 +390,9 @@ struct CatalogueEntry: Codable, Sendable {
     func wantsView(in view: View) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }
         guard stage == .active else { return mayRecover(in: view) }
-        if isOutbid || durable?.wants(nextHolders(in: view), isRestoring: isRestoring) == true { return true }
+        if isOutbid || !isPromoting && durable?.wants(nextHolders(in: view), isRestoring: isRestoring) == true {
+            return true
+        }
         if rings?.wantsView == true || refused?.view == view.number { return true }
         if plan.isCustom { return poll.planned != nil }
         // A spare gets a replica if the group has fewer than its plan asks for.

@@ -20,6 +20,8 @@ package struct CatalogueState: Codable, Sendable {
     private var freeShardIDs: [Int] = []
     /// The members that host all groups of their release, by incarnation. A member says so only if it lacks a group.
     private(set) var complete: Set<UInt64> = []
+    /// The members that are about to leave, by incarnation. A resize may still make them host groups.
+    private var leaving: Set<UInt64> = []
     private var placedCount = 0
     /// The replicas of the groups that have a number of replicas.
     private var loads = ReplicaLoads()
@@ -65,7 +67,7 @@ package struct CatalogueState: Codable, Sendable {
         }
         entry.durable?.excuse(complete)
         let wasWaiting = entry.stage == .waiting
-        let place = entry.add(registration, of: node, in: view, loads)
+        let place = entry.add(registration, of: node, isLeaving: leaving.contains(node.incarnation), in: view, loads)
         if wasWaiting, entry.plan.replicaCount != nil { loads.add(entry.replicas) }
         groups[registration.group] = entry
         began = began ?? registration.time
@@ -99,6 +101,7 @@ package struct CatalogueState: Codable, Sendable {
 
     /// Records that a member is about to leave the cluster.
     mutating func noteLeaving(_ node: View.Member) {
+        leaving.insert(node.incarnation)
         for group in groups.keys { groups[group]?.noteLeaving(node.incarnation) }
     }
 
@@ -129,6 +132,7 @@ package struct CatalogueState: Codable, Sendable {
             groups[group] = entry
         }
         complete.formIntersection(members)
+        leaving.formIntersection(members)
         removeDeleted()
         deletions.enter(view)
     }
@@ -187,9 +191,9 @@ package struct CatalogueState: Codable, Sendable {
         if groups.values.contains(where: \.moveAwaitsView) { balancedView = view.number }
     }
 
-    /// Returns true if ``balance(in:)`` would change anything.
+    /// Returns true if ``balance(in:)`` would change anything, and its view would interrupt no move.
     func needsBalance(in view: View) -> Bool {
-        placedCount > 0 && balancedView != view.number
+        placedCount > 0 && balancedView != view.number && !groups.values.contains(where: \.isMovingState)
             && (groups.values.contains(where: \.moveAwaitsView) || !plannedMoves(in: view).isEmpty)
     }
 
@@ -235,8 +239,9 @@ package struct CatalogueState: Codable, Sendable {
 
     /// Returns the groups that other members host and this node does not, with those of `stored` that it does not host.
     func unhosted(in view: View, stored: some Sequence<String>) -> [String] {
-        Set(groups.filter { !$1.hosts.isEmpty }.map(\.key)).union(stored)
-            .filter { groups[$0]?.hosts[view.me.incarnation] == nil }.sorted()
+        let me = view.me.incarnation
+        let others = groups.compactMap { !$1.hosts.isEmpty && $1.hosts[me] == nil ? $0 : nil }
+        return Set(others).union(stored.filter { groups[$0]?.hosts[me] == nil }).sorted()
     }
 
     /// Returns true if a member of the view runs a release without a group.

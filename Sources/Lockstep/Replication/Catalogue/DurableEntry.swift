@@ -25,6 +25,8 @@ struct LogOffer: Codable, Sendable {
     let isDamaged: Bool
     let acceptsLoss: Bool
     var skips = LogSkips()
+    /// See ``StoredGroup/betterBackups``.
+    var betterBackups: [String]?
 }
 
 extension DataDirectory {
@@ -254,7 +256,12 @@ package struct DurableEntry: Codable, Sendable {
             return hosts.values.contains { $0.directory.origin != 0 } ? [] : [memberWithHistory]
         }
         // Empty or restored directories that are left alone must not begin a second history.
-        guard !offered.sets.isEmpty else { return Self.describe(lacking: majorityOfDirectories - directoryCount) }
+        guard !offered.sets.isEmpty else {
+            // A former replica's log is restored too, and must not stand in for a holder's.
+            let hasHolder = offers.values.contains { $0.vote.origin != 0 && $0.betterBackups == nil }
+            let holders = hasHolder ? [] : Set(offers.values.flatMap { $0.betterBackups ?? [] }).sorted()
+            return holders.isEmpty ? Self.describe(lacking: majorityOfDirectories - directoryCount) : holders
+        }
         let (present, intact) = (Set(offers.keys), Set(offers.filter { !$1.isDamaged }.keys))
         let awaited = offered.sets.flatMap { set in
             // Damage to the last batch of a log looks like a torn write. So one log is trusted only if no other can come, or

@@ -3,11 +3,11 @@ import Logging
 
 /// The groups of a cluster as the catalogue of this node had them at some moment.
 package struct CatalogueCopy: Sendable {
-    package private(set) var state = CatalogueState()
+    package let state: CatalogueState
     /// False until this node has the catalogue, which a late joiner receives from another member.
-    package private(set) var isWhole = false
+    package let isWhole: Bool
 
-    init() {}
+    init() { (state, isWhole) = (CatalogueState(), false) }
 
     init(_ catalogue: Catalogue) { (state, isWhole) = (catalogue.state, catalogue.isWhole) }
 }

@@ -56,7 +56,7 @@ final class DurableVoter {
                     LogOffer(
                         vote: stored.vote, end: history.end, isDamaged: isDamaged,
                         acceptsLoss: log.node.acceptedLosses.withLock { $0.contains(log.group.name) },
-                        skips: history.skips),
+                        skips: history.skips, betterBackups: stored.betterBackups),
                     term: vote.term))
         }
     }

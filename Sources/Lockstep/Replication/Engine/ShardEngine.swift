@@ -240,7 +240,7 @@ struct ShardEngine: ~Copyable {
 
     /// Returns the members that delay delivery, the furthest behind first.
     mutating func slowMembers(at now: Int64) -> [GroupStatus.SlowMember] {
-        if durable == nil, active?.value.core.haveAllReceivedAlike == true {
+        if active == nil || durable == nil && active?.value.core.haveAllReceivedAlike == true {
             lags = LagWatch()
             return []
         }

@@ -76,10 +76,17 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     var build: UInt64 = 0
     /// True if an operator lets the next recovery go on without the missing holders.
     package var acceptsLoss = false
+    /// The holders whose backups have the latest updates, if this history was restored from the backup of another node.
+    private(set) var betterBackups: [String]?
     /// The entries that the replica passes over, and that all its snapshots have passed over.
     package private(set) var skipped: Set<LogEntryID> = []
     /// The promised term at the last change of ``skipped``.
     private(set) var skipTerm: UInt64 = 0
+
+    fileprivate mutating func restore(as origin: UInt64, isComplete: Bool) {
+        betterBackups = isComplete ? nil : vote.sets.last?.holders.values.sorted() ?? betterBackups
+        (vote.origin, vote.sets, acceptsLoss) = (origin, [], false)
+    }
 
     mutating func skip(only entries: Set<LogEntryID>) { (skipped, skipTerm) = (entries, vote.term) }
 }
@@ -91,10 +98,11 @@ extension GroupHistory {
     }
 
     /// Makes the copy of a history the beginning of a new one, which has no holders yet.
-    package mutating func restore(as origin: UInt64) {
-        var stored = stored
-        (stored.vote.origin, stored.vote.sets, stored.acceptsLoss) = (end.index > 0 ? origin : 0, [], false)
-        self.stored = stored
+    ///
+    /// - Parameter isComplete: False if the copy's node was no holder, so that the copy may lack answered updates.
+    package mutating func restore(as origin: UInt64, isComplete: Bool = true) {
+        let origin = end.index > 0 ? origin : 0
+        stored.restore(as: origin, isComplete: isComplete)
     }
 
     var skips: LogSkips {

@@ -212,6 +212,9 @@ package struct ReplyOutcome: @unchecked Sendable {
 
     fileprivate init(error: (any Error)?, result: ReplySlot) { (self.error, self.result) = (error, result) }
 
+    /// The size of a result that has come from another process; otherwise 0.
+    var encodedBytes: Int { result.holds(ReplySlot.Encoded.self) ? (result.get() as ReplySlot.Encoded).bytes.count : 0 }
+
     package func value<Value>() throws -> Value {
         if let error { throw error }
         return try result.value()

@@ -359,7 +359,9 @@ struct RelayedCallTests {
             #expect(try await books.all() == [-1])
             let registry = try till.group.channel.registry
             let failure = await #expect(throws: ForwardedFailure.self) {
-                try await CallRelay.send([0], to: "books", of: "Till", after: 0, from: registry)
+                try await CallRelay.send(
+                    .ofSession(.open(nonce: 1, timeout: 1), stamp: 0), to: "books", of: "Till", after: 0, from: registry
+                )
             }
             #expect(failure?.description.contains("is of Books, not of Till") == true)
         }

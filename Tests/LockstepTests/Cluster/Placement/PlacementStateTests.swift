@@ -42,6 +42,15 @@ struct PlacementStateTests {
         return "\(placement?.replicas.joined() ?? "")+\(placement?.restoring.joined() ?? "")"
     }
 
+    @Test("A leaving member gets no replica of a group that it hosts later, such as a new shard")
+    func hostsWhileLeaving() {
+        let view = view(1, "abcd")
+        var state = CatalogueState()
+        state.noteLeaving(view.members[0])
+        for member in view.members { _ = state.host(registration(.replicas(3)), on: member, in: view) }
+        #expect(replicas(state, view) == "bcd+")
+    }
+
     /// Supplies the results of the members' placement functions.
     private func answer(_ state: inout CatalogueState, _ answers: [Character: String], in view: View) {
         for member in view.members {

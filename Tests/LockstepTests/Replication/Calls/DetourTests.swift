@@ -51,7 +51,8 @@ struct DetourTests {
     func resultsAndErrors() async throws {
         try await withSpares { nodes, handles in
             let spare = handles[3]
-            #expect(try await spare.add(7) == 1)
+            let count = try await spare.add(7)
+            #expect(count == 1)
             #expect(try await spare.entry(at: 0) == 7)
             #expect(try await spare.reading(.local).entry(at: 1) == nil)
             await #expect(throws: OverLimit(number: 2_000_000)) { try await spare.add(2_000_000) }
@@ -94,11 +95,15 @@ struct DetourTests {
                     })
             }
             while try await handles[2].group.status().placement.spares.isEmpty { await Task.yield() }
-            let slow = try await handles[2].pipeline.add(1)
+            // A batch travels alone, so the second call waits for it.
+            let slow = Task { [handles] in try await handles[2].batch { try $0.add(1) } }
+            defer { slow.cancel() }
+            while try handles[2].group.channel.detour.replies.isEmpty { await Task.yield() }
             let error = await #expect(throws: LockstepError.self) {
                 try await handles[2].within(.milliseconds(20)).add(2)
             }
-            #expect(error?.code == .notExecuted && !slow.isDone)
+            #expect(error?.code == .notExecuted)
+            #expect(try handles[2].group.channel.detour.replies.contains { !$0.isAnswered })
         }
     }
 

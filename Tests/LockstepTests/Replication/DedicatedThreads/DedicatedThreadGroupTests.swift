@@ -159,7 +159,7 @@ struct DedicatedThreadGroupTests {
     ) async throws {
         let cluster = ClusterFixture(size: 2, callTimeout: callTimeout)
         let nodes = try await cluster.found()
-        let placement = ReplicaPlacement.custom("the last two") { [Array($0.members.suffix(2))] }
+        let placement = ReplicaPlacement.custom("the last two") { Array($0.members.suffix(2)) }
         let make: @Sendable (Node) async throws -> Slow.Handle = {
             try await $0.host("slow", placement: placement, options: onDedicatedThread()) { Slow(actorSystem: $0) }
         }

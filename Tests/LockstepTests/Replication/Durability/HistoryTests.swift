@@ -205,6 +205,7 @@ extension DurableCluster {
         let store = try LogStore.open(LocalDisk(directory(of: source)), .read)
         let manifest = Manifest(owner: store.manifest.owner, identity: randomNumber())
         try DirectoryCopy(on: LocalDisk(directory(of: target))).fill(
-            from: store, as: manifest, coding: .wire, change: change)
+            from: store, as: manifest, coding: .wire
+        ) { change(&$1) }
     }
 }

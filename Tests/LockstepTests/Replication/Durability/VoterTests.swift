@@ -117,7 +117,7 @@ struct VoterTests {
     func customPlacement() async throws {
         try await DurableCluster.with { cluster in
             let diary = try await cluster.startDiary(
-                on: "abc", placement: .custom("first") { [Array($0.members.prefix(1))] })[0]
+                on: "abc", placement: .custom("first") { Array($0.members.prefix(1)) })[0]
             try await wait(for: diary, heldBy: "a", of: "a")
             #expect(try await diary.add(0) == 1)
         }
@@ -150,6 +150,24 @@ struct VoterTests {
             try await cluster.lines.wait(for: "1 more of the expected nodes")
             _ = try await cluster.startDiary(on: "b")
             #expect(try await diary.all() == [0])
+        }
+    }
+
+    @Test("A restored group waits for the backup of a holder, if the other backups are of former replicas")
+    func restoredFromFormerReplica() async throws {
+        try await DurableCluster.with { cluster in
+            let diary = try await cluster.startDiary(on: "abc")[1]
+            try await diary.add(0)
+            await cluster.crash("a")
+            try await diary.add(1)
+            await cluster.crash()
+            for name in ["a", "b", "c"] { try cluster.change(at: name) { $0.restore(as: 7, isComplete: name == "c") } }
+            let nodes = try await cluster.start("abc")
+            await cluster.crash("c")
+            let restored = try await hostDiary(on: nodes.prefix(2))[0]
+            try await cluster.lines.wait(for: "it waits for the data directories of")
+            _ = try await cluster.startDiary(on: "c")
+            #expect(try await restored.all() == [0, 1])
         }
     }
 

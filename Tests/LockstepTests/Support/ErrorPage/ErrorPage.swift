@@ -5,7 +5,7 @@ struct ErrorPage {
     private static let targets = [
         "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepMonitoring", "LockstepNetwork",
         "LockstepProcesses", "LockstepProtocol",
-        "LockstepServiceLifecycle", "LockstepSettings", "LockstepTesting",
+        "LockstepServiceLifecycle", "LockstepSettings", "LockstepShards", "LockstepTesting",
     ]
 
     /// The files whose sentences are help texts.

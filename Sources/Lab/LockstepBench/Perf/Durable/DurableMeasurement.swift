@@ -77,7 +77,7 @@ final class DurableMeasurement {
     }
 
     @discardableResult
-    private func perform(_ step: DurableStep, onFirst count: Int = members.names.count) throws -> [MessageFields] {
+    private func perform(_ step: DurableStep, onFirst count: Int? = nil) throws -> [MessageFields] {
         let all = try members.perform(step, onFirst: count)
         if step != .pipelineInMemory { answered += all["calls"].reduce(0, +) }
         return all

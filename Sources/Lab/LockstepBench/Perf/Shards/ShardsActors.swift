@@ -31,8 +31,6 @@ distributed actor UnshardedAccounts {
 distributed actor Forwarder: ResultAware {
     private let target: GroupReference<CallCounter>
     private var returned = 0
-    /// The calls of `forwardInTurn` that were not left yet.
-    private var waiting = 0
 
     init(_ target: GroupID, actorSystem: LockstepSystem) {
         self.target = GroupReference(target)
@@ -41,18 +39,7 @@ distributed actor Forwarder: ResultAware {
 
     distributed func forward(_ number: Int) throws { try call(target).add(number, 1, 2) }
 
-    /// Leaves calls that each wait for the one before, as all calls between groups did before they traveled in batches.
-    distributed func forwardInTurn(_ count: Int) throws {
-        waiting = count - 1
-        try call(target).add(count, 1, 2)
-    }
-
-    func effectSucceeded(_ result: EffectResult) {
-        returned += 1
-        guard waiting > 0 else { return }
-        waiting -= 1
-        _ = try? call(target).add(waiting, 1, 2)
-    }
+    func effectSucceeded(_ result: EffectResult) { returned += 1 }
 
     @Query distributed func returnedCount() -> Int { returned }
 }

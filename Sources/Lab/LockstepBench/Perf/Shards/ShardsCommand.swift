@@ -12,8 +12,13 @@ struct ShardsCommand: ParsableCommand {
             code is 0 if the accounts have the total of all deposits, whatever the figures are.
             """)
 
-    /// The processor time of one of 8 members when a ninth joined 1,024 groups at commit 06c43950, on the host of Benchmarks/README.md.
-    private static let formerJoinNanoseconds: UInt64 = 1_624_000_000
+    /// The best figures of commit 06c43950, which cannot run this command, on the host of Benchmarks/README.md.
+    private enum Former {
+        /// Calls between two groups in a second.
+        static let (calls, durableCalls): (UInt64, UInt64) = (3500, 150)
+        /// The processor time of one of 8 members when a ninth joined 1,024 groups.
+        static let joinNanoseconds: UInt64 = 1_624_000_000
+    }
 
     @Option(help: "The length of each of three rounds of a measurement.")
     var seconds = 1.0
@@ -54,14 +59,12 @@ struct ShardsCommand: ParsableCommand {
             Goal("calls by key / calls of one group", keyed.perSecond, to: unsharded.perSecond, atLeast: 0.7),
             Goal("transfers / deposits", transfers.perSecond, to: keyed.perSecond, atLeast: 0.05),
         ]
-        for (kind, step, inTurn) in [
-            ("in memory", ShardsStep.forwarded, ShardsStep.forwardedInTurn),
-            ("durable", .durableForwarded, .durableForwardedInTurn),
+        for (kind, step, former) in [
+            ("in memory", ShardsStep.forwarded, Former.calls), ("durable", .durableForwarded, Former.durableCalls),
         ] {
-            let single = try rate(inTurn, onFirst: 1, as: "between groups one by one, \(kind)")
-            let many = try rate(step, onFirst: 1, as: "between groups, \(kind)")
+            let forwarded = try rate(step, onFirst: 1, as: "between groups, \(kind)")
             goals.append(
-                Goal("calls between groups / one by one, \(kind)", many.perSecond, to: single.perSecond, atLeast: 50))
+                Goal("calls between groups / at 06c43950, \(kind)", forwarded.perSecond, to: former, atLeast: 50))
         }
         let total = try three.perform(ShardsStep.total)["total"]
         let (usual, resizing) = (
@@ -82,7 +85,7 @@ struct ShardsCommand: ParsableCommand {
             figures += [("processor ns of a member for a join", join), ("replicas of the new member", replicas)]
             goals += [
                 Goal("processor time a call, 12 members / 3", twelve.processor, to: keyed.processor, atMost: 2),
-                Goal("processor time for a join / at 06c43950", join, to: Self.formerJoinNanoseconds, atMost: 0.1),
+                Goal("processor time for a join / at 06c43950", join, to: Former.joinNanoseconds, atMost: 0.1),
             ]
         }
         guard !json else {

@@ -7,7 +7,7 @@ import LockstepShards
 /// A part of `lockstep-lab perf shards` that the parent asks of a member.
 enum ShardsStep: String {
     case typed, batched, unsharded, keyed, transfers
-    case forwarded, forwardedInTurn, durableForwarded, durableForwardedInTurn
+    case forwarded, durableForwarded
     case latency, latencyInResize, total, settle, processor
 }
 
@@ -82,17 +82,14 @@ struct ShardsMember: AsyncParsableCommand {
             var view: UInt64 = 0
             while exchange(&view, with: node.membership.view.number) != view { try await Task.sleep(for: .seconds(3)) }
             return [
-                "replicas": UInt64(try await node.status.groups.count { $0.placement.replicas.contains(member.name) })
+                "replicas": UInt64(await node.report().groups.count { $0.state == .active })
             ]
         case (.typed, let others?): return try await measure { try await others.counter.pipeline.add($0, 1, 2) }
         case (.unsharded, let others?):
             return try await measure { try await others.accounts.pipeline.deposit(1, to: key($0)) }
         case (.batched, let others?): return try await measureBatches(others.counter)
-        case (.forwarded, let others?), (.forwardedInTurn, let others?):
-            return try await measureForwarding(others.forwarder, inTurn: step == .forwardedInTurn ? 2000 : nil)
-        case (.durableForwarded, let others?), (.durableForwardedInTurn, let others?):
-            return try await measureForwarding(
-                others.durableForwarder, inTurn: step == .durableForwardedInTurn ? 100 : nil)
+        case (.forwarded, let others?): return try await measureForwarding(others.forwarder)
+        case (.durableForwarded, let others?): return try await measureForwarding(others.durableForwarder)
         default: return ["processor": UInt64(Moment.now.processorNanoseconds)]
         }
     }
@@ -136,16 +133,12 @@ struct ShardsMember: AsyncParsableCommand {
     }
 
     /// Counts calls between two groups when their results are back in the first.
-    private func measureForwarding(_ forwarder: Forwarder.Handle, inTurn count: Int?) async throws
+    private func measureForwarding(_ forwarder: Forwarder.Handle) async throws
         -> SteppedMembers.Figures
     {
         let before = try await forwarder.returnedCount()
         return try await timing { _ in
-            if let count { try await forwarder.forwardInTurn(count) }
-            let count =
-                if let count { count } else {
-                    Int(try await measure { try await forwarder.pipeline.forward($0) }["calls"] ?? 0)
-                }
+            let count = Int(try await measure { try await forwarder.pipeline.forward($0) }["calls"] ?? 0)
             try await forwarder.group.wait { $0.returnedCount() >= before + count }
             return count
         }
