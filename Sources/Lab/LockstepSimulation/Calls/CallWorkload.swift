@@ -205,6 +205,9 @@ final class CallProgram: Program, @unchecked Sendable {
             } else {
                 try book.noteRefused(call, by: process.name)
             }
+        } catch let error as CancellationError {
+            // The end of a simulation wakes a call that pauses between two attempts.
+            if noteEnd(of: number) { throw error }
         }
     }
 
