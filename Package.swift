@@ -98,6 +98,7 @@ let package = Package(
         // The second connects hosts. Nothing imports it, so both are compiled at the same time.
         .library(name: "Lockstep", targets: ["Lockstep", "LockstepNetwork"]),
         .library(name: "LockstepCollections", targets: ["LockstepCollections"]),
+        .library(name: "LockstepCollectives", targets: ["LockstepCollectives"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
         .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
@@ -186,6 +187,8 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .target(name: "LockstepCollections", dependencies: ["Lockstep"], swiftSettings: swiftSettings),
+        // Optimized in strict builds too, because its tests reduce megabytes.
+        .target(name: "LockstepCollectives", dependencies: ["Lockstep"], swiftSettings: simulatedSwiftSettings),
         .target(
             name: "LockstepCoordination",
             dependencies: [
@@ -237,7 +240,8 @@ let package = Package(
         .target(
             name: "LockstepSimulation",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCollections", "LockstepCoordination", "LockstepFabric", "LockstepLog",
+                "CLockstep", "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination",
+                "LockstepFabric", "LockstepLog",
                 "LockstepProtocol", "LockstepShards", "LockstepTesting",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
@@ -266,7 +270,8 @@ let package = Package(
         .target(
             name: "LockstepBench",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollections", "LockstepConsole",
+                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollections", "LockstepCollectives",
+                "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepLog", "LockstepMonitoring",
                 "LockstepNetwork", "LockstepProtocol", "LockstepShards", "LockstepTesting", argumentParser,
                 .product(name: "DequeModule", package: "swift-collections"),
@@ -332,6 +337,10 @@ let package = Package(
             dependencies: ["Lockstep", "LockstepCollections", "LockstepLog", "LockstepTesting"],
             swiftSettings: swiftSettings),
         .testTarget(
+            name: "LockstepCollectivesTests",
+            dependencies: ["Lockstep", "LockstepCollectives", "LockstepSimulation", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepShardsTests",
             dependencies: ["Lockstep", "LockstepLog", "LockstepShards", "LockstepSimulation", "LockstepTesting"],
             swiftSettings: swiftSettings),
@@ -346,7 +355,8 @@ let package = Package(
         .testTarget(
             name: "LockstepMacrosTests",
             dependencies: [
-                "Lockstep", "LockstepCollections", "LockstepCoordination", "LockstepShards", "LockstepTesting",
+                "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepShards",
+                "LockstepTesting",
             ],
             exclude: ["Fixtures"],
             swiftSettings: swiftSettings

@@ -45,6 +45,9 @@ package protocol Fabric: AnyObject {
     /// True if every peer shares its memory with this node: then pushes are visible at once, and only sleeping peers
     /// need a wake-up.
     var isWithinHost: Bool { get }
+
+    /// Returns true if the mirror of a peer is that peer's own memory.
+    func sharesMemory(with peer: Peer) -> Bool
 }
 
 extension Fabric {
@@ -54,6 +57,8 @@ extension Fabric {
     package var watchedDoorbells: [Int] { [] }
 
     package var isWithinHost: Bool { false }
+
+    package func sharesMemory(with peer: Peer) -> Bool { false }
 
     package func coresWantedByPeers(beside core: Int) -> [Int] { [] }
 

@@ -206,6 +206,8 @@ package final class NodeFabric: Fabric {
 
     package var isWithinHost: Bool { remotes.value.isEmpty }
 
+    package func sharesMemory(with peer: Peer) -> Bool { memories[peer.index] is SharedMemoryMirror }
+
     package func coresWantedByPeers(beside core: Int) -> [Int] {
         region.storeReleasing(UInt64(core + 1), at: channel.coreOffset)
         var cores = links.value.compactMap(\.core)

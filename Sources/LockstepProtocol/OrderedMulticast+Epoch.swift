@@ -88,11 +88,11 @@ extension OrderedMulticast {
 
     /// Skips the messages already delivered by the member whose state this one was given. By then every member has
     /// received them.
-    package mutating func skip(to position: UInt64) throws(ProtocolError) {
+    package mutating func skip(to position: UInt64, _ note: (Message) -> Void = { _ in }) throws(ProtocolError) {
         observe()
         let all = max(stable, position)
         (stable, cleared) = (position, max(cleared, position))
-        while try take(upTo: .max, { _, _ in }) > 0 {}
+        while try take(upTo: .max, { note($1) }) > 0 {}
         stable = all
     }
 }

@@ -126,6 +126,8 @@ package enum ProtocolError: Error, Hashable, CustomStringConvertible {
     case leftOut
     /// The members have decided that the view ends at a position that this one has passed or does not have.
     case wrongTrim(UInt64)
+    /// A descriptor in a peer's ring names a large message that this member was not given.
+    case missingMessage
 
     package var description: String {
         switch self {
@@ -137,6 +139,8 @@ package enum ProtocolError: Error, Hashable, CustomStringConvertible {
             "The other members have gone on without this one."
         case .wrongTrim(let position):
             "The view ends at position \(position), which this node has passed, or has not received."
+        case .missingMessage:
+            "A large update has a position in the order, and this node has not received it."
         }
     }
 }

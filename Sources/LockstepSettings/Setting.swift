@@ -88,11 +88,14 @@ package struct Setting: Sendable {
             "The resident memory at which the node refuses new updates. If not set, 80 % of the cgroup's limit."),
         Setting(
             "ringBytes", \.ringBytes, Formats.size, default: "1MiB",
-            "The size of each group's send buffer (ring), a power of two. A call above a quarter of it travels in parts."
+            "The size of each group's send buffer (ring), a power of two. A call above a quarter of it is a large call."
         ),
         Setting(
             "valueLimitBytes", \.valueLimitBytes, Formats.size, default: "256MiB",
             "The largest encoded size of a call or a result, from 64KiB to 1GiB."),
+        Setting(
+            "bufferPoolBytes", \.bufferPoolBytes, Formats.size, default: "512MiB",
+            "The most shared memory in which the node spreads large calls. Calls that find no room travel in parts."),
         Setting(
             "regionBytes", \.regionBytes, Formats.size, default: "1GiB",
             "The most shared memory that the node may use for the rings of all its groups."),

@@ -18,7 +18,9 @@ struct Example: Sendable, CustomTestStringConvertible {
                 "LockstepCoordination.md", "LocksAndSemaphores.md", "BarriersAndLatches.md", "Elections.md",
                 "SharedValues.md",
             ].map { try Article($0, of: "LockstepCoordination") }
-            + ["LockstepCollections", "LockstepShards", "LockstepTesting"].map { try Article("\($0).md", of: $0) }
+            + ["LockstepCollections", "LockstepCollectives", "LockstepShards", "LockstepTesting"].map {
+                try Article("\($0).md", of: $0)
+            }
     }
 
     /// All examples, in the order of the articles.

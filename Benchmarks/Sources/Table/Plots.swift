@@ -45,7 +45,7 @@ enum Plots {
         row.lockstep.value?.ringLimitMessagesPerSecond.map { $0 * Double(row.place.size) }
     }
 
-    private static func bytesPerSecond(_ decade: Double) -> String {
+    static func bytesPerSecond(_ decade: Double) -> String {
         let units: [(Double, String)] = [(1e12, "TB/s"), (1e9, "GB/s"), (1e6, "MB/s"), (1e3, "kB/s")]
         return tick(decade, units, "B/s")
     }

@@ -27,6 +27,9 @@ struct TableCommand: ParsableCommand {
     @Option(help: ArgumentHelp("Where README.md and plots/ are written, instead of Benchmarks.", valueName: "folder"))
     var output: String?
 
+    @Flag(help: "Measure updates with large arguments instead, and write only their plots.")
+    var bulk = false
+
     @Flag(help: "Print the table, and write nothing.")
     var check = false
 
@@ -45,13 +48,15 @@ struct TableCommand: ParsableCommand {
             mpi: MessagePassing(program: folder.appending(path: ".build/broadcast")),
             seconds: duration
         )
+        let target = output.map { URL(fileURLWithPath: $0, isDirectory: true) } ?? folder
+        guard !bulk else { return try measureBulk(with: runner, in: folder, to: target) }
         let rows = cases.enumerated().map { place, one in
             Progress.show("\(place + 1) of \(cases.count): \(one.name)")
             return runner.measure(one)
         }
         let report = Report(rows: rows, runner: runner, command: command)
         print(report.text(plots: []), terminator: "")
-        if !check { try write(report, to: output.map { URL(fileURLWithPath: $0, isDirectory: true) } ?? folder) }
+        if !check { try write(report, to: target) }
         guard rows.allSatisfy({ !$0.hasFailed }) else { throw ExitCode.failure }
     }
 
@@ -66,13 +71,27 @@ struct TableCommand: ParsableCommand {
         (["Benchmarks/run"] + CommandLine.arguments.dropFirst(2)).joined(separator: " ")
     }
 
-    private func write(_ report: Report, to folder: URL) throws {
-        let plots = Plots.all(of: report.rows)
+    private func measureBulk(with runner: Runner, in folder: URL, to target: URL) throws {
+        let options = [
+            "--json", "--all-senders", "--hosts", "0", "--seconds", duration.short, "--mpi",
+            folder.appending(path: "mpi").path,
+        ]
+        let command = [runner.lockstep, "perf", "bulk"] + options + ["--members"] + BulkPlots.members.map { "\($0)" }
+        let outcome: Outcome<BulkPlots> = ChildProcess.run(command, seconds: 600 + 300 * duration)
+        guard let bulk = outcome.value else { throw ValidationError("The measurement has failed: \(outcome)") }
+        for (name, rate) in bulk.figures.sorted(by: { $0.key < $1.key }) { print("\(name): \(Int(rate))") }
+        if !check { try write(bulk.plots, to: target) }
+    }
+
+    private func write(_ plots: [Plot], to folder: URL) throws {
         let plotFolder = folder.appending(path: "plots", directoryHint: .isDirectory)
         try FileManager.default.createDirectory(at: plotFolder, withIntermediateDirectories: true)
-        for plot in plots {
-            try Data(plot.svg.utf8).write(to: plotFolder.appending(path: plot.file))
-        }
+        for plot in plots { try Data(plot.svg.utf8).write(to: plotFolder.appending(path: plot.file)) }
+    }
+
+    private func write(_ report: Report, to folder: URL) throws {
+        let plots = Plots.all(of: report.rows)
+        try write(plots, to: folder)
         let document = folder.appending(path: "README.md")
         let before = try? String(contentsOf: document, encoding: .utf8)
         let after = try Markers.replace(in: before ?? Markers.empty, with: report.text(plots: plots))

@@ -17,7 +17,8 @@ struct LabCommand: AsyncParsableCommand {
             real processes. To operate a cluster, use the command 'lockstep'.
             """,
         subcommands: [
-            PerfCommand.self, SimCommand.self, SoakCommand.self, FleetWorkerCommand.self, FleetClientCommand.self,
+            PerfCommand.self, SimCommand.self, SoakCommand.self, ReductionsCommand.self, FleetWorkerCommand.self,
+            FleetClientCommand.self,
             JournalProcessCommand.self,
         ]
     )

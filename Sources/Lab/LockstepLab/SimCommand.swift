@@ -21,6 +21,7 @@ struct SimCommand: AsyncParsableCommand {
             elections and values, and what these are told must be what they promise.
             With --durable disks fail too, and all nodes crash and restart; no result may be taken back.
             With --shards an actor is called by key, resized and rebalanced; its calls must be strictly serializable.
+            With --collectives a team exchanges large inputs; each result must be right for its contributors, and the same for all.
             With --recovery the nodes find each other through seeds, and any majority must come back by itself.
 
             Exit status: 0 if all seeds pass, 1 if one fails. With --break it is the other way round: 0 if \
@@ -43,7 +44,8 @@ struct SimCommand: AsyncParsableCommand {
             """
             Take this rule out of the protocol: \(Rules.names.joined(separator: ", ")). With --coordination, make this \
             wrong: \(CoordinationFlaw.names.joined(separator: ", ")). With --shards: \
-            \(ShardFlaw.allCases.map(\.rawValue).joined(separator: ", ")).
+            \(ShardFlaw.allCases.map(\.rawValue).joined(separator: ", ")). With --collectives: \
+            \(CollectiveFlaw.allCases.map(\.rawValue).joined(separator: ", ")).
             """, valueName: "rule"
         )
     )
@@ -60,6 +62,9 @@ struct SimCommand: AsyncParsableCommand {
 
     @Flag(help: "Simulate a sharded actor in such clusters, in memory and durable.")
     var shards = false
+
+    @Flag(help: "Simulate collective operations and their bulk transfers in such clusters.")
+    var collectives = false
 
     @Flag(help: "Simulate hosts with a durable group that found, leave and join clusters without an operator.")
     var recovery = false
@@ -84,8 +89,9 @@ struct SimCommand: AsyncParsableCommand {
         guard json == false || replay == nil else {
             throw ValidationError("--replay prints text. Leave out --json.")
         }
-        guard [raw, coordination, durable, shards, recovery].count(where: \.self) <= 1 else {
-            throw ValidationError("Choose one of --raw, --coordination, --durable, --shards and --recovery.")
+        guard [raw, coordination, durable, shards, collectives, recovery].count(where: \.self) <= 1 else {
+            throw ValidationError(
+                "Choose one of --raw, --coordination, --durable, --shards, --collectives and --recovery.")
         }
         _ = try subject()
     }
@@ -105,11 +111,13 @@ struct SimCommand: AsyncParsableCommand {
         case recovery(Rules, ClusterFaults)
         case coordination(CoordinationFlaw?, ClusterFaults)
         case shards(ShardFlaw?, ClusterFaults)
+        case collectives(CollectiveFlaw?, ClusterFaults)
     }
 
     private func subject() throws -> Subject {
         guard !coordination else { return .coordination(try flaw(of: "coordination"), try clusterFaults() ?? .all) }
         guard !shards else { return .shards(try flaw(of: "shards"), try clusterFaults() ?? .all) }
+        guard !collectives else { return .collectives(try flaw(of: "collectives"), try clusterFaults() ?? .all) }
         let rules = try rules()
         guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
         if recovery || !Rules.founding.isSubset(of: rules) { return .recovery(rules, try clusterFaults() ?? .all) }
@@ -177,6 +185,9 @@ struct SimCommand: AsyncParsableCommand {
         case .shards(let flaw, let faults):
             let result = ShardSimulation(seed: seed, faults: faults, flaw: flaw, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
+        case .collectives(let flaw, let faults):
+            let result = ClusterSimulation(collectiveSeed: seed, faults: faults, flaw: flaw, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
         }
         for line in trace { print(line) }
         return violation != nil
@@ -195,6 +206,8 @@ struct SimCommand: AsyncParsableCommand {
             case .coordination(let flaw, let faults):
                 SimulationCampaign(seeds: range, coordinationWith: faults, flaw: flaw)
             case .shards(let flaw, let faults): SimulationCampaign(seeds: range, shardsWith: faults, flaw: flaw)
+            case .collectives(let flaw, let faults):
+                SimulationCampaign(seeds: range, collectivesWith: faults, flaw: flaw)
             }
         let summary = await campaign.run { progress.show("\($0) of \(seeds) seeds") }
         progress.clear()
@@ -234,6 +247,7 @@ struct SimCommand: AsyncParsableCommand {
     private func replayCommand(_ seed: UInt64) -> String {
         let flags = [
             "raw": raw, "coordination": coordination, "durable": durable, "shards": shards, "recovery": recovery,
+            "collectives": collectives,
         ]
         let flag = flags.first(where: \.value).map { " --\($0.key)" } ?? ""
         return "lockstep-lab sim --replay \(seed)\(flag)"

@@ -14,6 +14,8 @@ struct MemberOptions: ParsableArguments {
     @Option var parent: Int32
     /// The address at which members ask for the cluster; nil over shared memory.
     @Option var seed: NodeAddress?
+    /// This member's own host, if that is not the seed's.
+    @Option var host: String?
     @Option var fabric = PerfFabric.sharedMemory
     /// The folder with this member's certificate.
     @Option var credentials: String?
@@ -41,7 +43,7 @@ struct MemberOptions: ParsableArguments {
             configuration.fabric = fabric.choice(
                 forMember: Int(name.dropFirst()) ?? 0, credentials: credentials)
             configuration.seeds = [seed]
-            configuration.listen = name == "m0" ? seed : NodeAddress(seed.host, port: 0)
+            configuration.listen = name == "m0" ? seed : NodeAddress(host ?? seed.host, port: 0)
             // All members share the processors, and a silent one cannot be told from one that waits for its turn.
             configuration.failureTimeout = .seconds(1)
         }

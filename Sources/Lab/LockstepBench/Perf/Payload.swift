@@ -38,6 +38,26 @@ enum Payload {
         return total
     }
 
+    /// Sets all elements of a reduction's input.
+    @inline(never)
+    static func fill(_ values: inout [Float], with value: Float) {
+        values.withUnsafeMutableBufferPointer { $0.update(repeating: value) }
+    }
+
+    /// Counts the elements of a reduction's result that have a value.
+    @inline(never)
+    static func count(_ value: Float, in values: [Float]) -> Int {
+        values.withUnsafeBytes { bytes in
+            var counts = SIMD4<Int32>.zero
+            for index in 0..<bytes.count / 16 {
+                let four = bytes.baseAddress.unsafelyUnwrapped.loadUnaligned(
+                    fromByteOffset: index &* 16, as: SIMD4<Float>.self)
+                counts &-= unsafeBitCast(four .== value, to: SIMD4<Int32>.self)
+            }
+            return Int(counts.wrappedSum()) + values.suffix(values.count % 4).count { $0 == value }
+        }
+    }
+
     // MARK: - One message
 
     @inline(__always)

@@ -27,15 +27,18 @@ final class SteppedMembers {
     private let (command, arguments): (String, KeyValuePairs<String, String>)
     /// The time that a step may take.
     private let patience: Duration
+    /// The network on whose machines the members run; nil for this host.
+    private let network: HostNetwork?
     private var members: [Member] = []
 
     init(
         _ command: String, _ arguments: KeyValuePairs<String, String>, count: Int = usualCount, in directory: String?,
-        patience: Duration
+        patience: Duration, on network: HostNetwork? = nil
     )
         throws
     {
         (self.command, self.arguments, self.patience) = (command, arguments, patience)
+        self.network = network
         names = PerfCluster.names(count: count)
         folder = try TemporaryFolder(in: directory)
     }
@@ -58,10 +61,15 @@ final class SteppedMembers {
             "expecting": "\(names.count)",
             "parent": "\(getpid())", "failure-timeout": "5000", "folder": folder.path,
         ])
+        let command = ["perf", command] + words + MemberArguments.words(arguments)
+        let place = MemberArguments.words([
+            "fabric": "tcp", "seed": "\(HostNetwork.address(of: 0)):7400",
+            "host": HostNetwork.address(of: members.count),
+        ])
         members.append(
             Member(
-                process: try ChildProcess(
-                    "/proc/self/exe", ["perf", command] + words + MemberArguments.words(arguments))))
+                process: try network?.start(command + place, on: members.count)
+                    ?? ChildProcess("/proc/self/exe", command)))
     }
 
     /// Kills the members that were started last, at the same moment.

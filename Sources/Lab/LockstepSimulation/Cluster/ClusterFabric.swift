@@ -26,6 +26,8 @@ final class ClusterFabric: Fabric {
         return other === process ? region.mirror : process.mirror(of: other).mirror
     }
 
+    func sharesMemory(with peer: Peer) -> Bool { process.world.sharesMemory }
+
     func push(_ range: Range<Int>, to peers: PeerSet, on partition: Int) {
         process.push(range, over: process.dataChannels(to: peers))
     }

@@ -47,8 +47,11 @@ package final class SimulatedMember: @unchecked Sendable {
     /// The location of the membership's row in each region.
     package static let row = MembershipLayout(
         start: SharedMemoryRegion.firstAllocation + 2 * CounterRow.size + 2 * CatalogueShard.ringSize, capacity: 64)
+    private static let bulkStart = row.start + (row.size + 63) & ~63
+    /// Blocks so small that a call needs several, and waits for slots.
+    private static let bulk = BulkLayout(start: bulkStart, peers: 16, buffers: 3, blockBytes: 512, window: 3)
     /// The size of each region.
-    package static let regionSize = row.start + row.size + 64 << 10
+    package static let regionSize = bulkStart + bulk.size + 80 << 10
 
     /// - Parameters:
     ///   - time: The time on the node's clocks.
@@ -69,8 +72,13 @@ package final class SimulatedMember: @unchecked Sendable {
         region = try SharedMemoryRegion(name: "lockstep-simulated", size: Self.regionSize)
         let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
         let row = try region.allocate(Self.row.size)
-        precondition(place == .catalogue && row == Self.row.start, "every region must begin in the same way")
-        pollers = Pollers(region, homes: [PollerHome()], log: try storage?.open(in: process, rules: rules))
+        let words = try region.allocate(Self.bulk.size)
+        precondition(
+            place == .catalogue && row == Self.row.start && words == Self.bulkStart,
+            "every region must begin in the same way")
+        pollers = Pollers(
+            region, homes: [PollerHome()], log: try storage?.open(in: process, rules: rules),
+            bulk: BulkStore(region, Self.bulk, poolBytes: 1 << 16))
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first,
@@ -86,6 +94,7 @@ package final class SimulatedMember: @unchecked Sendable {
         }
         calls = MemberCalls(pollers: pollers)
         calls.begin(over: port)
+        pollers.bulk?.begin(over: port)
         pollers.log?.onFailure { error in
             storage?.note("leaves: \(error.message)")
             port.giveUp(error)
@@ -163,6 +172,7 @@ package final class SimulatedMember: @unchecked Sendable {
     package struct Message: Sendable {
         fileprivate let kind: UInt16
         fileprivate let bytes: [UInt8]
+        fileprivate let descriptor: Descriptor?
     }
 
     /// Takes the requests since the last call.
@@ -173,6 +183,9 @@ package final class SimulatedMember: @unchecked Sendable {
 
     /// Handles a message from another node.
     package func take(_ message: Message, from node: UInt64) {
+        if message.kind == BufferMessage.kind {
+            return pollers.bulk?.take(message.bytes, from: node, message.descriptor) ?? ()
+        }
         guard message.kind == ClusterMessage.kind else { return calls.take(message.kind, message.bytes, from: node) }
         if let message = try? ClusterMessage(message.bytes) { exchange.take(message, from: node, nil) }
     }
@@ -202,7 +215,7 @@ package final class SimulatedMember: @unchecked Sendable {
         let loop = poller.occupy {
             PollerLoop(
                 poller: poller, fabric: fabric, view: view, catalogue: catalogue, catalogueQueue: catalogueQueue,
-                membership: port, spins: false, rules: rules)
+                membership: port, bulk: pollers.bulk, spins: false, rules: rules)
         }
         self.loop = loop
         poller.adopt(loop)
@@ -293,7 +306,9 @@ package final class SimulatedMember: @unchecked Sendable {
         func connect(to node: MeshNode) {}
 
         func send(_ kind: UInt16, _ bytes: [UInt8], with descriptor: Descriptor?, to node: UInt64) {
-            if isConnected(with: node) { requests.append(.message(Message(kind: kind, bytes: bytes), to: node)) }
+            if isConnected(with: node) {
+                requests.append(.message(Message(kind: kind, bytes: bytes, descriptor: descriptor), to: node))
+            }
         }
 
         // The membership.

@@ -24,8 +24,10 @@ extension ActorReplica {
 
     /// Passes over a message, as every replica does at this place: the process of the canary ended while it ran there.
     func skip(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
-        counts.value.executed[message.sender] += 1
-        counts.value.noteSkipped(of: message.sender)
+        if MessagePart(message.payload)?.isExtra != true {
+            counts.value.executed[message.sender] += 1
+            counts.value.noteSkipped(of: message.sender)
+        }
         guard let header = CallHeader(message.payload) else {
             // The message is only the position of ordered reads, which the canary has not run.
             if case .queries(let queries) = waiting { for query in queries { queue.ask(query) } }
@@ -51,7 +53,7 @@ extension ActorReplica {
     ) {
         let system = actor.actorSystem
         switch header.kind {
-        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search, .readPart: break
+        case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search, .readPart, .descriptor: break
         case .part:
             // Only the last part runs any of the user's code, so the others are kept.
             guard let part = MessagePart(payload), case let sender = system.member(place).incarnation,

@@ -14,7 +14,7 @@ extension ActorReplica {
             case .timer: executeTimer(try header.origin(of: payload), on: actor)
             case .done: noteDone(try header.content(of: payload), on: actor)
             case .call, .report, .askedUpdate, .askedQuery, .answer, .clientCall, .session, .tick, .part, .search,
-                .readPart:
+                .readPart, .descriptor:
                 preconditionFailure("a call is no effect")
             }
         } catch {

@@ -38,6 +38,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     let heldAnswers = ThreadBound([(answer: EncodedAnswer, question: UInt64)]())
     /// The long queries and answers that have arrived in part. A question ends with its view, and so do these.
     var readParts = PartialMessages()
+    /// The reason why no further message may run.
+    private var damage: ProtocolError?
     private let execution: GroupOptions.Execution
     let progress: PollerProgress
     let logger: Logger
@@ -85,7 +87,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
             hasMore = batch.count == MessageBuffer.capacity
             guard !batch.isEmpty else { break }
             hasDelivered = true
-            run(batch, own: &own)
+            try run(batch, own: &own)
         }
         metrics.noteBatch(updates: updates - before, queries: counts.value.answered)
         return hasDelivered
@@ -108,7 +110,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
             isMoreLeft = taken.isMoreLeft
             guard !taken.batch.isEmpty else { break }
             hasDelivered = true
-            run(taken.batch, own: &own)
+            try run(taken.batch, own: &own)
         }
         metrics.noteBatch(updates: updates - before, queries: counts.value.answered)
         return (hasDelivered, isMoreLeft)
@@ -117,7 +119,8 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     @inline(__always)
     private func isShort(_ call: CallHeader) -> Bool {
         if audit.value.isDue(updates + 1), audit.value.delay > MethodPace.limit { return false }
-        return call.kind != .part && call.kind != .readPart && call.method != RuntimeMethod.batch
+        return call.kind != .part && call.kind != .readPart && call.kind != .descriptor
+            && call.method != RuntimeMethod.batch
             && pace.value.isShort(call.method)
     }
 
@@ -150,13 +153,17 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         if !system.isReplaying { metrics.noteBatch(updates: 0, queries: queries.count) }
     }
 
-    private func run(_ batch: UnsafeBufferPointer<OrderedMulticast.Message>, own: inout OwnMessages) {
+    private func run(_ batch: UnsafeBufferPointer<OrderedMulticast.Message>, own: inout OwnMessages)
+        throws(ProtocolError)
+    {
         watch.value.begin()
         if own.isCanary { holdResults() }
         var next = 0
         while next < batch.count {
             next = runInIsolation(self, batch, from: next, own: &own, on: actor)
-            if restoring.value.isDue { restore() }
+            guard restoring.value.isDue else { continue }
+            if let damage { throw damage }
+            restore()
         }
     }
 
@@ -317,6 +324,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         switch header.kind {
         case .call, .askedUpdate, .forwarded, .timer, .done, .clientCall, .session, .tick: break
         case .part: return run(part: header, message, pending, on: actor)
+        case .descriptor: return run(descriptor: header, message, pending, on: actor)
         case .readPart: return run(readPart: message, on: actor)
         case .report: return compare(message, on: actor)
         case .search: return followSearch(header, message, on: actor)
@@ -341,8 +349,9 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         part header: CallHeader, _ message: OrderedMulticast.Message, _ pending: PendingReply?, on actor: isolated Actor
     ) {
         let (part, sender) = (MessagePart(message.payload), system.member(message.sender).incarnation)
+        if part?.isExtra == true { counts.value.executed[message.sender] -= 1 }
         if let part, let whole = system.withEffects({ $0.parts.add(part, from: sender) }) {
-            return run(whole, after: message, pending, stampedBy: header, on: actor)
+            return run(SharedBytes(whole), after: message, pending, stampedBy: header, on: actor)
         }
         system.begin(header, position: message.position, from: message.sender)
         noteUpdate(header.method, on: actor)
@@ -356,20 +365,32 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
 
     private func run(readPart message: OrderedMulticast.Message, on actor: isolated Actor) {
         guard let part = MessagePart(message.payload), let whole = readParts.add(part, from: 0) else { return }
-        run(whole, after: message, nil, stampedBy: CallHeader(.readPart), on: actor)
+        run(SharedBytes(whole), after: message, nil, stampedBy: CallHeader(.readPart), on: actor)
     }
 
-    /// Runs a long message at the position of its last part.
     private func run(
-        _ whole: WireRoom, after last: OrderedMulticast.Message, _ pending: PendingReply?,
+        descriptor header: CallHeader, _ message: OrderedMulticast.Message, _ pending: PendingReply?,
+        on actor: isolated Actor
+    ) {
+        guard let whole = try? queue.takeBulk(message.payload) else {
+            damage = .missingMessage
+            return restoring.value.interrupt()
+        }
+        run(whole, after: message, pending, stampedBy: header, on: actor)
+    }
+
+    /// Runs a long message at the position of its last part, or of its descriptor.
+    private func run(
+        _ whole: SharedBytes, after last: OrderedMulticast.Message, _ pending: PendingReply?,
         stampedBy carrier: CallHeader,
         on actor: isolated Actor
     ) {
-        defer { withExtendedLifetime(whole) {} }
-        // A message of an unknown kind only takes the version of its last part.
-        let header = CallHeader(whole.filled) ?? CallHeader(carrier.kind.isUpdate ? .tick : .report)
-        let message = OrderedMulticast.Message(sender: last.sender, position: last.position, payload: whole.filled)
-        run(header, message, pending, stampedBy: carrier, on: actor)
+        whole.lend { payload in
+            // A message of an unknown kind only takes the version of its last part.
+            let header = CallHeader(payload) ?? CallHeader(carrier.kind.isUpdate ? .tick : .report)
+            let message = OrderedMulticast.Message(sender: last.sender, position: last.position, payload: payload)
+            run(header, message, pending, stampedBy: carrier, on: actor)
+        }
     }
 
     /// Runs an update, and adds its result or its error to the hash of the results.
@@ -595,4 +616,7 @@ private struct Restoring {
     }
 
     mutating func begin() { isDue = false }
+
+    /// Ends the running batch, as a restore does.
+    mutating func interrupt() { isDue = true }
 }

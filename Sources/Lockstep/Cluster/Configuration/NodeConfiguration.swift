@@ -50,7 +50,7 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The node's behavior when the other members have gone on without it.
     public var rejoin: Rejoin = .automatically
     /// The size of each group's ring on this node, in bytes: a power of two from 4 KiB to 1 GiB. A call above a quarter
-    /// of it travels in parts.
+    /// of it travels outside the ring, or in parts.
     public var ringBytes = 1 << 20
     /// The largest encoded size of a call that this node or its clients make, and of a result that this node sends to another
     /// process, in bytes: 64 KiB to 1 GiB. A larger call throws ``LockstepError/Code/messageTooLarge``.
@@ -58,6 +58,12 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The calls that this node has partly sent also stay below this size together. So it bounds the memory in which each
     /// replica collects this node's parts.
     public var valueLimitBytes = ValueLimit.usual.bytes
+    /// The most shared memory in which this node spreads large calls of groups in memory, in bytes. A node with a memory limit takes at
+    /// most an eighth of that limit.
+    ///
+    /// The memory is taken when calls need it, and is freed some seconds later. A call that finds no room travels in parts, which is
+    /// slower. With 0, all large calls do.
+    public var bufferPoolBytes = 512 << 20
     /// The number and location of the node's threads that move messages and run replicas.
     public var pollers = PollerPlan.automatic
     /// The most memory that this node shares with its peers, in bytes: room for the rings of all its groups. It is
@@ -118,6 +124,9 @@ public struct NodeConfiguration: Sendable, Hashable {
         try Self.require(
             ValueLimit.range.contains(valueLimitBytes),
             "`valueLimitBytes` is \(valueLimitBytes); it must be from 65536 to 1073741824.")
+        try Self.require(
+            (0...1 << 40).contains(bufferPoolBytes),
+            "`bufferPoolBytes` is \(bufferPoolBytes); it must be from 0 to 1099511627776.")
         try Self.require(
             regionBytes >= ringBytes + 3 << 20 && regionBytes <= 1 << 40,
             "`regionBytes` is \(regionBytes); it must be from `ringBytes` + 3145728 to 1099511627776."

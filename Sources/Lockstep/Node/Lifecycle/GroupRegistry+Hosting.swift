@@ -72,7 +72,8 @@ extension GroupRegistry {
         try thread?.start()
         do {
             try await channel.open {
-                let runner: any RunnerHost = if let thread { ThreadedReplica(thread, replica) } else { replica() }
+                let runner: any RunnerHost =
+                    if let thread { ThreadedReplica(thread, channel.queue, replica) } else { replica() }
                 guard let log else { return runner }
                 return DurableReplica(runner, log, channel.queue)
             }

@@ -145,11 +145,13 @@ extension Incarnation {
         report.add(await clientServer.withLock { $0 }?.resources() ?? [])
         report.add(await membership.rendezvous.mesh.resources() ?? [])
         report.add(membership.exchange.resources)
+        let pool = registry.pollers.bulk?.pool
         report.add([
             registry.calls.use, membership.feed.use,
             ResourceUse(.members, view.members.count, of: ControlLimit.membersMax),
             ResourceUse(.groups, report.groups.count, of: CatalogueState.groupsMax),
             ResourceUse(.region, region.usedBytes, of: region.region.size),
+            ResourceUse(.keptBuffers, pool?.usedBytes ?? 0, of: pool?.limit ?? 0),
         ])
     }
 }

@@ -143,7 +143,7 @@ extension Membership {
                         catalogue: isFirst
                             ? Catalogue(view: view, isWhole: hasCatalogue, poller: poller, logger: logger) : nil,
                         catalogueQueue: resources.catalogueQueue, others: isFirst ? pollers.others : [],
-                        membership: self
+                        membership: self, bulk: isFirst ? pollers.bulk : nil
                     )
                 }
             }

@@ -116,6 +116,7 @@ public actor Membership {
         clocks = ClockComparison(me: me.incarnation)
         resources.pollers.clock.isCompared = false
         resources.calls.begin(over: rendezvous.mesh)
+        resources.pollers.bulk?.begin(over: rendezvous.mesh)
         do {
             try thread.start { self.assumeIsolated { $0.run() } }
         } catch {

@@ -45,6 +45,8 @@ final class MeshInbox: Sendable {
         case .message(let node, ClusterMessage.kind, let bytes, let descriptor):
             // A message that no correct node sends is ignored.
             if let message = try? ClusterMessage(bytes) { take(message, from: node, descriptor) }
+        case .message(let node, BufferMessage.kind, let bytes, let descriptor):
+            state.withLock(\.member)?.resources.pollers.bulk?.take(bytes, from: node, descriptor)
         case .message(let node, let kind, let bytes, _):
             state.withLock(\.member)?.resources.calls.take(kind, bytes, from: node)
         case .failed(let node, _):

@@ -14,6 +14,7 @@ struct NodeResources: Sendable {
 
     init(_ configuration: NodeConfiguration, log: NodeLog? = nil) throws {
         let homes = try configuration.pollers.homes(near: configuration.deviceNUMANode)
+        let words: BulkLayout
         do {
             try NodeFabric.checkKernel()
             region = try SharedMemoryRegion(
@@ -24,10 +25,14 @@ struct NodeResources: Sendable {
             let place = try ShardPlace.allocate(in: region, ringSize: CatalogueShard.ringSize)
             precondition(place == .catalogue, "the first allocations of every region must be the catalogue's")
             layout = Self.layout(at: try region.allocate(Self.layout(at: 0).size))
+            words = BulkLayout(start: try region.allocate(BulkLayout(start: 0).size))
         } catch {
             throw LockstepError(.unsupportedHost, error.description, cause: error)
         }
-        pollers = Pollers(region, homes: homes, log: log)
+        // The pools of all members of a host count as resident memory of each reader.
+        let poolBytes = min(
+            configuration.bufferPoolBytes, (configuration.memoryLimitBytes ?? ResidentMemory.limitBytes() ?? .max) / 8)
+        pollers = Pollers(region, homes: homes, log: log, bulk: BulkStore(region, words, poolBytes: poolBytes))
         catalogueQueue = SendQueue(
             group: CatalogueShard.group, shard: CatalogueShard.index, ringSize: CatalogueShard.ringSize,
             poller: pollers.first, region: region)

@@ -154,8 +154,8 @@ struct Diagnosis {
         switch use.kind {
         // A fast sender fills its ring, and members release its space in batches.
         case .ring, .transferChunks: return
-        // A history is full in a healthy group.
-        case .keptChanges, .keptChangeBytes, .keptOutcomes, .keptReplicas: return
+        // A history or a pool is full in a healthy node.
+        case .keptChanges, .keptChangeBytes, .keptOutcomes, .keptReplicas, .keptBuffers: return
         case .disk: advice = "Free some space, or keep fewer snapshots: a node whose disk is full leaves."
         case .region: advice = "Raise `regionBytes`, or lower `ringBytes`."
         case .memory: advice = "Give the process more memory, or keep less state."

@@ -101,7 +101,8 @@ package final class GroupRegistry: Sendable {
     ) -> SendQueue {
         SendQueue(
             group: group, shard: shard, ringSize: ringSize, poller: poller, region: region, catalogue: catalogueQueue,
-            changesKept: options.changesKept, clock: options.durability == .inMemory ? nil : clock, parts: parts
+            changesKept: options.changesKept, clock: options.durability == .inMemory ? nil : clock, parts: parts,
+            bulk: options.durability == .inMemory ? pollers.bulk : nil
         )
     }
 

@@ -49,7 +49,7 @@ final class ArgumentScreen: Sendable {
         switch header.kind {
         case .call, .askedUpdate, .forwarded, .clientCall, .timer: break
         case .part: return flaw(ofPart: payload, from: place, calling: methods[header.method])
-        case .askedQuery, .answer, .report, .done, .session, .tick, .search, .readPart: return nil
+        case .askedQuery, .answer, .report, .done, .session, .tick, .search, .readPart, .descriptor: return nil
         }
         return header.firstFlaw(in: payload) { flaw(ofCalling: $0, with: $1, isTimer: header.kind == .timer) }
     }

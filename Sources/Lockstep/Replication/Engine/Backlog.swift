@@ -31,12 +31,14 @@ struct Backlog {
     var isPromising: Bool { hasState && !isDiscarding }
 
     /// Stores the deliverable messages; returns false if there are none, or there is no room.
-    mutating func keep(from core: inout OrderedMulticast, isEnding: Bool = false) throws(ProtocolError) -> Bool {
+    mutating func keep(from core: inout OrderedMulticast, _ queue: SendQueue, isEnding: Bool = false)
+        throws(ProtocolError) -> Bool
+    {
         var hasKept = false
         while isEnding || bytes < Self.bytesMax, let message = try core.next() {
             hasKept = true
+            let kept = try KeptMessage(message, of: queue)
             if isDiscarding { continue }
-            let kept = KeptMessage(message)
             bytes += Self.size(of: kept)
             entries.append(.message(kept))
         }
@@ -79,7 +81,7 @@ struct Backlog {
         return last
     }
 
-    private static func size(of message: KeptMessage) -> Int { message.payload.count + messageOverhead }
+    private static func size(of message: KeptMessage) -> Int { message.byteCount + messageOverhead }
 
     /// Keeps nothing from here on.
     mutating func discard() {
@@ -107,6 +109,8 @@ struct KeptMessage: Sendable {
     let sender: Int
     let position: UInt64
     let payload: [UInt8]
+    /// The large update that the payload stands for, if any.
+    private var bulk: SharedBytes?
 
     init(sender: Int, position: UInt64, payload: [UInt8]) {
         (self.sender, self.position, self.payload) = (sender, position, payload)
@@ -116,10 +120,19 @@ struct KeptMessage: Sendable {
         self.init(sender: message.sender, position: message.position, payload: Array(message.payload))
     }
 
+    /// Copies a message of the present view. A descriptor takes its update along.
+    init(_ message: OrderedMulticast.Message, of queue: SendQueue) throws(ProtocolError) {
+        self.init(message)
+        bulk = try queue.takeBulk(message.payload)
+    }
+
+    var byteCount: Int { bulk?.count ?? payload.count }
+
     /// Calls `body` with the message in the form in which it was delivered.
     func withMessage(_ body: (OrderedMulticast.Message) -> Void) {
-        payload.withUnsafeBytes {
-            body(OrderedMulticast.Message(sender: sender, position: position, payload: $0))
+        func run(_ bytes: UnsafeRawBufferPointer) {
+            body(OrderedMulticast.Message(sender: sender, position: position, payload: bytes))
         }
+        if let bulk { bulk.lend(to: run) } else { payload.withUnsafeBytes(run) }
     }
 }

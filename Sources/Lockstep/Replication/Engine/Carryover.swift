@@ -11,6 +11,8 @@ struct Carryover {
     private struct Message {
         let length: Int
         let waiting: InFlight?
+        /// Nil unless the message is a part of a large update, and so has no bytes in the carryover.
+        var part: (id: UInt64, whole: SharedBytes, range: Range<Int>)?
     }
 
     /// Messages of one length that follow each other.
@@ -26,6 +28,19 @@ struct Carryover {
         messages.append(Message(length: payload.count, waiting: waiting))
     }
 
+    /// Appends a large update as parts, which are encoded when they are taken.
+    mutating func append(_ whole: SharedBytes, inPartsOf step: Int, waiting: InFlight?) {
+        let id = randomNumber()
+        for start in stride(from: 0, to: whole.count, by: step) {
+            let range = start..<min(start + step, whole.count)
+            messages.append(
+                Message(
+                    length: MessagePart.overhead + range.count,
+                    waiting: range.upperBound == whole.count ? waiting : nil,
+                    part: (id, whole, range)))
+        }
+    }
+
     mutating func append(contentsOf other: Carryover) {
         bytes += other.bytes[other.start...]
         messages += other.messages
@@ -35,6 +50,10 @@ struct Carryover {
     mutating func replace(with other: [UInt8], where condition: (UnsafeRawBufferPointer) -> Bool) {
         var (replaced, rest) = (Carryover(), bytes[start...])
         for message in messages {
+            guard message.part == nil else {
+                replaced.messages.append(message)
+                continue
+            }
             let payload = rest.prefix(message.length)
             (payload.withUnsafeBytes(condition) ? other[...] : payload).withUnsafeBytes {
                 replaced.append($0, waiting: message.waiting)
@@ -51,12 +70,20 @@ struct Carryover {
     }
 
     /// Takes the first messages of a run, one after the other, and returns their callers.
-    mutating func take(_ count: Int, _ body: (_ index: Int, _ payload: ArraySlice<UInt8>) -> Void) -> [InFlight?] {
+    mutating func take(_ count: Int, _ body: (_ index: Int, _ payload: UnsafeRawBufferPointer) -> Void) -> [InFlight?] {
         var waiting: [InFlight?] = []
         for index in 0..<count {
             let message = messages.removeFirst()
-            body(index, bytes[start..<start + message.length])
-            start += message.length
+            if let (id, whole, range) = message.part {
+                whole.withUnsafeBytes { bytes in
+                    var part = MessagePart(id: id, of: bytes, range)
+                    part.isExtra = !part.isLast
+                    part.message(of: CallHeader(bytes) ?? CallHeader(.call)).withBytes { body(index, $0) }
+                }
+            } else {
+                bytes[start..<start + message.length].withUnsafeBytes { body(index, $0) }
+                start += message.length
+            }
             waiting.append(message.waiting)
         }
         if messages.isEmpty { self = Carryover() }

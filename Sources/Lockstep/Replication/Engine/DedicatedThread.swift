@@ -43,7 +43,7 @@ final class DedicatedThread: SerialExecutor {
         /// The calls that wait for the message on this node.
         let waiting: InFlight?
 
-        fileprivate var size: Int { kept.payload.count + DedicatedThread.messageOverhead }
+        fileprivate var size: Int { kept.byteCount + DedicatedThread.messageOverhead }
     }
 
     private enum Work {

@@ -7,6 +7,7 @@ extension PollerLoop {
     /// Wedges every shard, and returns how far each has received. Stable messages are still delivered.
     func wedge() -> [ReceivedAtWedge] {
         isWedged = true
+        endSpreading()
         defer { poller.progress.endShard() }
         return shards.value.engines.enumerated().compactMap { shard, engine in
             // The watchdog bounds the wait for a canary's update.
@@ -30,10 +31,13 @@ extension PollerLoop {
         connect: (any Fabric) -> Void
     ) {
         leaveView(trim, catalogue)
+        endSpreading()
+        bulk?.pool.leaveView()
         connect(fabric)
         changes = (self.catalogue.state.isSearching ? changes : []) + [next.change].compactMap(\.self)
         view = next
         isWedged = false
+        beginSpreading()
         if let catalogue { take(catalogue) }
         for shard in shards.value.engines.indices {
             enter(shard)
@@ -42,6 +46,20 @@ extension PollerLoop {
         for shard in shards.value.engines.indices { answerSearch(shard) }
         takeState()
         afterCatalogue(in: Array(shards.value.engines.indices))
+    }
+
+    /// Lets large messages be spread in the present view.
+    func beginSpreading() {
+        guard !hasEnded else { return }
+        relay = bulk?.enter(view, on: fabric) { [poller] number, body in
+            poller.run { loop in if loop.view.number == number, let relay = loop.relay { body(relay) } }
+        }
+    }
+
+    /// Ends the spreading in this view. No block is taken after the wedge, because the next view uses the same slots.
+    func endSpreading() {
+        relay = nil
+        bulk?.wedge()
     }
 
     private func leaveView(_ trim: (_ shard: Int) -> Decision.Trim, _ told: CatalogueCopy?) {

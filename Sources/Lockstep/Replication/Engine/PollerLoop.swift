@@ -24,6 +24,10 @@ package final class PollerLoop {
     let membership: any MembershipPort
     /// The multicast rules in force. A simulation disables some, to verify that its checkers notice.
     let rules: Rules
+    /// Nil unless this is the node's first poller.
+    let bulk: BulkStore?
+    /// Nil while the view is wedged, or has no member of another host.
+    @exclusivity(unchecked) var relay: BlockRelay?
     /// The poller's shards; the first is the catalogue's.
     let shards = ThreadBound(ShardTable())
     private let work = ThreadBound(Poller.Work())
@@ -79,7 +83,8 @@ package final class PollerLoop {
 
     package init(
         poller: Poller, fabric: any Fabric, view: View, catalogue: Catalogue?, catalogueQueue: SendQueue,
-        others: ArraySlice<Poller> = [], membership: any MembershipPort, spins: Bool = true, rules: Rules = .all
+        others: ArraySlice<Poller> = [], membership: any MembershipPort, bulk: BulkStore? = nil, spins: Bool = true,
+        rules: Rules = .all
     ) {
         self.poller = poller
         self.fabric = fabric
@@ -88,12 +93,13 @@ package final class PollerLoop {
         self.catalogueQueue = catalogueQueue
         self.others = others
         self.membership = membership
-        self.rules = rules
+        (self.rules, self.bulk) = (rules, bulk)
         spinner = ThreadBound(Spinner(isAllowed: spins))
         guard let catalogue else { return }
         let engine = ShardEngine(group: CatalogueShard.group, queue: catalogueQueue, replica: catalogue)
         add(engine, at: CatalogueShard.index)
         takeState()
+        beginSpreading()
     }
 
     /// The catalogue as this poller knows it.
@@ -113,6 +119,9 @@ package final class PollerLoop {
 
     /// Stores the first poller's copy of the catalogue, on any other poller.
     func take(_ catalogue: CatalogueCopy) { toldCatalogue = catalogue }
+
+    /// True if the node is out of its cluster.
+    var hasEnded: Bool { failure != nil }
 
     private var isFirst: Bool { ownCatalogue != nil }
 
@@ -194,6 +203,7 @@ package final class PollerLoop {
         }
         takeDoorbells()
         if turnWatched() { hasWorked = true }
+        if relay?.turn(on: fabric) == true { hasWorked = true }
         // A turn may leave work for the next one, such as a task that has got room in a ring; this thread is not woken
         // for that.
         return hasWorked || !shards.value.changed.isEmpty || poller.isWorkLeft || isStopped
@@ -558,6 +568,7 @@ package final class PollerLoop {
         failure = error
         for engine in shards.value.engines { engine?.value.fail(error) }
         if isFirst { membership.endCalls(because: error) }
+        endSpreading()
         answerReplicaWaiters()
         answerLeaveWaiters()
     }
@@ -579,6 +590,7 @@ package final class PollerLoop {
     func stop(because error: LockstepError) {
         fail(error)
         for engine in shards.value.engines { engine?.value.close(error) }
+        bulk?.close()
         isStopped = true
     }
 

@@ -15,6 +15,8 @@ package final class Pollers: Sendable {
     let clock = ClusterClock()
     /// The log of the node's durable groups; nil if the node has no data directory.
     package let log: NodeLog?
+    /// The large messages of all groups; nil in tests that have none.
+    package let bulk: BulkStore?
     private let tasks: [PollerTasks]
     private let placed = Mutex(Placed())
 
@@ -25,8 +27,8 @@ package final class Pollers: Sendable {
     }
 
     /// Creates one poller for each channel of the region.
-    package init(_ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil) {
-        self.log = log
+    package init(_ region: SharedMemoryRegion, homes: [PollerHome], log: NodeLog? = nil, bulk: BulkStore? = nil) {
+        (self.log, self.bulk) = (log, bulk)
         precondition(homes.count == region.pollers, "a region must have a channel for each poller")
         let lease = Lease()
         all = homes.enumerated().map { index, home in
@@ -135,7 +137,10 @@ extension Pollers {
             loop.install(view, catalogue, trim: installation.trim, connect: connect)
             return loop.catalogue
         }
-        runInOrder({ install($0, nil) }, install) { catalogues in then(catalogues[0].isWhole) }
+        runInOrder({ install($0, nil) }, install) { [bulk] catalogues in
+            bulk?.forget(before: view)
+            then(catalogues[0].isWhole)
+        }
     }
 }
 

@@ -12,6 +12,9 @@ extension SendQueue {
         state.withLock { state in
             guard state.failure == nil else { return }
             if !range.isEmpty { state.open(Ring(range: range, in: view)) }
+            // A canary and a screen read the arguments in the ring.
+            let isPlain = part.canary == nil && !part.mixesBuilds
+            state.bulkReceivers = isPlain ? part.members.filter { $0.incarnation != view.me.incarnation } : nil
             state.unavailableMethods.enter(part.unavailableMethods)
         }
         if !range.isEmpty { mark() }
@@ -80,11 +83,19 @@ extension SendQueue {
             for commit in commits where !commit.isAbandoned {
                 let space = RingSpace(commit.claim, in: ring.range, of: ring.view, region.region)
                 for index in 0..<space.count {
-                    state.carryover.append(space.payload(index), waiting: callers.take(number))
+                    carry(space.payload(index), waiting: callers.take(number), into: &state.carryover)
                     number += 1
                 }
             }
         }
+    }
+
+    /// Adds a message of the view that ends to a carryover. A large update becomes parts, because the next view may have other replicas.
+    func carry(_ payload: UnsafeRawBufferPointer, waiting: InFlight?, into carryover: inout Carryover) {
+        guard let whole = try? takeBulk(payload), bulk?.flaw.withLock(\.self) != .carryDescriptor else {
+            return carryover.append(payload, waiting: waiting)
+        }
+        carryover.append(whole, inPartsOf: payloadMax - MessagePart.overhead, waiting: waiting)
     }
 
     /// Replaces the timers of the carryover, since each that a replica refuses would end another view. The next view proposes them anew.
@@ -109,9 +120,10 @@ extension SendQueue {
     /// Sends the messages carried over from the previous view, as far as there is room.
     func resend(_ carryover: inout Carryover, _ ring: inout Ring) {
         while let run = carryover.nextRun, let space = ring.claim(run.length, upTo: run.count, in: region) {
-            let waiting = carryover.take(space.count) { index, payload in space.bytes(index).copyBytes(from: payload) }
+            let waiting = carryover.take(space.count) { index, payload in space.bytes(index).copyMemory(from: payload) }
             let first = ring.claims.commit(space.claim)
             for (index, waiting) in waiting.enumerated() {
+                if parts != nil, MessagePart(space.payload(index))?.isExtra == true { ring.extraParts += 1 }
                 if let waiting { ring.add(waiting, of: first + UInt64(index)) }
             }
         }

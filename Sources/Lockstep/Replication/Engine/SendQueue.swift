@@ -13,6 +13,8 @@ package final class SendQueue: Sendable {
     let payloadMax: Int
     /// Nil if longer messages are refused.
     let parts: PartBudget?
+    /// Nil if longer messages travel only in parts.
+    let bulk: BulkStore?
     /// Longer messages are written without the lock.
     private static let writtenUnderLockMax = 1024
     /// The calls of this node that all members answer.
@@ -87,6 +89,8 @@ package final class SendQueue: Sendable {
         var earliestDeadline = Int64.max
         /// The replicas of the present view.
         var replicas: [View.Member] = []
+        /// The other replicas; nil if large updates travel in parts in the present view.
+        var bulkReceivers: [View.Member]?
         var view: UInt64 = 0
         var isCanary = false
         var sampler = LatencySampler()
@@ -128,6 +132,8 @@ package final class SendQueue: Sendable {
         /// The callers of the commits in `claims`, which the poller takes with them. An array, since appending to a
         /// `Deque` counts references twice more, before the message is pushed.
         var callers: [WaitingCallers.Entry] = []
+        /// The number of committed messages that the IDs of calls leave out: see ``MessagePart/isExtra``.
+        var extraParts: UInt64 = 0
 
         init(range: Range<Int>, in view: View) {
             (self.range, self.view, rank, sender) = (range, view.number, view.rank, view.me.incarnation)
@@ -156,7 +162,7 @@ package final class SendQueue: Sendable {
         @inline(__always)
         mutating func add(_ waiting: consuming InFlight, of number: UInt64) {
             if case .reply(let reply) = waiting {
-                reply.id = MessageID(view: view, rank: rank, sender: sender, number: number)
+                reply.id = MessageID(view: view, rank: rank, sender: sender, number: number &- extraParts)
             }
             callers.append((number, consume waiting))
         }
@@ -174,9 +180,9 @@ package final class SendQueue: Sendable {
     package init(
         group: GroupID, shard: Int, ringSize: Int, poller: Poller, region: SharedMemoryRegion,
         catalogue: SendQueue? = nil, changesKept: Int = 0, clock: HybridClock? = nil,
-        parts: PartBudget? = nil
+        parts: PartBudget? = nil, bulk: BulkStore? = nil
     ) {
-        self.parts = parts
+        (self.parts, self.bulk) = (parts, bulk)
         changes = ChangeFeed(kept: changesKept)
         self.catalogue = catalogue
         self.clock = clock
@@ -234,7 +240,10 @@ package final class SendQueue: Sendable {
     @discardableResult
     nonisolated(nonsending) func send(_ message: CallArguments, for caller: Caller) async throws -> PendingReply {
         if let reply = try trySend(message, for: caller) { return reply }
-        if let parts, needsParts(message) { return try await sendInParts(message, for: caller, within: parts) }
+        if let parts, needsParts(message) {
+            if let bulk, let reply = try await sendInBulk(message, for: caller, through: bulk) { return reply }
+            return try await sendInParts(message, for: caller, within: parts)
+        }
         let space = try await waitForSpace(message.byteCount, upTo: 1, deadline: caller.deadline)
         return try commit(message, into: space, for: caller)
     }
@@ -279,6 +288,17 @@ package final class SendQueue: Sendable {
             return (reply, noteCommit())
         }
         return handOver(reply, for: caller, isFirst: isFirst)
+    }
+
+    /// Commits a message that must not be carried over as it is. Returns nil, and does nothing, if its view has ended.
+    func commitInItsView(_ space: RingSpace, for caller: Caller) -> PendingReply? {
+        let committed = state.withLock { state -> (reply: PendingReply?, isFirst: Bool)? in
+            guard state.ring?.view == space.view else { return nil }
+            let reply = state.reply(for: caller)
+            state.ring?.commit(space.claim, reply)
+            return (reply, noteCommit())
+        }
+        return committed.map { handOver($0.reply, for: caller, isFirst: $0.isFirst) ?? .unawaited }
     }
 
     /// Notes a commit under the lock; true if it is the first since the poller has looked.

@@ -114,7 +114,7 @@ extension ShardEngine {
         throws(ProtocolError)
     {
         replica.noteEnd()
-        try active.value.end(at: trim, replica, &backlog)
+        try active.value.end(at: trim, replica, queue, &backlog)
         if active.value.core.isCanary { active.value.showResults(of: replica) }
         queue.leaveView(dropped: try active.value.takeDropped(but: refused, queue))
         if refused != nil { queue.dropCarriedTimers() }
@@ -169,7 +169,10 @@ extension ShardEngine {
         then done: @escaping @Sendable (_ attempt: UInt64, Result<Void, any Error>) -> Void
     ) throws(ProtocolError) {
         guard let active else { return }
-        if active.value.core.delivered < position { try active.value.core.skip(to: position) }
+        if active.value.core.delivered < position {
+            // Taking a large update lets its sender use the buffer again.
+            try active.value.core.skip(to: position) { [queue] in _ = try? queue.takeBulk($0.payload) }
+        }
         backlog?.noteState(at: position)
         attempt += 1
         replica.restore(from: snapshot) { [attempt] in done(attempt, $0) }
@@ -202,10 +205,10 @@ extension ShardEngine {
 
 extension ShardEngine.Active {
     fileprivate mutating func end(
-        at trim: Decision.Trim, _ replica: any Replica, _ backlog: inout Backlog?
+        at trim: Decision.Trim, _ replica: any Replica, _ queue: SendQueue, _ backlog: inout Backlog?
     ) throws(ProtocolError) {
         try core.end(at: trim.position)
-        let isKept = try backlog?.keep(from: &core, isEnding: true) != nil
+        let isKept = try backlog?.keep(from: &core, queue, isEnding: true) != nil
         if !isKept { while try replica.deliver(from: &core, own: &own) {} }
         guard trim.skipsNext else { return }
         try core.skipNext { message in
@@ -223,7 +226,7 @@ extension ShardEngine.Active {
                 let waiting = callers.take(number)
                 number += 1
                 guard let refused, refused.position == message.position else {
-                    return dropped.append(message.payload, waiting: waiting)
+                    return queue.carry(message.payload, waiting: waiting, into: &dropped)
                 }
                 refused.fail(message, waiting, in: queue)
                 let placeholder = MessagePart(message.payload).map { MessagePart.withdrawal(of: $0.id).bytes }

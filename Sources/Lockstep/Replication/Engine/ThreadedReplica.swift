@@ -4,12 +4,13 @@ import LockstepProtocol
 /// senders may use that part of their rings again, and leaves the rest to the dedicated thread.
 final class ThreadedReplica: RunnerHost {
     private let thread: DedicatedThread
+    private let queue: SendQueue
     /// True if messages are taken beyond the backlog's limit, because the view ends.
     private var takesAll = false
 
     /// Makes a replica on a dedicated thread that has started.
-    init(_ thread: DedicatedThread, _ make: @escaping @Sendable () -> any MessageRunner) {
-        self.thread = thread
+    init(_ thread: DedicatedThread, _ queue: SendQueue, _ make: @escaping @Sendable () -> any MessageRunner) {
+        (self.thread, self.queue) = (thread, queue)
         thread.host(make)
     }
 
@@ -20,9 +21,9 @@ final class ThreadedReplica: RunnerHost {
             while room > 0 {
                 guard let message = try core.next() else { return hasDelivered }
                 hasDelivered = true
-                let inFlight = own.take(message)
+                let (kept, inFlight) = (try KeptMessage(message, of: queue), own.take(message))
                 if own.isCanary { thread.command { $0?.holdResults() } }
-                room -= thread.put(DedicatedThread.Message(kept: KeptMessage(message), waiting: inFlight))
+                room -= thread.put(DedicatedThread.Message(kept: kept, waiting: inFlight))
             }
         }
         return hasDelivered

@@ -54,6 +54,8 @@ struct CallHeader {
         case search = 12
         /// A part of a query or of an answer. It is neither logged nor kept in the state.
         case readPart = 13
+        /// The position of an update that has reached all replicas outside the ring: ``BulkDescriptor``.
+        case descriptor = 14
 
         /// True if the message may change the state, and so has a version.
         @inline(__always) var isUpdate: Bool {

@@ -23,7 +23,7 @@ package struct CallList: Sendable {
             try arguments(&calls)
             try close(at: start)
         } catch {
-            calls.room.count = start
+            calls.truncate(to: start)
             throw CallArguments.notEncoded(error)
         }
     }

@@ -1,10 +1,11 @@
 /// A part of a message that is too long for a ring. The parts of an update are updates themselves, and the last part runs
 /// the message.
 ///
-/// The ``CallHeader`` has the method of the whole message. Its baggage has three words: the ID, the offset and the size. A part of
-/// size 0 says that the sender has given the message up.
+/// The ``CallHeader`` has the method of the whole message. Its baggage has three words: the ID, the offset and the size. The top bit of
+/// the offset is ``isExtra``. A part of size 0 says that the sender has given the message up.
 struct MessagePart {
     private static let baggageSize = 24
+    private static let extraBit: UInt64 = 1 << 63
     /// The bytes that a part takes besides its share of the message.
     static let overhead = CallHeader.size + baggageSize
 
@@ -15,6 +16,9 @@ struct MessagePart {
     let size: Int
     /// Valid as long as the payload that the part was read from.
     let bytes: UnsafeRawBufferPointer
+    /// True if the part has no number among its sender's messages. An update that had one number in an earlier view keeps one, that of
+    /// its last part, so that the IDs of that sender's calls stay valid.
+    var isExtra = false
 
     init(id: UInt64, of message: UnsafeRawBufferPointer, _ range: Range<Int>) {
         (self.id, offset, size) = (id, range.lowerBound, message.count)
@@ -32,8 +36,9 @@ struct MessagePart {
             UInt64(littleEndian: header.baggage(in: payload).loadUnaligned(fromByteOffset: 8 * index, as: UInt64.self))
         }
         (id, offset, size, bytes) = (
-            word(0), Int(clamping: word(1)), Int(clamping: word(2)), header.arguments(in: payload)
+            word(0), Int(word(1) & ~Self.extraBit), Int(clamping: word(2)), header.arguments(in: payload)
         )
+        isExtra = word(1) & Self.extraBit != 0
         guard size <= ValueLimit.range.upperBound + ControlLimit.messageBytesMax, offset <= size - bytes.count else {
             return nil
         }
@@ -50,7 +55,7 @@ struct MessagePart {
         let (kind, stamp): (CallHeader.Kind, Int64) = whole.kind.isUpdate ? (.part, whole.stamp) : (.readPart, 0)
         message.begin(CallHeader(kind, method: whole.method, baggageSize: Self.baggageSize, stamp: stamp))
         message.withWriter { writer in
-            for word in [id, UInt64(offset), UInt64(size)] { writer.writeFixed(word) }
+            for word in [id, UInt64(offset) | (isExtra ? Self.extraBit : 0), UInt64(size)] { writer.writeFixed(word) }
             writer.writeRaw(bytes)
         }
         return message

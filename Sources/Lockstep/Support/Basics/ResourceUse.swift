@@ -34,6 +34,7 @@ public struct ResourceUse: Sendable {
         case keptChangeBytes = "kept_change_bytes"
         case keptOutcomes = "kept_outcome_views"
         case keptReplicas = "kept_past_replicas"
+        case keptBuffers = "kept_buffer_bytes"
     }
 
     /// The resource. `docs/operating/limits.md` says what happens when each kind is full.

@@ -30,11 +30,19 @@ public struct CallArguments: Sendable {
 
     /// Calls `body` with the encoded arguments, without copying them.
     package func withBytes<R, E>(_ body: (UnsafeRawBufferPointer) throws(E) -> R) throws(E) -> R {
-        try body(room.filled)
+        defer { withExtendedLifetime(room.owner) {} }
+        return try body(room.filled)
     }
 
     /// Forgets the arguments, but keeps the memory.
-    package mutating func removeAll() { room.count = 0 }
+    package mutating func removeAll() { truncate(to: 0) }
+
+    /// Forgets all but the first `count` bytes. The memory of a blob is left, because further arguments would overwrite the blob.
+    @usableFromInline
+    mutating func truncate(to count: Int) {
+        room.count = count
+        if room.hasGrown, envelope != nil { room.move(to: count) }
+    }
 
     /// Appends arguments that are encoded already.
     mutating func add(encoded other: CallArguments) {

@@ -11,7 +11,7 @@ struct WireRoom: @unchecked Sendable {
     /// The size of the memory, in bytes.
     @usableFromInline var capacity: Int
     /// Keeps the memory, unless it is lent.
-    @usableFromInline var owner: ManagedBuffer<Void, UInt8>?
+    @usableFromInline var owner: AnyObject?
 
     /// The capacity of the first memory of its own.
     private static let firstCapacity = 112

@@ -89,7 +89,10 @@ public struct WireWriter: ~Copyable, Sendable {
     public var bytes: [UInt8] { Array(room.filled) }
 
     /// Calls `body` with the bytes written so far.
-    public func withBytes<R>(_ body: (UnsafeRawBufferPointer) throws -> R) rethrows -> R { try body(room.filled) }
+    public func withBytes<R>(_ body: (UnsafeRawBufferPointer) throws -> R) rethrows -> R {
+        defer { withExtendedLifetime(room.owner) {} }
+        return try body(room.filled)
+    }
 }
 
 // MARK: - Bytes

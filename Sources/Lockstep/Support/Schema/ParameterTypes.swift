@@ -4,7 +4,7 @@ struct ParameterTypes: Sendable, Hashable {
 
     private static let plainTypes: [Any.Type] = [
         Bool.self, Int.self, Int32.self, Int64.self, UInt.self, UInt8.self, UInt32.self, UInt64.self, Double.self,
-        String.self, [UInt8].self,
+        String.self, [UInt8].self, Blob.self,
     ]
 
     /// True if all types decode all that they encode, in every build.

@@ -7,6 +7,8 @@ final class TypeDescriber {
 
     /// Describes a type and returns its name.
     func describe(_ type: Any.Type) -> String {
+        // Both have one encoding, so a release may replace one by the other.
+        if type == Blob.self { return describe([UInt8].self) }
         let id = ObjectIdentifier(type)
         if let known = names[id] { return known }
         if let (name, shape, sample) = describe(container: type) {

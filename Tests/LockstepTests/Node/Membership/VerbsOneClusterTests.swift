@@ -1,5 +1,6 @@
 import Glibc
 import LockstepFabric
+import LockstepTesting
 import Testing
 
 @testable import Lockstep
@@ -28,6 +29,13 @@ extension ProcessTests {
             for ledger in ledgers { #expect(try await ledger.balance(of: "x") == 20) }
             while try await ledgers[0].balance(of: "c") < 10 { await Task.yield() }
 
+            // A large update travels in blocks, which one receiver forwards to the other.
+            let blobs = try await hostEverywhere("blobs", on: nodes) { Blobs(actorSystem: $0) }
+            let bytes = Blob.pattern(5_000_000, 1)
+            try await blobs[0].read(bytes)
+            #expect(try await blobs[1].all() == [Blob(bytes).digest])
+            #expect(try await blobs[1].versions == 1)
+
             // One member is killed meanwhile: the others agree on its updates, and continue.
             let child = try #require(nodes[0].membership.view.members.first { $0.name == "c" })
             #expect(kill(child.processID, SIGKILL) == 0)
@@ -44,6 +52,7 @@ extension ProcessTests {
             let ledger = try await late.host("ledger") { Ledger(actorSystem: $0) }
             #expect(try await ledger.balance(of: "c") == balance + 1)
             #expect(try await ledger.deposit(1, to: "x") == 21)
+            #expect(try await late.host("blobs") { Blobs(actorSystem: $0) }.all() == [Blob(bytes).digest])
             #expect(try await late.status.members.map(\.link) == [.verbs, .verbs, nil])
 
             // A cable is pulled: the isolated member stops, and the others continue.
@@ -67,6 +76,7 @@ extension ProcessTests {
             await #expect(processExitsWith: .signal(SIGKILL)) {
                 let node = try await Rig("one-\(getppid())").join("c", on: 3)
                 let ledger = try await node.host("ledger") { Ledger(actorSystem: $0) }
+                _ = try await node.host("blobs") { Blobs(actorSystem: $0) }
                 while true { _ = try await ledger.deposit(1, to: "c") }
             }
         }

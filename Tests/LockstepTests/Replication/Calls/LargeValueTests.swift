@@ -147,7 +147,7 @@ struct LargeValueTests {
 
     @Test("Small calls and other long calls run between the parts of a call")
     func interleaving() async throws {
-        try await withCluster(of: 2, configure: { $0.ringBytes = 4096 }) { nodes in
+        try await withCluster(of: 2, configure: { ($0.ringBytes, $0.bufferPoolBytes) = (4096, 0) }) { nodes in
             let vault = try await hostEverywhere("vault", on: nodes) { Vault(actorSystem: $0) }[0]
             let long = Task { try await vault.put(value(50_000_000)) }
             while try await partBytes(of: vault) == 0 {}

@@ -3,7 +3,8 @@ import Foundation
 /// The error messages of the libraries, read from their source. This file and `LiteralScanner` compile on their own.
 struct ErrorPage {
     private static let targets = [
-        "Lockstep", "LockstepCoordination", "LockstepFabric", "LockstepMonitoring", "LockstepNetwork",
+        "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepFabric", "LockstepMonitoring",
+        "LockstepNetwork",
         "LockstepProcesses", "LockstepProtocol",
         "LockstepServiceLifecycle", "LockstepSettings", "LockstepShards", "LockstepTesting",
     ]

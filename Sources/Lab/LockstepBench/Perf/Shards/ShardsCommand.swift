@@ -39,22 +39,20 @@ struct ShardsCommand: ParsableCommand {
 
     func run() throws {
         Interruption.watch()
-        var figures: [(name: String, value: UInt64)] = []
-        var goals: [Goal] = []
+        var report = GoalReport()
         let three = try start(3, shards: 16, compares: true)
         func rate(_ step: ShardsStep, of members: SteppedMembers = three, onFirst count: Int? = nil, as name: String)
             throws -> Rate
         {
             let rate = try measure(step, members, onFirst: count)
-            figures +=
-                [("\(name), calls a second", rate.perSecond)]
-                + (count == nil ? [("\(name), processor ns a call", rate.processor)] : [])
+            report.add("\(name), calls a second", rate.perSecond)
+            if count == nil { report.add("\(name), processor ns a call", rate.processor) }
             return rate
         }
         let (typed, batched) = (try rate(.typed, as: "typed, pipelined"), try rate(.batched, as: "typed, in batches"))
         let (unsharded, keyed) = (try rate(.unsharded, as: "one group"), try rate(.keyed, as: "by key"))
         let transfers = try rate(.transfers, as: "transfers")
-        goals += [
+        report.goals += [
             Goal("batches / pipelined calls", batched.perSecond, to: typed.perSecond, atLeast: 4),
             Goal("calls by key / calls of one group", keyed.perSecond, to: unsharded.perSecond, atLeast: 0.7),
             Goal("transfers / deposits", transfers.perSecond, to: keyed.perSecond, atLeast: 0.05),
@@ -63,7 +61,7 @@ struct ShardsCommand: ParsableCommand {
             ("in memory", ShardsStep.forwarded, Former.calls), ("durable", .durableForwarded, Former.durableCalls),
         ] {
             let forwarded = try rate(step, onFirst: 1, as: "between groups, \(kind)")
-            goals.append(
+            report.goals.append(
                 Goal("calls between groups / at 06c43950, \(kind)", forwarded.perSecond, to: former, atLeast: 50))
         }
         let total = try three.perform(ShardsStep.total)["total"]
@@ -73,30 +71,22 @@ struct ShardsCommand: ParsableCommand {
         guard try three.perform(ShardsStep.total)["total"] == total else {
             throw three.failure("The resize has changed the total.")
         }
-        figures += [
-            ("p99 in ns", usual["p99"][0]), ("p99 in ns during a resize", resizing["p99"][0]),
-            ("resize in ns", resizing["time"][0]),
-        ]
-        goals.append(Goal("p99 during a resize / usual p99", resizing["p99"][0], to: usual["p99"][0], atMost: 2))
+        report.add("p99 in ns", usual["p99"][0])
+        report.add("p99 in ns during a resize", resizing["p99"][0])
+        report.add("resize in ns", resizing["time"][0])
+        report.goals.append(Goal("p99 during a resize / usual p99", resizing["p99"][0], to: usual["p99"][0], atMost: 2))
         three.killLast(3)
         if !threeMembers {
             let twelve = try rate(.keyed, of: start(12, shards: 16), as: "by key on 12 members")
             let (join, replicas) = try measureJoin()
-            figures += [("processor ns of a member for a join", join), ("replicas of the new member", replicas)]
-            goals += [
+            report.add("processor ns of a member for a join", join)
+            report.add("replicas of the new member", replicas)
+            report.goals += [
                 Goal("processor time a call, 12 members / 3", twelve.processor, to: keyed.processor, atMost: 2),
                 Goal("processor time for a join / at 06c43950", join, to: Former.joinNanoseconds, atMost: 0.1),
             ]
         }
-        guard !json else {
-            let object: JSONObject = [
-                "figures": Dictionary(uniqueKeysWithValues: figures.map { ($0, $1) }), "goals": goals.map(\.json),
-            ]
-            return Terminal.writeLine(try object.line())
-        }
-        let lines =
-            figures.map { "  " + $0.rightPadded(to: 56) + $1.grouped.leftPadded(to: 14) } + [""] + goals.map(\.text)
-        for line in lines { Terminal.writeLine(line) }
+        try report.print(asJSON: json)
     }
 
     private func start(_ count: Int, shards: Int, compares: Bool = false) throws -> SteppedMembers {

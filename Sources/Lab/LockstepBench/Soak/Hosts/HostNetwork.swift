@@ -64,6 +64,16 @@ final class HostNetwork {
         try Self.run("ip -n \(router) link set to\(machine) down")
     }
 
+    /// Limits the link of each machine, in each direction.
+    func limitLinks(toMegabits rate: Int) throws {
+        let limit = "root tbf rate \(rate)mbit burst 256kb latency 50ms"
+        for machine in machines {
+            try Self.run(
+                "tc -n \(namespace(of: machine)) qdisc add dev cable \(limit); tc -n \(router) qdisc add dev to\(machine) \(limit)"
+            )
+        }
+    }
+
     func add(_ cut: HostCut) throws { try change(to: cuts + [cut]) }
 
     /// Ends a cut. A path that another cut shares stays cut.

@@ -1,0 +1,141 @@
+import ArgumentParser
+import Glibc
+import LockstepCollectives
+import LockstepConsole
+import LockstepFleet
+import LockstepTesting
+import Logging
+
+/// Kills participants during reductions, and checks every result that any of them has got.
+package struct ReductionsCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "reductions",
+        abstract: "Kill a participant every few reductions, and check that all results have the same bits.",
+        discussion: """
+            Four members sum floats, from 8 bytes to 1 MB. One of them is killed with -9 at a random moment, and a newcomer takes its \
+            place. Every result must be the sum over its listed contributors, in their order, and all participants of a reduction must \
+            list the same. The exit code is 1 otherwise.
+            """, subcommands: [ReductionsMember.self])
+
+    static let teamSize = 4
+
+    @Option(help: "How many reductions to make.")
+    var count = 1000
+
+    @Flag(help: "Let members reach each other over TCP, as if each was on a host of its own.")
+    var tcp = false
+
+    package init() {}
+
+    package func validate() throws { try ValidationError.check(count, in: 1...1_000_000, named: "--count") }
+
+    /// Returns a participant's input. The sum of such numbers depends on their order.
+    static func input(of participant: UInt64, step: Int) -> [Float] {
+        var random = SeededRandom(seed: participant &+ UInt64(step))
+        let (first, increment) = (Float(random.pick(-999_999...999_999)) / 7, Float(random.pick(1...999)) / 13)
+        return (0..<[2, 5_000, 40_000, 250_000][step % 4]).map { first + Float($0) * increment }
+    }
+
+    static func digest(_ values: [Float]) -> UInt64 {
+        values.reduce(0) { ($0 ^ UInt64($1.bitPattern)) &* 0x100_0000_01B3 }
+    }
+
+    package func run() throws {
+        Interruption.watch()
+        let (cluster, seed) = ("reductions-\(getpid())", tcp ? try PerfFabric.tcp.seed() : nil)
+        var started = 0
+        func start() throws -> ChildProcess {
+            defer { started += 1 }
+            let words = MemberArguments.words([
+                "cluster": cluster, "name": "m\(started)", "expecting": "\(Self.teamSize)", "parent": "\(getpid())",
+                "failure-timeout": "5000",
+            ])
+            return try ChildProcess(
+                "/proc/self/exe",
+                ["reductions", ReductionsMember.name] + words + (seed.map { ["--seed", $0, "--fabric", "tcp"] } ?? []))
+        }
+        var members = try (0..<Self.teamSize).map { _ in try start() }
+        defer { ChildProcess.end(members, grace: .zero) }
+        var (book, nextKill, deadline) = (Book(), 3, ContinuousClock.now + PerfLimits.answer)
+        while book.results.count < count {
+            if let signal = Interruption.signal { throw ProgramExit(signal: signal) }
+            ChildProcess.wait(for: members, upTo: .milliseconds(100))
+            for line in members.flatMap({ $0.newLines() }) { book.note(line) }
+            guard !members.contains(where: \.isAtEnd), .now < deadline else {
+                throw ProgramFailure(
+                    "A member has ended, or the reductions have stopped: \(book.log.joined(separator: "\n"))")
+            }
+            guard book.results.count >= nextKill, book.latestSize == Self.teamSize else { continue }
+            usleep(.random(in: 0...1500))
+            // Over TCP the first member is the seed of the newcomers.
+            let victim = members.remove(at: .random(in: (tcp ? 1 : 0)..<members.count))
+            victim.kill()
+            for line in victim.lines(until: .now + PerfLimits.leave) { book.note(line) }
+            members.append(try start())
+            (nextKill, book.latestSize, deadline) = (book.results.count + 3, 0, .now + PerfLimits.answer)
+        }
+        ChildProcess.end(members, grace: .zero)
+        try book.check()
+        let losses = book.results.values.count { $0.contains { $0.count <= Self.teamSize } }
+        Terminal.writeLine(
+            "\(book.results.count) reductions with \(started - Self.teamSize) kills have the same, right bits at all participants. "
+                + "\(losses) of them have lost a contributor.")
+    }
+
+    /// The results that the participants have printed.
+    private struct Book {
+        /// For each step the distinct results: a digest, and then the IDs of the contributors.
+        var results: [Int: Set<[UInt64]>] = [:]
+        /// The number of contributors to the latest step.
+        var latestSize = 0
+        var log: [String] = []
+
+        mutating func note(_ line: String) {
+            let numbers = line.split(separator: " ").compactMap { UInt64($0) }
+            guard line.hasPrefix("result "), line.hasSuffix(" ."), numbers.count > 2 else {
+                return log = (log + [line]).suffix(20)
+            }
+            if results[Int(numbers[0])] == nil { latestSize = numbers.count - 2 }
+            results[Int(numbers[0]), default: []].insert(Array(numbers.dropFirst()))
+        }
+
+        func check() throws {
+            for (step, distinct) in results {
+                guard let result = distinct.first, distinct.count == 1 else {
+                    throw ProgramFailure("The participants of step \(step) have different results: \(distinct).")
+                }
+                let inputs = result.dropFirst().map { input(of: $0, step: step) }
+                guard digest(inputs.dropFirst().reduce(inputs[0]) { zip($0, $1).map(+) }) == result[0] else {
+                    throw ProgramFailure("The result of step \(step) is not the sum over its contributors.")
+                }
+            }
+        }
+    }
+}
+
+/// One participant of `lockstep-lab reductions`.
+struct ReductionsMember: AsyncParsableCommand {
+    static let name = "member"
+    static let configuration = CommandConfiguration(
+        commandName: name, abstract: "Be a participant. Started by 'lockstep-lab reductions'.", shouldDisplay: false)
+
+    @OptionGroup var member: MemberOptions
+
+    func run() async throws {
+        let team = try await member.join(regionBytes: 1 << 26, logLevel: .error).team(
+            "team", size: ReductionsCommand.teamSize)
+        var step = 0
+        while true {
+            step = try await team.synchronize(step)
+            guard team.participants.count == ReductionsCommand.teamSize else {
+                try await Task.sleep(for: .milliseconds(2))
+                continue
+            }
+            let sum = try await team.allReduce(ReductionsCommand.input(of: team.me.id, step: step), .sum)
+            Terminal.writeLine(
+                "result \(step) \(ReductionsCommand.digest(sum.value))\(sum.contributors.map { " \($0.id)" }.joined()) ."
+            )
+            step += 1
+        }
+    }
+}

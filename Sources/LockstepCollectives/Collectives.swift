@@ -1,0 +1,110 @@
+import Lockstep
+
+/// This process's access to the teams of a cluster.
+///
+/// ```swift
+/// let team = try await node.team("training", size: 3)
+/// let sum = try await team.allReduce(gradient, .sum)
+/// ```
+///
+/// Every member but witnesses calls ``Lockstep/Node/collectives()`` or ``Lockstep/Node/team(_:size:options:)`` when it starts. Operations wait until all
+/// members have.
+public final class Collectives: Sendable {
+    /// The choices that a simulation changes. All participants must have the same.
+    package struct Tuning: Sendable {
+        /// The most bytes that a participant receives in an `allReduce` of one round.
+        let oneRoundBytesMax: Int
+        /// False takes out the rule that an `allReduce` begins again when it has lost a chunk.
+        let repeatsAttempts: Bool
+
+        package init(oneRoundBytesMax: Int = 1 << 17, repeatsAttempts: Bool = true) {
+            (self.oneRoundBytesMax, self.repeatsAttempts) = (oneRoundBytesMax, repeatsAttempts)
+        }
+    }
+
+    let tuning: Tuning
+    let teams: Teams.Handle
+    let mailboxes: Mailboxes
+    let isClient: Bool
+    private let name: String
+    /// Wakes the participants of a client.
+    private let listener: Task<Void, Never>?
+
+    package init(on host: some GroupHost, named name: String, _ tuning: Tuning = Tuning()) async throws {
+        self.tuning = tuning
+        var options = GroupOptions()
+        // Inputs travel as bytes, which all programs decode alike.
+        (options.build, options.needsReplica, options.poller) = (0, true, 0)
+        // An operation adds nothing to the state for long, and a refusal would cost its participant's place.
+        options.allowedAtMemoryLimit = ["contribute", "leave", "expire"]
+        let mailboxes = Mailboxes()
+        teams = try await host.host(Teams.group, placement: .everyone, options: options) {
+            Teams(mailboxes, actorSystem: $0)
+        }
+        (self.mailboxes, self.name, isClient, listener) = (mailboxes, name, false, nil)
+    }
+
+    init(_ client: Client) async throws {
+        tuning = Tuning()
+        let (teams, mailboxes) = (try await client.group(Teams.self, Teams.group), Mailboxes())
+        (self.teams, self.mailboxes, name, isClient) = (teams, mailboxes, client.configuration.name, true)
+        listener = Task { [changes = teams.group.changes] in
+            // After an error the participants still ask at intervals, and get that error themselves.
+            var changes = changes.makeAsyncIterator()
+            while (try? await changes.next()) != nil { mailboxes.ringAll() }
+        }
+    }
+
+    deinit { listener?.cancel() }
+
+    /// The group that implements all teams.
+    package static var group: GroupID { Teams.group }
+
+    /// Joins a team.
+    ///
+    /// The call returns on the first `size` participants when all of them have come. A later participant is a newcomer: its call returns
+    /// when the others call ``Team/synchronize(_:)``.
+    ///
+    /// - Parameters:
+    ///   - name: The team's name, of 1 to 128 bytes.
+    ///   - size: The number of participants that form the team: 1 to 256. It is ignored while the team exists.
+    ///   - options: The options of this participant.
+    /// - Throws: ``CollectiveError`` with ``CollectiveError/Code/timedOut`` after ``Team/Options/timeout``, or `LockstepError`.
+    public func team(_ name: String, size: Int, options: Team.Options = Team.Options()) async throws -> Team {
+        let participant = Participant(name: options.name ?? self.name, id: randomNumber() | 1)
+        guard [name, participant.name].allSatisfy({ (1...128).contains($0.utf8.count) }),
+            (1...TeamState.participantsMax).contains(size), options.timeout > .zero, options.minimumSize >= 1
+        else {
+            throw CollectiveError(
+                .invalid,
+                """
+                The team "\(name.prefix(128))" cannot have a size of \(size) and a timeout of \(options.timeout). Give it 1 to \
+                \(TeamState.participantsMax) participants, a positive timeout and `minimumSize`, and names of 1 to 128 bytes.
+                """)
+        }
+        let team = Team(name, as: participant, options, in: self)
+        try await team.join(size: size)
+        return team
+    }
+}
+
+extension Node {
+    /// Returns this node's access to teams. A member that joins no team calls this once, when it starts.
+    public func collectives() async throws -> Collectives {
+        try await nodeLocal { try await Collectives(on: $0, named: $0.configuration.name) }
+    }
+
+    /// Joins a team: see ``Collectives/team(_:size:options:)``.
+    public func team(_ name: String, size: Int, options: Team.Options = Team.Options()) async throws -> Team {
+        try await collectives().team(name, size: size, options: options)
+    }
+}
+
+extension Client {
+    /// Joins a team: see ``Collectives/team(_:size:options:)``. The members must have called ``Lockstep/Node/collectives()``.
+    ///
+    /// The others wait for a client that has died until its session ends, so choose a short `ClientConfiguration.sessionTimeout`.
+    public func team(_ name: String, size: Int, options: Team.Options = Team.Options()) async throws -> Team {
+        try await Collectives(self).team(name, size: size, options: options)
+    }
+}
