@@ -10,7 +10,8 @@ struct BulkPlots: Decodable {
 
     var plots: [Plot] {
         let bySize = Axis(
-            label: "size of a message", ticks: Self.sizes.map { (Double($0), $0.asBytes) }, isLogarithmic: true,
+            label: "size of a message", ticks: zip(Self.sizes, ["10 KB", "1 MB", "100 MB"]).map { (Double($0), $1) },
+            isLogarithmic: true,
             range: Double(Self.sizes[0])...Double(Self.sizes[Self.sizes.count - 1]))
         let byMembers = Axis(
             label: "members", ticks: Self.members.map { (Double($0), "\($0)") }, isLogarithmic: false,

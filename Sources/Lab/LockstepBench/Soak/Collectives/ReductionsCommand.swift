@@ -48,7 +48,8 @@ package struct ReductionsCommand: ParsableCommand {
             defer { started += 1 }
             let words = MemberArguments.words([
                 "cluster": cluster, "name": "m\(started)", "expecting": "\(Self.teamSize)", "parent": "\(getpid())",
-                "failure-timeout": "5000",
+                // Only its silence shows that a member of another host has died.
+                "failure-timeout": tcp ? "1000" : "5000",
             ])
             return try ChildProcess(
                 "/proc/self/exe",
