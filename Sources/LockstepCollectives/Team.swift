@@ -14,7 +14,7 @@ import Synchronization
 public final class Team: Sendable {
     /// The options of a participant.
     public struct Options: Sendable, Hashable {
-        /// What an operation does if a participant is lost before it has contributed.
+        /// The behavior of an operation when a participant is lost before it has contributed.
         public enum LossPolicy: Sendable, Hashable {
             /// The operation returns the result of the other participants.
             case `continue`

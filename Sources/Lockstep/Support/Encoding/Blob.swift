@@ -73,7 +73,7 @@ public struct Blob: Sendable {
 
     private var bytes: SharedBytes { storage.bytes.withLock(\.self)[range] }
 
-    /// The same bytes in a blob that is not copied when the running method returns. It occupies the sender's pool until it is dropped.
+    /// A blob with these bytes that is not copied when the running method returns. That blob occupies the sender's pool until it is dropped.
     package var borrowed: Blob { Blob(bytes) }
 
     /// True if the bytes are in the pool of some node.
