@@ -101,9 +101,11 @@ let package = Package(
         .library(name: "LockstepCollectives", targets: ["LockstepCollectives"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
         .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
+        .library(name: "LockstepRedis", targets: ["LockstepRedis"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
         .library(name: "LockstepSettings", targets: ["LockstepSettings"]),
         .library(name: "LockstepShards", targets: ["LockstepShards"]),
+        .library(name: "LockstepStore", targets: ["LockstepStore"]),
         .library(name: "LockstepTesting", targets: ["LockstepTesting"]),
         .executable(name: "lockstep", targets: ["LockstepCommand"]),
         .executable(name: "lockstep-lab", targets: ["LockstepLab"]),
@@ -205,6 +207,24 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .target(
+            name: "CLockstepLua", cSettings: cSettings,
+            // The static libraries, so that all nodes of one build run the same Lua.
+            linkerSettings: ["-cjson", "-bitop", ""].map { .linkedLibrary(":liblua5.1\($0).a") }),
+        .target(
+            name: "LockstepStore", dependencies: ["CLockstepLua", "Lockstep", "LockstepShards"],
+            resources: [.embedInCode("Scripts/prelude.lua")], swiftSettings: swiftSettings),
+        .target(
+            name: "LockstepRedis",
+            dependencies: [
+                "Lockstep", "LockstepCollections", "LockstepNetwork", "LockstepShards", "LockstepStore",
+                .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
+            ],
+            swiftSettings: swiftSettings
+        ),
+        .target(
             name: "LockstepMonitoring",
             dependencies: [
                 "Lockstep", "LockstepNetwork",
@@ -231,7 +251,9 @@ let package = Package(
             name: "LockstepCommand",
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepConsole", "LockstepFabric", "LockstepLog",
-                "LockstepNetwork", "LockstepProcesses", "LockstepSettings", "LockstepShards", argumentParser,
+                "LockstepMonitoring", "LockstepNetwork", "LockstepProcesses", "LockstepRedis", "LockstepSettings",
+                "LockstepShards", "LockstepStore", argumentParser,
+                .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings
         ),

@@ -10,7 +10,7 @@ enum Program {
 struct LockstepCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lockstep",
-        abstract: "Inspect and operate the Lockstep nodes of this host.",
+        abstract: "Run the store, and inspect and operate the Lockstep nodes of this host.",
         discussion: """
             Lockstep keeps a copy of a distributed actor on every member of a group, and runs every update \
             on all copies in one order.
@@ -20,7 +20,7 @@ struct LockstepCommand: AsyncParsableCommand {
             """,
         version: "0.1.0",
         subcommands: [
-            StatusCommand.self, MembersCommand.self, DrainCommand.self, RemoveCommand.self, GroupCommand.self,
+            StoreCommand.self, StatusCommand.self, MembersCommand.self, DrainCommand.self, RemoveCommand.self, GroupCommand.self,
             ShardsCommand.self, LogCommand.self, DoctorCommand.self, CertificateCommand.self,
         ]
     )

@@ -19,11 +19,11 @@ extension NodeSettings {
         }
     }
 
-    /// True for the variables of other programs, of Lockstep's build and tools, and of a Kubernetes service named `lockstep…`.
+    /// True for the variables of other programs, of Lockstep's build, store and tools, and of a Kubernetes service named `lockstep…`.
     private static func isUnrelated(_ variable: String, _ text: String) -> Bool {
         guard let words = variable.after("LOCKSTEP_")?.split(separator: "_") else { return true }
         let markers: Set<Substring> = [
-            "DOCS", "LEAN", "QUICK", "RECORD", "REPLAY", "STRICT", "SWIFT", "TEST", "SERVICE", "TCP", "UDP",
+            "DOCS", "LEAN", "QUICK", "RECORD", "REPLAY", "STORE", "STRICT", "SWIFT", "TEST", "SERVICE", "TCP", "UDP",
         ]
         return !markers.isDisjoint(with: words) || words.last == "PORT" && text.contains("://")
     }

@@ -24,6 +24,13 @@ public struct NodeSettings: Sendable {
 
     package var isEmpty: Bool { values.isEmpty && mistakes.isEmpty }
 
+    package func isSet(_ variable: String) -> Bool { values[variable] != nil }
+
+    /// Gives a variable a value, unless the operator has set it.
+    package mutating func fallBack(_ variable: String, to text: @autoclosure () -> String) {
+        if !isSet(variable) { values[variable] = Value(text: text(), origin: "the program") }
+    }
+
     /// Returns the configuration with these settings, and the defaults for the rest.
     ///
     /// - Throws: `LockstepError` with the code `invalidConfiguration`, and a line for each variable that is unknown, missing or

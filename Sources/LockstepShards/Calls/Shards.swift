@@ -34,6 +34,16 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         try await groups.withControl(within: timeout) { try await $0.summary().layout[key.slot] }
     }
 
+    /// The shard of each slot, as runs of consecutive slots in ascending order. During a resize some slots may have moved on already.
+    public var layout: [(slots: Range<Int>, shard: Int)] {
+        get async throws { try await groups.withControl(within: timeout) { try await $0.summary().layout.runs } }
+    }
+
+    /// The number of shards that have a group. It includes the shards that a resize has emptied.
+    public var groupCount: Int {
+        get async throws { try await groups.withControl(within: timeout) { try await $0.summary().groupCount } }
+    }
+
     // MARK: - Administration
 
     /// Changes the number of shards while calls go on, and returns when all slots have moved.
@@ -166,8 +176,7 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         var list = CallList()
         list.append(try EncodedCall(method, arguments))
         let deadline = now().deadline(after: timeout)
-        let count = try await groups.withControl(within: timeout) { try await $0.summary().groupCount }
-        return try await Self.concurrently(Array(0..<count)) { [groups, list] in
+        return try await Self.concurrently(Array(0..<groupCount)) { [groups, list] in
             try await groups.run(list, at: $0, by: deadline)[0].value()
         }
     }

@@ -11,7 +11,15 @@ final class KeyScope {
         return key
     }()
 
+    /// The keys that a method may use beside those that it has named.
+    enum Reach {
+        case named
+        case slots(of: Shard)
+        case all
+    }
+
     @exclusivity(unchecked) private var keys = NamedKeys()
+    @exclusivity(unchecked) private var reach = Reach.named
     /// The keys of a call that has many.
     @exclusivity(unchecked) private var many: Set<UInt64>?
     /// The first access that was refused, in words.
@@ -37,6 +45,40 @@ final class KeyScope {
             """)
     }
 
+    /// Runs `body` with further keys, inside or outside a method that has named some.
+    func widen<Value>(to reach: Reach, _ body: () throws -> Value) throws -> Value {
+        let former = exchange(&self.reach, with: reach)
+        defer { self.reach = former }
+        return try Self.ofThisThread == nil ? run(NamedKeys(), body) : body()
+    }
+
+    /// Runs a method that may use only some keys.
+    @inlinable
+    func run<Value>(_ keys: NamedKeys, _ method: () throws -> Value) throws -> Value {
+        begin(keys)
+        let value: Value
+        do {
+            value = try method()
+        } catch {
+            try end()
+            throw error
+        }
+        try end()
+        return value
+    }
+
+    /// Returns whether the running method may use the keys with a digest.
+    func permits(_ digest: UInt64) -> Bool {
+        switch reach {
+        case .all: true
+        case .slots(let shard) where shard.isLocal(Slot.of(digest: digest)): true
+        default: digest == keys.first || many?.contains(digest) ?? keys.others.contains(digest)
+        }
+    }
+
+    /// True if the running method may use every key.
+    static var reachesAll: Bool { if case .all = ofThisThread?.reach { true } else { false } }
+
     private static var ofThisThread: KeyScope? {
         pthread_getspecific(current).map { Unmanaged<KeyScope>.fromOpaque($0).takeUnretainedValue() }
     }
@@ -47,10 +89,7 @@ final class KeyScope {
     @usableFromInline
     static func permits(_ digest: UInt64?, name: () -> String) -> Bool? {
         guard let scope = ofThisThread else { return nil }
-        if let digest, digest == scope.keys.first || scope.many?.contains(digest) ?? scope.keys.others.contains(digest)
-        {
-            return true
-        }
+        if let digest, scope.permits(digest) { return true }
         scope.violation = scope.violation ?? "has used the key \(name().prefix(200)) without naming it"
         return false
     }
@@ -58,7 +97,7 @@ final class KeyScope {
     /// Returns whether the running code may visit or count all entries.
     @usableFromInline
     static func permitsAll() -> Bool {
-        guard let scope = ofThisThread else { return true }
+        guard let scope = ofThisThread, case .named = scope.reach else { return true }
         scope.violation = scope.violation ?? "has counted or visited all entries of a `KeyedMap`"
         return false
     }

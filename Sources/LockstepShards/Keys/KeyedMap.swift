@@ -63,8 +63,18 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     @inlinable @discardableResult
     public mutating func removeValue(forKey key: Key) -> Value? { self[key].take() }
 
-    /// Removes all entries, which no method of a sharded actor may do.
-    public mutating func removeAll() { removeAll { _ in true } }
+    /// Removes all entries. A method of a sharded actor may do that only while ``LocalKeys/containsAll`` is true.
+    public mutating func removeAll() {
+        if KeyScope.reachesAll { entries = ReplicatedMap() } else { removeAll { _ in true } }
+    }
+
+    /// Returns the index of the first entry whose key is not before a position.
+    @inlinable
+    public func index(from position: KeyPosition) -> ReplicatedIndex {
+        guard KeyScope.permitsAll() else { return startIndex }
+        let digest = position.rawValue
+        return entries.index(startIndex, offsetBy: entries.ranks(ofDigests: digest...digest).lowerBound)
+    }
 
     /// A hash of all entries, which is the same in every process for equal maps.
     @inlinable public var digest: UInt64 { entries.digest }

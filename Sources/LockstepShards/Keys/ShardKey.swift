@@ -6,6 +6,9 @@ public protocol ShardKey: Hashable, Codable, Sendable {
     ///
     /// A string has its UTF-8, an integer has its decimal digits, and any other type has its encoding by default.
     var keyBytes: [UInt8] { get throws }
+
+    /// The position of ``keyBytes``. A type implements this only to compute the same position without an array.
+    var keyPosition: KeyPosition { get throws }
 }
 
 extension ShardKey {
@@ -18,14 +21,17 @@ extension ShardKey {
     /// count. So `{ann}.savings` and `{ann}.checking` are always in one shard.
     public var slot: Int { get throws { Slot.of(digest: try digest) } }
 
-    /// The slot in the upper bits, and a hash of the bytes in the others. A ``KeyedMap`` is sorted by this number.
-    @inlinable var digest: UInt64 {
+    /// The position of ``keyBytes``.
+    @inlinable public var keyPosition: KeyPosition {
         get throws {
-            if Self.self == String.self, let text = self as? String { return Slot.digest(of: text) }
-            if Self.self == Int.self, let number = self as? Int { return Slot.digest(of: String(number)) }
-            return Slot.digest(of: try keyBytes)
+            if Self.self == String.self, let text = self as? String { return Slot.position(of: text) }
+            if Self.self == Int.self, let number = self as? Int { return Slot.position(of: String(number)) }
+            return try keyBytes.withUnsafeBytes(KeyPosition.init(ofKeyBytes:))
         }
     }
+
+    /// The number by which a ``KeyedMap`` is sorted.
+    @inlinable var digest: UInt64 { get throws { try keyPosition.rawValue } }
 }
 
 extension ShardKey where Self: BinaryInteger {
@@ -65,15 +71,12 @@ enum Slot {
     }
 
     @usableFromInline
-    static func digest(of text: String) -> UInt64 {
+    static func position(of text: String) -> KeyPosition {
         var text = text
-        return text.withUTF8(digest(of:))
+        return text.withUTF8 { KeyPosition(ofKeyBytes: UnsafeRawBufferPointer($0)) }
     }
 
-    @usableFromInline
-    static func digest(of bytes: [UInt8]) -> UInt64 { bytes.withUnsafeBufferPointer(digest(of:)) }
-
-    private static func digest(of bytes: UnsafeBufferPointer<UInt8>) -> UInt64 {
+    static func digest(of bytes: UnsafeRawBufferPointer) -> UInt64 {
         var hashed = bytes[...]
         if let open = bytes.firstIndex(of: UInt8(ascii: "{")),
             let close = bytes[open...].firstIndex(of: UInt8(ascii: "}")),
@@ -83,6 +86,6 @@ enum Slot {
         }
         let remainders = remainders
         let crc = hashed.reduce(0 as UInt16) { $0 << 8 ^ remainders[Int(UInt8(truncatingIfNeeded: $0 >> 8) ^ $1)] }
-        return UInt64(Int(crc) % count) << shift | StableHash.of(UnsafeRawBufferPointer(bytes)) >> (64 - shift)
+        return UInt64(Int(crc) % count) << shift | StableHash.of(bytes) >> (64 - shift)
     }
 }

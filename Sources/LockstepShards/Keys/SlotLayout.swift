@@ -16,6 +16,9 @@ struct SlotLayout: Codable, Sendable, Equatable {
 
     subscript(slot: Int) -> Int { shards[run(of: slot)] }
 
+    /// True if one shard has all slots.
+    var hasOneRun: Bool { starts.count == 1 }
+
     private func run(of slot: Int) -> Int {
         var (low, high) = (0, starts.count)
         while high - low > 1 {

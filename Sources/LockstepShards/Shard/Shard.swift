@@ -77,6 +77,15 @@ public final class Shard {
         state.pointers[slot] == place?.index && (state.holds.isEmpty || state.holds[slot] == nil)
     }
 
+    /// Returns true if this shard has the present values of all keys in a slot.
+    func isLocal(_ slot: Int) -> Bool {
+        guard state.epoch > 0, state.pointers[slot] == place?.index else { return false }
+        return state.holds.isEmpty || state.holds[slot].map { !$0.isLent && !$0.isArriving } ?? true
+    }
+
+    /// True if this shard has the present values of all keys.
+    var hasAllSlots: Bool { place == nil || state.pointers.hasOneRun && state.holds.isEmpty && isLocal(0) }
+
     // MARK: - Calls
 
     /// Returns true if a method may run now. Otherwise it has answered the call, and may run the method later.
@@ -120,18 +129,7 @@ public final class Shard {
     ///
     /// - Throws: `keyNotNamed` if the method has used another key; otherwise the method's error.
     @inlinable
-    public func run<Value>(_ keys: NamedKeys, _ method: () throws -> Value) throws -> Value {
-        scope.begin(keys)
-        let value: Value
-        do {
-            value = try method()
-        } catch {
-            try scope.end()
-            throw error
-        }
-        try scope.end()
-        return value
-    }
+    public func run<Value>(_ keys: NamedKeys, _ method: () throws -> Value) throws -> Value { try scope.run(keys, method) }
 
     /// Runs a call of a method that the actor itself does not have.
     public func deliver<Actor: ReplicatedActor>(_ call: inout Delivery, in actor: isolated Actor)

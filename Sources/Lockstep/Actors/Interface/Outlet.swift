@@ -11,8 +11,11 @@ public struct Outlet: Sendable {
 
     package init<Target: ReplicatedActor>(_ system: LockstepSystem, _ target: GroupReference<Target>) {
         // The name of the type in the schema, without the work of making the schema.
-        let type = _typeName(Target.self, qualified: false)
-        destination = .group(system, Outbox.Target(group: target.group, type: type), isOfRuntime: false)
+        self.init(system, target.group, actorType: _typeName(Target.self, qualified: false))
+    }
+
+    init(_ system: LockstepSystem, _ group: GroupID, actorType: String) {
+        destination = .group(system, Outbox.Target(group: group, type: actorType), isOfRuntime: false)
     }
 
     /// Creates an outlet for Lockstep's own calls: see ``Outbox/Call/isOfRuntime``.

@@ -1,0 +1,47 @@
+/// An update of another group that an actor can keep in its state, and call without knowing the type of that group.
+///
+/// ```swift
+/// // In the program:
+/// try await alarms.subscribe(Callback<Alarm>(Pager.self, in: "pager", method: "page(_:)"))
+/// // In an update of `alarms`:
+/// for subscriber in subscribers { try call(subscriber, with: alarm) }
+/// ```
+public struct Callback<Argument: Codable & Sendable>: Sendable, Hashable, Codable {
+    /// The group that is called.
+    public let group: GroupID
+    let actorType: String
+    let method: UInt32
+
+    /// Refers to an update that takes one `Argument`. Its group need not exist yet.
+    ///
+    /// - Parameters:
+    ///   - type: The actor of the group.
+    ///   - group: The group's name. The group must have no shards.
+    ///   - method: The full name of the update, such as `page(_:)`.
+    /// - Throws: ``LockstepError/Code/methodUnavailable`` if the actor has no such update.
+    public init(_ type: (some ReplicatedActor).Type, in group: GroupID, method: String) throws(LockstepError) {
+        let schema = type.schema
+        let found = schema.methods.first {
+            $0.name == method && $0.kind == .update && $0.parameters.types.elementsEqual([Argument.self]) { $0 == $1 }
+        }
+        guard let found else {
+            throw LockstepError(
+                .methodUnavailable,
+                "\(schema.type) has no update \"\(method)\" that takes one \(Argument.self). Give the full name of such a method."
+            )
+        }
+        (self.group, actorType, self.method) = (group, schema.type, found.number)
+    }
+}
+
+extension ReplicatedActor {
+    /// Leaves a call of a callback, with the guarantees of ``call(_:)``.
+    ///
+    /// - Throws: ``LockstepError/Code/outboxFull`` or ``LockstepError/Code/encodingFailed``; then nothing was left.
+    @discardableResult
+    public func call<Argument>(_ callback: Callback<Argument>, with argument: Argument) throws -> EffectID {
+        try Outlet(actorSystem, callback.group, actorType: callback.actorType).leave(callback.method) {
+            try $0.add(argument)
+        }
+    }
+}

@@ -1,0 +1,84 @@
+import Glibc
+import Lockstep
+import LockstepConsole
+import LockstepProcesses
+
+/// The nodes of `lockstep store --nodes`, each a process of its own. They end when this process ends, however it ends.
+struct LocalStore {
+    private struct Child {
+        var process: ChildProcess?
+        /// The time at which the node is started; nil while it runs, and after an error that a restart would not fix.
+        var start: ContinuousClock.Instant? = .now
+        var wasReady = false
+    }
+
+    /// The words by which a node says that its port is open.
+    static let readyText = "accepts Redis clients at"
+
+    private let command: StoreCommand
+    private let count: Int
+    private let cluster: String
+    /// The path at the start, so that a node that is restarted after an upgrade runs the new program.
+    private let program = ExecutableFolder.runningProgram
+
+    init(_ command: StoreCommand, nodes count: Int) throws {
+        guard case let present = Self.nodeCount(in: command.directory), present <= count else {
+            throw ProgramFailure("\"\(command.directory)\" has the data of \(Self.nodeCount(in: command.directory)) nodes. Start them all.")
+        }
+        guard StoreCommand.owner(of: command.directory) == nil else {
+            throw ProgramFailure("\"\(command.directory)\" has the data of a single node. Leave out --nodes, or name another directory.")
+        }
+        (self.command, self.count) = (command, count)
+        cluster = command.cluster(ofAny: (0..<count).map { Self.directory(ofNode: $0, in: command.directory) })
+    }
+
+    static func name(ofNode index: Int) -> String { "node-\(index + 1)" }
+
+    private static func directory(ofNode index: Int, in parent: String) -> String { "\(parent)/\(name(ofNode: index))" }
+
+    /// Returns the number of nodes that have run with a directory.
+    static func nodeCount(in parent: String) -> Int {
+        (0..<64).last { access(directory(ofNode: $0, in: parent), F_OK) == 0 }.map { $0 + 1 } ?? 0
+    }
+
+    /// Runs until the process is ended, or until the nodes cannot run.
+    func run() async throws {
+        var children = Array(repeating: Child(), count: count)
+        while children.contains(where: { $0.process != nil || $0.start != nil }) {
+            for index in children.indices { try tend(&children[index], index) }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        throw ProgramExit.failure
+    }
+
+    /// Starts a node when its time has come, passes on its output, and notices its end.
+    private func tend(_ child: inout Child, _ index: Int) throws {
+        if let start = child.start, start <= .now { (child.process, child.start) = (try self.start(index), nil) }
+        let status = child.process?.status
+        for line in child.process?.newLines() ?? [] {
+            child.wasReady = child.wasReady || line.contains(Self.readyText)
+            Terminal.writeLine(line)
+        }
+        guard let status else { return }
+        child.process = nil
+        // 75 is the code of an error that may pass, as in `sysexits.h`.
+        if case .code(let code) = status, code != 0, code != 75 {
+            guard child.wasReady else { throw ProgramExit(code: code) }
+            return Terminal.writeLine("\(Self.name(ofNode: index)) has ended with an error, and is not started again.")
+        }
+        Terminal.writeLine("\(Self.name(ofNode: index)) has ended, and starts again in a second.")
+        child.start = .now + .seconds(1)
+    }
+
+    private func start(_ index: Int) throws -> ChildProcess {
+        let options: KeyValuePairs<String, String?> = [
+            "data": Self.directory(ofNode: index, in: command.directory), "port": "\(command.port + index)", "bind": command.bind,
+            "announce": command.announce, "shards": "\(command.shards)", "replicas": command.replicas.map(String.init),
+            "password-file": command.passwordFile, "tls-certificate": command.tlsCertificate, "tls-key": command.tlsKey,
+            "monitoring": command.monitoringAddress.map { NodeAddress($0.host, port: $0.port + index).description },
+            "parent": "\(getpid())",
+        ]
+        let settings = ["LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=\(Self.name(ofNode: index))", "LOCKSTEP_EXPECTING=\(count)"]
+        return try ChildProcess("/usr/bin/env", settings + [program, "store"] + options.compactMap { name, value in value.map { "--\(name)=\($0)" } })
+    }
+}

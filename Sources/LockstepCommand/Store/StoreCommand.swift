@@ -1,0 +1,157 @@
+import ArgumentParser
+import CLockstep
+import Glibc
+import Lockstep
+import LockstepConsole
+import LockstepLog
+import LockstepRedis
+import LockstepSettings
+import LockstepStore
+import Logging
+
+/// Runs a node of the store, or a whole cluster on this machine.
+struct StoreCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "store", abstract: "Run a replicated, durable key-value store for Redis clients.",
+        discussion: """
+            With --nodes, the command starts that many nodes on this machine, on consecutive ports, and starts a node again when it \
+            ends. Without it, the command is one node. That node joins others by the settings LOCKSTEP_CLUSTER, LOCKSTEP_NAME, \
+            LOCKSTEP_EXPECTING and so on, and runs alone if these are not set.
+
+            The password is the first line of --password-file, or the value of LOCKSTEP_STORE_PASSWORD.
+            """)
+
+    @Option(help: ArgumentHelp("The directory for the data. The default is LOCKSTEP_DATA_DIRECTORY.", valueName: "directory"))
+    var data: String?
+
+    @Option(help: "The number of nodes to start on this machine.")
+    var nodes: Int?
+
+    @Option(help: "The port for Redis clients. Further nodes take the following ports.")
+    var port = 6379
+
+    @Option(help: ArgumentHelp("The address at which clients connect. Beyond loopback, a password is required.", valueName: "host"))
+    var bind = "127.0.0.1"
+
+    @Option(help: ArgumentHelp("The host name that cluster clients get for this node, if it is not that of --bind.", valueName: "host"))
+    var announce: String?
+
+    @Option(help: "The number of shards of a new store. 'lockstep shards resize store --to N' changes it later.")
+    var shards = 1
+
+    @Option(help: "The number of nodes that keep each shard, the same on all nodes. By default every node does.")
+    var replicas: Int?
+
+    @Option(help: ArgumentHelp("The file with the password.", valueName: "path"))
+    var passwordFile: String?
+
+    @Option(help: ArgumentHelp("The PEM file with the certificate chain for TLS.", valueName: "path"))
+    var tlsCertificate: String?
+
+    @Option(help: ArgumentHelp("The PEM file with the private key for TLS.", valueName: "path"))
+    var tlsKey: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "The address for metrics, health checks and the live page. Further nodes take the following ports.", valueName: "host:port"))
+    var monitoring: String?
+
+    /// The process with which this one ends.
+    @Option(help: .hidden)
+    var parent: Int32?
+
+    private static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+
+    var directory: String { data ?? Self.variable("LOCKSTEP_DATA_DIRECTORY") ?? "" }
+
+    var monitoringAddress: NodeAddress? { (monitoring ?? Self.variable("LOCKSTEP_MONITORING")).flatMap(NodeAddress.init) }
+
+    func validate() throws {
+        guard !directory.isEmpty else { throw ValidationError("Name a directory for the data with --data.") }
+        try ValidationError.check(nodes ?? 1, in: 1...64, named: "--nodes")
+        try ValidationError.check(port, in: (nodes == nil ? 0 : 1)...65536 - (nodes ?? 1), named: "--port")
+        try ValidationError.check(shards, in: 1...1024, named: "--shards")
+        try ValidationError.check(replicas ?? 1, in: 1...64, named: "--replicas")
+        guard (tlsCertificate == nil) == (tlsKey == nil) else { throw ValidationError("Give both --tls-certificate and --tls-key.") }
+        if let monitoring, monitoringAddress == nil {
+            throw ValidationError("--monitoring is '\(monitoring)'; it must be a host and a port.")
+        }
+    }
+
+    func run() async throws {
+        try await endWell {
+            let server = try serverConfiguration()
+            try server.check()
+            guard let nodes else { return try await runNode(server) }
+            try await LocalStore(self, nodes: nodes).run()
+        }
+    }
+
+    private func serverConfiguration() throws -> RedisServer.Configuration {
+        var configuration = RedisServer.Configuration(listen: NodeAddress(bind, port: port))
+        configuration.announcedHost = announce
+        configuration.password = try passwordFile.map(Self.firstLine) ?? Self.variable("LOCKSTEP_STORE_PASSWORD")
+        if let tlsCertificate, let tlsKey { configuration.tls = (tlsCertificate, tlsKey) }
+        return configuration
+    }
+
+    private static func firstLine(of path: String) throws -> String {
+        var bytes = [UInt8](repeating: 0, count: 1024)
+        let file = open(path, O_RDONLY | O_CLOEXEC)
+        defer { if file >= 0 { close(file) } }
+        guard file >= 0, case let count = read(file, &bytes, bytes.count), count >= 0 else {
+            throw ProgramFailure("The password file \"\(path)\" cannot be read: \(String(cString: strerror(errno))).")
+        }
+        return String(decoding: bytes[..<count].prefix { $0 != 10 && $0 != 13 }, as: UTF8.self)
+    }
+
+    /// Returns the name of the cluster: that of the setting, or that of the first directory that has one, or a new name. The port in a
+    /// new name keeps two stores of one machine apart.
+    func cluster(ofAny directories: [String]) -> String {
+        Self.variable("LOCKSTEP_CLUSTER") ?? directories.lazy.compactMap(Self.owner).first?.cluster ?? "store-\(port)"
+    }
+
+    /// Returns the node to which a data directory belongs; nil if the directory is new.
+    static func owner(of directory: String) -> LogOwner? { (try? LogStore.open(LocalDisk(directory), .read))?.manifest.owner }
+
+    // MARK: - One node
+
+    private func runNode(_ server: RedisServer.Configuration) async throws {
+        if let parent, lockstep_die_with_parent(parent) != 0 { throw ProgramExit.failure }
+        guard LocalStore.nodeCount(in: directory) == 0 else {
+            throw ProgramFailure("\"\(directory)\" has the data of several nodes. Add --nodes \(LocalStore.nodeCount(in: directory)).")
+        }
+        var limit = rlimit()
+        if getrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit) == 0 {
+            limit.rlim_cur = limit.rlim_max
+            setrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit)
+        }
+        let configuration = try nodeConfiguration()
+        var logger = Logger(label: configuration.name, factory: { StreamLogHandler.standardError(label: $0) })
+        logger.logLevel = .notice
+        let node = try await Node.join(configuration, logger: logger)
+        guard configuration.role != .witness else { return try await node.run() }
+        let namespace = try await node.namespace(shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone)
+        var settings = server
+        settings.connectionsMax = min(server.connectionsMax, Int(clamping: limit.rlim_max / 4 * 3))
+        let server = try await RedisServer(serving: namespace, on: node, settings)
+        Terminal.writeLine("\(configuration.name) \(LocalStore.readyText) \(server.address) (process \(getpid())).")
+        try await node.run()
+        await server.close()
+    }
+
+    private func nodeConfiguration() throws -> NodeConfiguration {
+        var settings = NodeSettings()
+        // A node that is given a name is meant to join others, and must not found a store of its own by mistake.
+        if !settings.isSet("LOCKSTEP_NAME"), !settings.isSet("LOCKSTEP_SEEDS") { settings.fallBack("LOCKSTEP_EXPECTING", to: "1") }
+        settings.fallBack("LOCKSTEP_CLUSTER", to: cluster(ofAny: [directory]))
+        settings.fallBack("LOCKSTEP_NAME", to: Self.owner(of: directory)?.node ?? LocalStore.name(ofNode: 0))
+        settings.fallBack("LOCKSTEP_DATA_DIRECTORY", to: directory)
+        var configuration = try settings.configuration()
+        if let data { configuration.dataDirectory = data }
+        if let address = monitoringAddress {
+            configuration.monitoring = Monitoring(listen: address, allowsRemoteAccess: configuration.monitoring?.allowsRemoteAccess ?? false)
+        }
+        return configuration
+    }
+}

@@ -1,0 +1,106 @@
+import DequeModule
+import Lockstep
+import LockstepStore
+import NIOCore
+
+/// The client for which a call waits, and the time at which the wait began.
+struct Caller: Sendable {
+    let connection: Connection?
+    let start = NIODeadline.now()
+
+    /// The time for which a call is repeated while the cluster cannot take it.
+    private static let holdMax = TimeAmount.seconds(30)
+
+    @RedisLoop var hasGivenUp: Bool { connection?.hasGivenUp(since: start) == true }
+
+    /// Repeats a call as long as it certainly has not run, the client waits, and the time is not up.
+    ///
+    /// - Parameter isRepeatable: True if running the call twice does no harm.
+    @RedisLoop
+    func hold<Result>(isRepeatable: Bool, _ call: @RedisLoop () async throws -> Result) async throws -> Result {
+        while true {
+            do {
+                return try await call()
+            } catch let error as LockstepError {
+                guard .now() < start + Self.holdMax,
+                    error.isTemporaryRefusal || isRepeatable && [.outcomeUnknown, .noAnswer].contains(error.code)
+                else { throw error }
+                try await Task.sleep(for: .milliseconds(10))
+            } catch is CancellationError {
+                // Another client of the same batch has given up.
+            }
+            if hasGivenUp { throw CancellationError() }
+        }
+    }
+}
+
+extension LockstepError {
+    /// True if the call has not run, and may succeed when the cluster has a quorum again.
+    var isTemporaryRefusal: Bool { [.notExecuted, .excluded, .groupNotActive, .groupSuspended, .notReplica].contains(code) }
+}
+
+/// Runs a call in a task that is cancelled if one of its callers gives up. A cancelled call that has not been sent never runs.
+@RedisLoop
+func withdrawing<Result: Sendable>(for callers: [Caller], _ call: @escaping @RedisLoop () async throws -> Result) async throws -> Result {
+    let task = Task { try await call() }
+    for caller in callers { caller.connection?.whenGivingUp(since: caller.start) { task.cancel() } }
+    defer { for caller in callers { caller.connection?.onEnd = nil } }
+    return try await task.value
+}
+
+/// Sends the inputs of many clients as one call. One call is on its way at a time, and the inputs that arrive meanwhile form the next.
+@RedisLoop
+final class Batcher<Input: Sendable, Output: Sendable> {
+    /// Returns an output for each input.
+    typealias Send = @RedisLoop ([Input], [Caller]) async throws -> [Output]
+
+    private struct Entry {
+        let input: Input
+        let bytes: Int
+        let caller: Caller
+        let continuation: UnsafeContinuation<Output, any Error>
+    }
+
+    /// The size above which a batch takes no further input.
+    private static var batchBytes: Int { 160 << 10 }
+
+    private let send: Send
+    private var waiting: Deque<Entry> = []
+    private var isSending = false
+
+    init(_ send: @escaping Send) { self.send = send }
+
+    /// Returns the output for an input. Throws `CancellationError` if the input was not sent because a caller has given up.
+    func submit(_ input: Input, bytes: Int, for caller: Caller) async throws -> Output {
+        if !exchange(&isSending, with: true) { Task { await sendAll() } }
+        return try await withUnsafeThrowingContinuation {
+            waiting.append(Entry(input: input, bytes: bytes, caller: caller, continuation: $0))
+        }
+    }
+
+    private func sendAll() async {
+        while case let batch = takeBatch(), !batch.isEmpty {
+            do {
+                let outputs = try await send(batch.map(\.input), batch.map(\.caller))
+                for (entry, output) in zip(batch, outputs) { entry.continuation.resume(returning: output) }
+            } catch {
+                for entry in batch { entry.continuation.resume(throwing: error) }
+            }
+        }
+        isSending = false
+    }
+
+    private func takeBatch() -> [Entry] {
+        var (batch, bytes) = ([Entry](), 0)
+        while let entry = waiting.first, batch.isEmpty || bytes + entry.bytes <= Self.batchBytes {
+            waiting.removeFirst()
+            guard !entry.caller.hasGivenUp else {
+                entry.continuation.resume(throwing: CancellationError())
+                continue
+            }
+            batch.append(entry)
+            bytes += entry.bytes
+        }
+        return batch
+    }
+}

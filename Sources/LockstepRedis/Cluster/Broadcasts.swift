@@ -1,0 +1,89 @@
+import Lockstep
+import LockstepCollections
+import LockstepStore
+
+/// A channel, a shard channel or a pattern to which clients subscribe.
+@Wire
+struct Topic: Codable, Sendable, Hashable, Comparable {
+    enum Kind: Int, Codable, Sendable, CaseIterable {
+        case channel, shardChannel, pattern
+
+        /// The letter before the names of the kind's commands and messages, as in `psubscribe`.
+        var prefix: String { ["", "s", "p"][rawValue] }
+    }
+
+    let kind: Kind
+    let name: ByteString
+
+    static func < (one: Topic, other: Topic) -> Bool { (one.kind.rawValue, one.name) < (other.kind.rawValue, other.name) }
+}
+
+/// The group of a namespace's servers. It takes messages and wake-ups to all nodes in one order, and knows their subscriptions and
+/// addresses. It is in memory, so publishing waits for no disk.
+@Replicated
+distributed actor Broadcasts: ViewAware {
+    @Wire
+    enum Post: Codable, Sendable {
+        case notice(Notice)
+        /// The number of the caller's clients that subscribe to a topic.
+        case subscribers(Topic, count: Int)
+        case address(NodeAddress)
+        /// A wake-up may have been lost, so all blocked clients look at their keys again.
+        case wakeAll
+    }
+
+    /// The numbers of subscribers, by the incarnation of their node.
+    private var subscribers = ReplicatedSortedMap<Topic, [UInt64: Int]>()
+    private var addressesByIncarnation = ReplicatedSortedMap<UInt64, NodeAddress>()
+    @Local private var listener: @Sendable ([Post]) -> Void
+
+    init(actorSystem: LockstepSystem, listener: @escaping @Sendable ([Post]) -> Void) {
+        self.actorSystem = actorSystem
+        self.listener = listener
+    }
+
+    /// Returns for each post the number of clients that receive it.
+    distributed func post(_ batches: [[Post]]) -> [[Int]] {
+        listener(batches.flatMap(\.self))
+        return batches.map { $0.map(apply) }
+    }
+
+    private func apply(_ post: Post) -> Int {
+        switch post {
+        case .notice(.message(_, let channel, let isSharded)):
+            let patterns = isSharded ? [] : topics(of: .pattern).filter { Glob($0.name).matches(channel) }
+            return (patterns + [Topic(kind: isSharded ? .shardChannel : .channel, name: channel)]).reduce(0) { $0 + count(of: $1) }
+        case .subscribers(let topic, let count): setCount(count, of: topic, at: context.caller.incarnation)
+        case .address(let address): addressesByIncarnation[context.caller.incarnation] = address
+        case .notice, .wakeAll: break
+        }
+        return 0
+    }
+
+    private func count(of topic: Topic) -> Int { subscribers[topic]?.anyOrder.reduce(0) { $0 + $1.value } ?? 0 }
+
+    private func setCount(_ count: Int, of topic: Topic, at incarnation: UInt64) {
+        subscribers[topic, default: [:]][incarnation] = count > 0 ? count : nil
+        if subscribers[topic]?.isEmpty == true { subscribers[topic] = nil }
+    }
+
+    private func topics(of kind: Topic.Kind) -> [Topic] {
+        subscribers[Topic(kind: kind, name: "")...].prefix { $0.key.kind == kind }.map(\.key)
+    }
+
+    @Query distributed func names(of kind: Topic.Kind) -> [ByteString] { topics(of: kind).map(\.name) }
+
+    @Query distributed func counts(of topics: [Topic]) -> [Int] { topics.map(count) }
+
+    /// Returns the address of each node's server, by the node's incarnation.
+    @Query distributed func addresses() -> ReplicatedSortedMap<UInt64, NodeAddress> { addressesByIncarnation }
+
+    func viewChanged(_ view: GroupView) {
+        for member in view.gone {
+            addressesByIncarnation[member.incarnation] = nil
+            for (topic, counts) in subscribers where counts[member.incarnation] != nil { setCount(0, of: topic, at: member.incarnation) }
+        }
+        // A node that has died may have pushed an element without announcing it.
+        if !view.gone.isEmpty { listener([.wakeAll]) }
+    }
+}

@@ -1,0 +1,108 @@
+import Lockstep
+import LockstepShards
+import LockstepStore
+
+/// Takes the requests of a node's clients to their shards.
+///
+/// Most requests go straight to the shard that is believed to have their keys, together with those of other clients. A request whose
+/// keys are in several shards, or have moved, names its keys instead, and lets the shards bring them together.
+@RedisLoop
+final class Dispatcher {
+    enum Route {
+        case shard(Int)
+        case keys([KeyPosition])
+    }
+
+    private struct Lanes {
+        let updates: Batcher<Request, Response>
+        let queries: Batcher<Request, Response>
+    }
+
+    let runner: CommandRunner
+    /// The shard of each slot; empty while shard 0 has all slots.
+    private var owners: [Int16] = []
+    /// The shards that have slots.
+    private(set) var activeShards: Set<Int> = [0]
+    private var isRefreshing = false
+    private var shards: [Int: CommandRunner.Shard] = [:]
+    private var lanes: [Int: Lanes] = [:]
+
+    init(_ runner: CommandRunner) { self.runner = runner }
+
+    var hasSeveralShards: Bool { !owners.isEmpty }
+
+    /// Learns which shard has which slots. An outdated layout only costs hops, so a failure is no error.
+    func learnLayout() async {
+        guard let layout = try? await runner.layout else { return }
+        owners = layout.count == 1 ? [] : layout.flatMap { repeatElement(Int16($0.shard), count: $0.slots.count) }
+        activeShards = Set(layout.map(\.shard))
+    }
+
+    /// Learns the layout in the background, at most twenty times a second.
+    func refreshLayout() {
+        guard !exchange(&isRefreshing, with: true) else { return }
+        Task {
+            await learnLayout()
+            try? await Task.sleep(for: .milliseconds(50))
+            isRefreshing = false
+        }
+    }
+
+    /// Returns the route for some keys, which are not needed while there is one shard.
+    func route(for positions: @autoclosure () -> [KeyPosition]) -> Route {
+        guard hasSeveralShards, case let positions = positions(), let first = positions.first else { return .shard(0) }
+        let owner = owners[first.slot]
+        return positions.allSatisfy { owners[$0.slot] == owner } ? .shard(Int(owner)) : .keys(positions)
+    }
+
+    func shard(_ index: Int) async throws -> CommandRunner.Shard {
+        if let shard = shards[index] { return shard }
+        let shard = try await runner.shard(index)
+        shards[index] = shard
+        return shard
+    }
+
+    /// Sends a request, and holds it while the cluster cannot take it.
+    func send(_ request: Request, by route: Route, asUpdate: Bool, for caller: Caller) async throws -> Response {
+        try await caller.hold(isRepeatable: !asUpdate) {
+            switch route {
+            case .shard(let index):
+                let lanes = if let lanes = lanes[index] { lanes } else { try await openLanes(to: index) }
+                let bytes = request.commands.reduce(0) { $0 + $1.byteCount } + (request.scripts?.byteCount ?? 0)
+                return try await (asUpdate ? lanes.updates : lanes.queries).submit(request, bytes: bytes, for: caller)
+            case .keys(let keys) where asUpdate:
+                return try await update { [runner] isAtLimit in
+                    try await withdrawing(for: [caller]) { try await runner.run(request, with: keys, isAtMemoryLimit: isAtLimit) }
+                }[0]
+            case .keys(let keys): return try await runner.withPreparedShards { try await runner.read(request, with: keys) }[0]
+            }
+        }
+    }
+
+    private func openLanes(to index: Int) async throws -> Lanes {
+        let shard = try await shard(index)
+        let updates = Batcher<Request, Response> { [unowned self] requests, callers in
+            try await update { isAtLimit in
+                // The wait for the result must outlast a cancellation, because the other callers need it.
+                try await withdrawing(for: callers) { try await shard.begin(requests, isAtMemoryLimit: isAtLimit) }.value
+            }
+        }
+        let queries = Batcher<Request, Response> { [runner] requests, _ in
+            try await runner.withPreparedShards { try await shard.read(requests) }
+        }
+        let opened = lanes[index] ?? Lanes(updates: updates, queries: queries)
+        lanes[index] = opened
+        return opened
+    }
+
+    /// Makes an update. If the node is at its memory limit, makes the update again in the form that refuses only growth.
+    private func update(_ call: @RedisLoop (_ isAtMemoryLimit: Bool) async throws -> [Response]) async throws -> [Response] {
+        try await runner.withPreparedShards {
+            do {
+                return try await call(false)
+            } catch let error as LockstepError where error.code == .overloaded {
+                return try await call(true)
+            }
+        }
+    }
+}

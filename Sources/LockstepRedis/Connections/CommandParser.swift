@@ -1,0 +1,118 @@
+import LockstepStore
+import NIOCore
+
+/// Reads commands in the Redis protocol: arrays of strings, or lines of words as a person types them.
+struct CommandParser {
+    /// The most bytes of a command. Each word counts 32 bytes more, for the memory that it takes.
+    static let commandBytesMax = 192 << 20
+    private static let lineBytesMax = 64 << 10
+
+    /// False while the client may send only short commands.
+    var isAuthenticated = true
+    /// The words of the command that has partly arrived, and the number of its missing words.
+    private var words: [ByteString] = []
+    private var missing = 0
+    private(set) var partialBytes = 0
+
+    /// Takes the next command from `input`; nil if its end has not arrived. After an error the connection must be closed.
+    mutating func next(from input: inout ByteBuffer) throws(CommandError) -> [ByteString]? {
+        while missing == 0 {
+            guard let first = input.getInteger(at: input.readerIndex, as: UInt8.self) else { return nil }
+            guard first == UInt8(ascii: "*") else {
+                guard let words = try Self.line(from: &input) else { return nil }
+                if words.isEmpty { continue } else { return words }
+            }
+            guard let (count, length) = try Self.header(of: input, named: "multibulk") else { return nil }
+            guard count <= Int32.max else { throw Self.error("invalid multibulk length") }
+            guard isAuthenticated || count <= 10 else { throw Self.error("unauthenticated multibulk length") }
+            input.moveReaderIndex(forwardBy: length)
+            missing = max(0, count)
+            words.reserveCapacity(min(missing, 1024))
+        }
+        while missing > 0 {
+            guard let word = try word(from: &input) else { return nil }
+            words.append(word)
+            missing -= 1
+        }
+        partialBytes = 0
+        return exchange(&words, with: [])
+    }
+
+    private mutating func word(from input: inout ByteBuffer) throws(CommandError) -> ByteString? {
+        guard let first = input.getInteger(at: input.readerIndex, as: UInt8.self) else { return nil }
+        guard first == UInt8(ascii: "$") else { throw Self.error("expected '$', got '\(Unicode.Scalar(first))'") }
+        guard let (count, start) = try Self.header(of: input, named: "bulk") else { return nil }
+        guard (0...CommandRunner.argumentBytesMax).contains(count) else { throw Self.error("invalid bulk length") }
+        guard isAuthenticated || count <= 16384 else { throw Self.error("unauthenticated bulk length") }
+        guard partialBytes + count <= Self.commandBytesMax else {
+            throw Self.error("a command may have at most \(Self.commandBytesMax >> 20) MiB")
+        }
+        guard input.readableBytes >= start + count + 2 else { return nil }
+        defer { input.moveReaderIndex(forwardBy: start + count + 2) }
+        partialBytes += count + 32
+        return input.withUnsafeReadableBytes { ByteString(copying: UnsafeRawBufferPointer(rebasing: $0[start..<start + count])) }
+    }
+
+    /// Returns the number in a line such as `$5`, and the length of that line; nil if the line has not arrived.
+    private static func header(of input: ByteBuffer, named name: StaticString) throws(CommandError) -> (number: Int, length: Int)? {
+        let (number, end) = input.withUnsafeReadableBytes { bytes -> (Int?, Int) in
+            let end = bytes.prefix(32).firstIndex(of: 13) ?? min(bytes.count, 32)
+            return (ByteString(copying: UnsafeRawBufferPointer(rebasing: bytes[1..<end])).integer, end)
+        }
+        guard end + 2 <= input.readableBytes else { return nil }
+        guard let number else { throw error("invalid \(name) length") }
+        return (number, end + 2)
+    }
+
+    private static func line(from input: inout ByteBuffer) throws(CommandError) -> [ByteString]? {
+        let bytes = input.readableBytesView.prefix(lineBytesMax + 1)
+        guard let end = bytes.firstIndex(of: 10) else {
+            guard bytes.count <= lineBytesMax else { throw error("too big inline request") }
+            return nil
+        }
+        var (rest, words) = (ArraySlice(bytes[..<end]), [ByteString]())
+        input.moveReaderIndex(to: end + 1)
+        while true {
+            rest = rest.drop(while: isSpace)
+            guard !rest.isEmpty else { return words }
+            words.append(ByteString(try word(from: &rest)))
+        }
+    }
+
+    private static func isSpace(_ byte: UInt8) -> Bool { byte == 32 || (9...13).contains(byte) }
+
+    /// Takes a word of a line. Between double quotes, a backslash begins `\n`, `\xff` and the like.
+    private static func word(from line: inout ArraySlice<UInt8>) throws(CommandError) -> [UInt8] {
+        var (word, quote) = ([UInt8](), nil as UInt8?)
+        while let byte = line.popFirst() {
+            switch (Unicode.Scalar(byte), quote.map(Unicode.Scalar.init)) {
+            case (_, nil) where isSpace(byte): return word
+            case ("\"", nil), ("'", nil): quote = byte
+            case ("\"", "\""), ("'", "'"):
+                guard line.first.map(isSpace) ?? true else { throw error("unbalanced quotes in request") }
+                return word
+            case ("\\", "'") where line.first == quote: word.append(line.removeFirst())
+            case ("\\", "\"") where !line.isEmpty: word.append(escapedByte(from: &line))
+            default: word.append(byte)
+            }
+        }
+        guard quote == nil else { throw error("unbalanced quotes in request") }
+        return word
+    }
+
+    private static func escapedByte(from line: inout ArraySlice<UInt8>) -> UInt8 {
+        let first = line.removeFirst()
+        if first == UInt8(ascii: "x"), line.count >= 2, let byte = UInt8(String(decoding: line.prefix(2), as: UTF8.self), radix: 16) {
+            line.removeFirst(2)
+            return byte
+        }
+        return zip("abtnr".utf8, [7, 8, 9, 10, 13]).first { $0.0 == first }?.1 ?? first
+    }
+
+    private static func error(_ reason: String) -> CommandError { CommandError("Protocol error: \(reason)") }
+}
+
+extension [ByteString] {
+    /// The memory that a command takes, as the limits count it.
+    var byteCount: Int { reduce(0) { $0 + $1.count + 32 } }
+}

@@ -1,0 +1,176 @@
+import DequeModule
+import LockstepStore
+import NIOCore
+
+/// The socket of one client, with the commands that it has sent and the replies that it has yet to read.
+@RedisLoop
+final class Connection: @preconcurrency ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+
+    /// The unprocessed input at which the connection stops reading.
+    private static let inputBytesMax = 1 << 20
+    /// The unsent output at which the client's commands wait. The connection then reads as much input, because many clients send a whole
+    /// pipeline before they read its first reply.
+    private static let outputBytesMax = 64 << 20
+    /// The time after which a command of a client that has closed its socket is dropped. A client that closes its socket right after
+    /// sending expects its commands to run. A client that closes it later has given up, and may have sent them again.
+    private static let patience = TimeAmount.milliseconds(200)
+
+    let channel: any Channel
+    var parser = CommandParser()
+    /// The replies that ``flush()`` sends.
+    var reply = Reply()
+    /// True while replies are dropped, after `CLIENT REPLY`.
+    var isMuted = false
+    /// The bytes that the session holds for this client, such as the commands of a transaction.
+    var heldBytes = 0 { didSet { account() } }
+    /// True when the client will send nothing more.
+    private(set) var hasEnded = false
+    /// Called when ``hasEnded`` becomes true.
+    var onEnd: (() -> Void)?
+    private(set) var unsentBytes = 0
+    private(set) var bufferedBytes = 0
+
+    private let noteBuffered: (_ change: Int) -> Void
+    private let progress = Signal()
+    private var input = ByteBuffer()
+    /// Commands that were parsed, and have not run.
+    private var parsed: Deque<[ByteString]> = []
+    private var protocolError: CommandError?
+    private var (isClosed, needsInput) = (false, true)
+    private var postponedRead: ChannelHandlerContext?
+
+    init(_ channel: any Channel, noteBuffered: @escaping (_ change: Int) -> Void) {
+        (self.channel, self.noteBuffered) = (channel, noteBuffered)
+    }
+
+    // MARK: - Commands
+
+    /// Waits for the next command; nil when there will be none.
+    func nextCommand() async -> [ByteString]? {
+        while !isClosed {
+            if unsentBytes < Self.outputBytesMax {
+                if let command = availableCommand() { return command }
+                guard protocolError == nil, !hasEnded else { break }
+                needsInput = true
+            }
+            flush()
+            resumeReading()
+            await progress.wait()
+        }
+        if let protocolError { reply.error(protocolError) }
+        return nil
+    }
+
+    /// Returns the next command if it has arrived.
+    func availableCommand() -> [ByteString]? {
+        if let command = parsed.popFirst() { return command }
+        guard protocolError == nil else { return nil }
+        do {
+            return try parser.next(from: &input)
+        } catch {
+            protocolError = error
+            return nil
+        }
+    }
+
+    /// Makes commands the next ones again.
+    func putBack(_ commands: some Collection<[ByteString]>) { parsed.prepend(contentsOf: commands) }
+
+    /// Returns true if a command that has waited since `start` must not run any more.
+    func hasGivenUp(since start: NIODeadline) -> Bool { hasEnded && .now() >= start + Self.patience }
+
+    /// Calls `body` when ``hasGivenUp(since:)`` becomes true, unless ``onEnd`` is changed before the client ends.
+    func whenGivingUp(since start: NIODeadline, _ body: @escaping @Sendable () -> Void) {
+        onEnd = { _ = RedisLoop.schedule(at: start + Self.patience, body) }
+        if hasEnded { onEnd.take()?() }
+    }
+
+    // MARK: - Replies
+
+    func flush() {
+        if !isMuted { send(reply.bytes) }
+        reply.bytes.removeAll(keepingCapacity: reply.bytes.capacity <= 1 << 14)
+        account()
+    }
+
+    /// Sends bytes ahead of ``reply``.
+    func send(_ bytes: [UInt8]) {
+        guard !bytes.isEmpty, !isClosed else { return }
+        let count = bytes.count
+        unsentBytes += count
+        channel.writeAndFlush(channel.allocator.buffer(bytes: bytes)).whenComplete { _ in
+            RedisLoop.assumeIsolated { self.noteSent(count) }
+        }
+        account()
+    }
+
+    private func noteSent(_ count: Int) {
+        let wasWaiting = unsentBytes >= Self.outputBytesMax || hasEnded
+        unsentBytes -= count
+        account()
+        if wasWaiting { progress.send() }
+    }
+
+    /// Sends the last replies, and closes the socket. A client that does not read them has a minute.
+    func finish() async {
+        flush()
+        noteEnd()
+        let alarm = RedisLoop.schedule(at: .now() + .seconds(60)) { self.close() }
+        while unsentBytes > 0, !isClosed { await progress.wait() }
+        alarm.cancel()
+        close()
+    }
+
+    /// Closes the socket at once, and drops all that waits.
+    func close() {
+        guard !exchange(&isClosed, with: true) else { return }
+        (input, parsed, postponedRead) = (ByteBuffer(), [], nil)
+        channel.close(promise: nil)
+        account()
+        noteEnd()
+    }
+
+    private func account() {
+        let bytes = isClosed ? 0 : input.readableBytes + parser.partialBytes + heldBytes + unsentBytes
+        if bytes != bufferedBytes { noteBuffered(bytes - exchange(&bufferedBytes, with: bytes)) }
+    }
+
+    private func noteEnd() {
+        hasEnded = true
+        onEnd.take()?()
+        progress.send()
+    }
+
+    // MARK: - The socket
+
+    private var wantsInput: Bool {
+        !hasEnded && (needsInput || input.readableBytes < (unsentBytes < Self.outputBytesMax ? Self.inputBytesMax : Self.outputBytesMax))
+    }
+
+    private func resumeReading() { if wantsInput { postponedRead.take()?.read() } }
+
+    func read(context: ChannelHandlerContext) { if wantsInput { context.read() } else { postponedRead = context } }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !isClosed else { return }
+        if input.readableBytes == 0 {
+            input = unwrapInboundIn(data)
+        } else {
+            if input.readerIndex > input.readableBytes { input.discardReadBytes() }
+            input.writeImmutableBuffer(unwrapInboundIn(data))
+        }
+        needsInput = false
+        account()
+        progress.send()
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event as? ChannelEvent == .inputClosed { noteEnd() }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
+
+    func channelInactive(context: ChannelHandlerContext) { close() }
+}

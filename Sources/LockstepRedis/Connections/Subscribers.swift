@@ -1,0 +1,77 @@
+import LockstepStore
+
+/// The subscriptions of this node's clients.
+@RedisLoop
+final class Subscribers {
+    /// One client, which may subscribe to topics.
+    @RedisLoop
+    final class Subscriber {
+        /// The unsent output at which a subscriber is disconnected, as in Redis. Publishers never wait for a subscriber.
+        private static let outputBytesMax = 32 << 20
+
+        fileprivate let connection: Connection
+        fileprivate(set) var topics: Set<Topic> = []
+        /// The messages that have not been given to the connection.
+        fileprivate var messages = Reply()
+        /// True while a reply is partly written, or must precede the next message.
+        var holdsMessages = false { didSet { flush() } }
+
+        init(_ connection: Connection) { self.connection = connection }
+
+        fileprivate func flush() {
+            guard !messages.bytes.isEmpty else { return }
+            guard connection.unsentBytes + (holdsMessages ? messages.bytes.count : 0) <= Self.outputBytesMax else {
+                messages.truncate(to: 0)
+                return connection.close()
+            }
+            guard !holdsMessages else { return }
+            connection.flush()
+            connection.send(exchange(&messages.bytes, with: []))
+        }
+    }
+
+    private var subscribers: [Topic: [ObjectIdentifier: Subscriber]] = [:]
+    private var patterns: [ByteString: Glob] = [:]
+    /// The subscribers that have got messages since the last ``flush()``.
+    private var unflushed: [Subscriber] = []
+
+    func count(of topic: Topic) -> Int { subscribers[topic]?.count ?? 0 }
+
+    func add(_ subscriber: Subscriber, to topic: Topic) {
+        subscriber.topics.insert(topic)
+        subscribers[topic, default: [:]][ObjectIdentifier(subscriber)] = subscriber
+        if topic.kind == .pattern { patterns[topic.name] = Glob(topic.name) }
+    }
+
+    func remove(_ subscriber: Subscriber, from topic: Topic) {
+        subscriber.topics.remove(topic)
+        subscribers[topic]?[ObjectIdentifier(subscriber)] = nil
+        guard count(of: topic) == 0 else { return }
+        subscribers[topic] = nil
+        if topic.kind == .pattern { patterns[topic.name] = nil }
+    }
+
+    func deliver(_ message: ByteString, on channel: ByteString, isSharded: Bool) {
+        send([isSharded ? "smessage" : "message", channel, message], to: Topic(kind: isSharded ? .shardChannel : .channel, name: channel))
+        for (name, pattern) in patterns where !isSharded && pattern.matches(channel) {
+            send(["pmessage", name, channel, message], to: Topic(kind: .pattern, name: name))
+        }
+    }
+
+    private func send(_ words: [ByteString], to topic: Topic) {
+        for (_, subscriber) in subscribers[topic] ?? [:] {
+            if subscriber.messages.bytes.isEmpty || subscriber.holdsMessages { unflushed.append(subscriber) }
+            subscriber.messages.usesRESP3 = subscriber.connection.reply.usesRESP3
+            subscriber.messages.push(words.count)
+            for word in words { subscriber.messages.string(word) }
+            // At once, so that the limits of the buffers apply before the next subscriber gets its copy.
+            if subscriber.messages.bytes.count > 1 << 16 { subscriber.flush() }
+        }
+    }
+
+    /// Sends the delivered messages.
+    func flush() { for subscriber in exchange(&unflushed, with: []) { subscriber.flush() } }
+
+    /// Closes the connections of all subscribers. That is the only way to tell them that they may have missed messages.
+    func disconnectAll() { for subscriber in subscribers.values.flatMap(\.values) { subscriber.connection.close() } }
+}

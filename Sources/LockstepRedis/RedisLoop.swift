@@ -1,0 +1,35 @@
+import NIOCore
+import NIOPosix
+
+/// The one thread on which the Redis servers of a process read, write and keep all their state.
+@globalActor
+actor RedisLoop {
+    static let shared = RedisLoop()
+    static let eventLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+    private static let executor = eventLoop.executor
+
+    nonisolated var unownedExecutor: UnownedSerialExecutor { Self.executor.asUnownedSerialExecutor() }
+
+    /// Runs `body` at once, for a callback of SwiftNIO on the loop's thread.
+    static func assumeIsolated<Value>(_ body: @RedisLoop () throws -> Value) rethrows -> Value {
+        eventLoop.preconditionInEventLoop()
+        // The standard library has this function only for the main actor.
+        return try withoutActuallyEscaping(body) { try unsafeBitCast($0, to: (() throws -> Value).self)() }
+    }
+
+    /// Runs `body` at a time, unless the result is cancelled before.
+    static func schedule(at time: NIODeadline, _ body: @escaping @RedisLoop () -> Void) -> Scheduled<Void> {
+        eventLoop.scheduleTask(deadline: time) { assumeIsolated(body) }
+    }
+}
+
+/// The place at which one task waits until something has happened.
+@RedisLoop
+final class Signal {
+    private var waiting: UnsafeContinuation<Void, Never>?
+
+    func wait() async { await withUnsafeContinuation { waiting = $0 } }
+
+    /// Resumes the task, if it waits.
+    func send() { waiting.take()?.resume() }
+}

@@ -1,0 +1,86 @@
+import Glibc
+import Lockstep
+import LockstepStore
+import NIOCore
+
+/// The state that the connections of one ``RedisServer`` share.
+@RedisLoop
+final class Server {
+    let node: Node
+    let configuration: RedisServer.Configuration
+    let dispatcher: Dispatcher
+    let broadcaster: Broadcaster
+    let waiters = Waiters()
+    let subscribers = Subscribers()
+    let started = ContinuousClock.now
+    private(set) var port = 0
+    /// The open connections, by their numbers.
+    private(set) var sessions: [Int: Session] = [:]
+    private(set) var connectionCount = 0
+    var commandCount = 0
+    /// The values that `CONFIG SET` has given to parameters without an effect.
+    var tuning: [String: String] = [:]
+    private var bufferedBytes = 0
+    private let bufferBytesMax: Int
+    private var housekeeping: Task<Void, Never>?
+
+    init(_ namespace: Namespace, on node: Node, _ configuration: RedisServer.Configuration) async throws {
+        (self.node, self.configuration, dispatcher) = (node, configuration, Dispatcher(CommandRunner(namespace)))
+        broadcaster = try await Broadcaster(for: namespace, on: node, waiters, subscribers)
+        bufferBytesMax = min(configuration.bufferBytesMax, (await node.memory.limit ?? .max) / 4)
+        await dispatcher.learnLayout()
+    }
+
+    func begin(at address: NodeAddress) {
+        port = address.port
+        let isWildcard = ["0.0.0.0", "::"].contains(address.host)
+        let host = configuration.announcedHost ?? (isWildcard ? node.configuration.listen?.host ?? "" : address.host)
+        broadcaster.announce(NodeAddress(host, port: port))
+        housekeeping = Task {
+            repeat {
+                // A subscriber cannot tell a quiet channel from a node that is cut off.
+                if node.timeSinceLeaseExpired > .seconds(5) { subscribers.disconnectAll() }
+                dispatcher.refreshLayout()
+            } while (try? await Task.sleep(for: .seconds(1))) != nil
+        }
+    }
+
+    func end() {
+        housekeeping?.cancel()
+        for session in sessions.values { session.connection.close() }
+    }
+
+    func accept(_ channel: any Channel) throws {
+        let connection = Connection(channel) { self.noteBuffered($0) }
+        try channel.pipeline.syncOperations.addHandler(connection)
+        guard sessions.count < configuration.connectionsMax else {
+            connection.reply.error(CommandError("max number of clients reached"))
+            Task { await connection.finish() }
+            return
+        }
+        connectionCount += 1
+        let session = Session(id: connectionCount, connection, self)
+        sessions[session.id] = session
+        Task {
+            await session.run()
+            sessions[session.id] = nil
+        }
+    }
+
+    private func noteBuffered(_ change: Int) {
+        bufferedBytes += change
+        guard change > 0, bufferedBytes > bufferBytesMax else { return }
+        sessions.values.max { $0.connection.bufferedBytes < $1.connection.bufferedBytes }?.connection.close()
+    }
+}
+
+extension Node {
+    /// The resident bytes of the process, and the bytes at which the node refuses writes; nil if it has no such limit.
+    var memory: (used: Int, limit: Int?) {
+        get async {
+            let uses = await report().resources.filter { $0.kind == .memory }
+            let physical = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
+            return (uses.first?.used ?? 0, uses.map(\.limit).filter { $0 < physical }.min())
+        }
+    }
+}

@@ -1,0 +1,107 @@
+import LockstepStore
+import NIOCore
+
+// `CLIENT`, which sees the connections of this node only.
+extension Session {
+    func manageClients(_ arguments: inout Arguments) throws {
+        let action = try arguments.subcommand(among: [
+            "ID": 2, "GETNAME": 2, "SETNAME": 3, "SETINFO": 4, "INFO": 2, "LIST": -2, "KILL": -3, "UNBLOCK": -3, "REPLY": 3,
+            "NO-EVICT": 3, "NO-TOUCH": 3,
+        ])
+        switch action {
+        case "ID": reply.integer(id)
+        case "GETNAME": reply.string(labels["name"].map { ByteString($0) })
+        case "SETNAME":
+            try setLabel("name", to: arguments.next())
+            reply.ok()
+        case "SETINFO":
+            let attribute = try arguments.next().excerpt
+            guard ["lib-name", "lib-ver"].contains(attribute.lowercased()) else { throw CommandError("Unrecognized option '\(attribute)'") }
+            try setLabel(attribute.lowercased(), to: arguments.next())
+            reply.ok()
+        case "INFO": reply.text(summary)
+        case "LIST": reply.text(try sessions(matching: &arguments, skippingSelf: false).map(\.summary).joined())
+        case "KILL": try kill(&arguments)
+        case "UNBLOCK": try unblock(&arguments)
+        case "REPLY":
+            let mode = arguments.option()
+            guard ["ON", "OFF", "SKIP"].contains(mode) else { throw CommandError.syntax }
+            if mode == "SKIP" { skipsNextReply = !connection.isMuted } else { mute(mode == "OFF") }
+            if mode == "ON" { reply.ok() }
+        default:
+            // The store evicts no key, and records no access.
+            _ = try arguments.choice("ON", "OFF")
+            reply.ok()
+        }
+    }
+
+    func setLabel(_ label: String, to value: ByteString) throws(CommandError) {
+        guard value.count <= 1024, value.allSatisfy({ (33...126).contains($0) }) else {
+            throw CommandError("\(label == "name" ? "Client names" : label) cannot contain spaces, newlines or special characters.")
+        }
+        labels[label] = value.isEmpty ? nil : value.description
+    }
+
+    private static func text(of address: SocketAddress?) -> String { "\(address?.ipAddress ?? ""):\(address?.port ?? 0)" }
+
+    private var age: Int { Int((ContinuousClock.now - started) / .seconds(1)) }
+
+    /// The client's line in `CLIENT LIST`.
+    private var summary: String {
+        let flags = (subscriber.topics.isEmpty ? "" : "P") + (transaction == nil ? "" : "x") + (waiter?.isBlocked == true ? "b" : "")
+        let counts = Topic.Kind.allCases.map { kind in "\(kind.prefix)sub=\(subscriber.topics.count { $0.kind == kind })" }
+        return """
+            id=\(id) addr=\(Self.text(of: connection.channel.remoteAddress)) laddr=\(Self.text(of: connection.channel.localAddress)) \
+            name=\(labels["name"] ?? "") age=\(age) idle=\((NIODeadline.now() - lastActive).nanoseconds / 1_000_000_000) \
+            flags=\(flags.isEmpty ? "N" : flags) db=\(database) \(counts.joined(separator: " ")) \
+            multi=\(transaction?.commands.count ?? -1) watch=\(watched.count) omem=\(connection.unsentBytes) \
+            tot-mem=\(connection.bufferedBytes) cmd=\(lastCommand?.name ?? "NULL") user=default resp=\(reply.usesRESP3 ? 3 : 2) \
+            lib-name=\(labels["lib-name"] ?? "") lib-ver=\(labels["lib-ver"] ?? "")
+
+            """
+    }
+
+    /// Returns the sessions that pass the filters of `CLIENT LIST` or `CLIENT KILL`, by their numbers.
+    private func sessions(matching arguments: inout Arguments, skippingSelf: Bool) throws -> [Session] {
+        var (chosen, skipsSelf) = (server.sessions.values.sorted { $0.id < $1.id }, skippingSelf)
+        while let filter = arguments.option() {
+            let value = try arguments.next()
+            switch filter {
+            case "ID":
+                var ids = [try value.integer ?? CommandError("Invalid client ID").thrown()]
+                while !arguments.isEmpty, arguments.all[arguments.index].integer != nil { ids.append(try arguments.integer()) }
+                chosen.removeAll { !ids.contains($0.id) }
+            case "ADDR": chosen.removeAll { Self.text(of: $0.connection.channel.remoteAddress) != value.description }
+            case "LADDR": chosen.removeAll { Self.text(of: $0.connection.channel.localAddress) != value.description }
+            case "USER": if value != "default" { throw CommandError("No such user '\(value.excerpt)'") }
+            case "MAXAGE": chosen.removeAll { $0.age < value.integer ?? .max }
+            case "SKIPME": skipsSelf = value.uppercased == "YES"
+            case "TYPE":
+                guard ["NORMAL", "PUBSUB", "MASTER", "PRIMARY", "SLAVE", "REPLICA"].contains(value.uppercased) else {
+                    throw CommandError("Unknown client type '\(value.excerpt)'")
+                }
+                chosen.removeAll { value.uppercased != ($0.subscriber.topics.isEmpty ? "NORMAL" : "PUBSUB") }
+            default: throw CommandError.syntax
+            }
+        }
+        return chosen.filter { !skipsSelf || $0 !== self }
+    }
+
+    private func kill(_ arguments: inout Arguments) throws {
+        let isOldForm = arguments.count == 1
+        var filters = isOldForm ? Arguments(["ADDR", try arguments.next()], from: 0) : arguments
+        let chosen = try sessions(matching: &filters, skippingSelf: !isOldForm)
+        for session in chosen { if session === self { isLeaving = true } else { session.connection.close() } }
+        guard isOldForm else { return reply.integer(chosen.count) }
+        guard !chosen.isEmpty else { throw CommandError("No such client") }
+        reply.ok()
+    }
+
+    private func unblock(_ arguments: inout Arguments) throws {
+        let (id, isError) = (try arguments.integer(), try !arguments.isEmpty && arguments.choice("ERROR", "TIMEOUT"))
+        guard let waiter = server.sessions[id]?.waiter, waiter.isBlocked else { return reply.flag(false) }
+        waiter.interruption = .some(isError ? CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK") : nil)
+        waiter.signal.send()
+        reply.flag(true)
+    }
+}

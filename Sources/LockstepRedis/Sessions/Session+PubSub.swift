@@ -1,0 +1,88 @@
+import LockstepStore
+
+extension Session {
+    /// Publishes a message, together with those of the `PUBLISH` commands that have arrived after it.
+    func publish(_ command: Command, _ words: [ByteString], isNested: Bool) async {
+        var (commands, bytes) = ([words], words.byteCount)
+        while !isNested, !connection.isMuted, let next = connection.availableCommand() {
+            bytes += next.byteCount
+            guard bytes < 1 << 17, (try? table.command(of: next)) === command else {
+                connection.putBack(CollectionOfOne(next))
+                break
+            }
+            commands.append(next)
+        }
+        let posts = commands.map { Broadcasts.Post.notice(.message($0[2], channel: $0[1], isSharded: command.name == "spublish")) }
+        await holdingMessages {
+            await answering(posts.count) {
+                for count in try await server.broadcaster.post(posts, for: connection) { reply.integer(count) }
+            }
+        }
+    }
+
+    /// Runs `body`, whose replies precede the messages that arrive meanwhile.
+    private func holdingMessages(_ body: @RedisLoop () async throws -> Void) async rethrows {
+        let former = exchange(&subscriber.holdsMessages, with: true)
+        defer { subscriber.holdsMessages = former }
+        try await body()
+    }
+
+    /// Subscribes or unsubscribes, and confirms that when all nodes know it. Without names, it unsubscribes from all topics of the kind.
+    func changeSubscriptions(of kind: Topic.Kind, named names: ArraySlice<ByteString>, adding: Bool) async {
+        let topics = names.isEmpty ? subscriber.topics.filter { $0.kind == kind }.sorted() : names.map { Topic(kind: kind, name: $0) }
+        // Redis counts shard channels apart from channels and patterns.
+        var count = subscriber.topics.count { ($0.kind == .shardChannel) == (kind == .shardChannel) }
+        var confirmations = Reply(usesRESP3: reply.usesRESP3)
+        for topic in topics.isEmpty ? [nil] : topics as [Topic?] {
+            if let topic, subscriber.topics.contains(topic) != adding {
+                if adding { server.subscribers.add(subscriber, to: topic) } else { server.subscribers.remove(subscriber, from: topic) }
+                count += adding ? 1 : -1
+            }
+            confirmations.push(3)
+            confirmations.string(ByteString("\(kind.prefix)\(adding ? "" : "un")subscribe"))
+            confirmations.string(topic?.name)
+            confirmations.integer(count)
+        }
+        guard adding else {
+            await announce(topics)
+            return reply.bytes += confirmations.bytes
+        }
+        await holdingMessages {
+            await announce(topics)
+            reply.bytes += confirmations.bytes
+        }
+    }
+
+    func unsubscribeFromAll() async {
+        let topics = Array(subscriber.topics)
+        for topic in topics { server.subscribers.remove(subscriber, from: topic) }
+        await announce(topics)
+    }
+
+    /// Tells all nodes the numbers of this node's subscribers. If that fails, the node is cut off, and the client should try another.
+    private func announce(_ topics: [Topic]) async {
+        guard !topics.isEmpty else { return }
+        do {
+            try await server.broadcaster.post(topics.map { .subscribers($0, count: server.subscribers.count(of: $0)) })
+        } catch {
+            isLeaving = true
+        }
+    }
+
+    func describeSubscriptions(_ arguments: inout Arguments) async throws {
+        let action = try arguments.subcommand(among: ["CHANNELS": -2, "SHARDCHANNELS": -2, "NUMSUB": -2, "SHARDNUMSUB": -2, "NUMPAT": 2])
+        let (kind, group) = (action.starts(with: "SHARD".utf8) ? Topic.Kind.shardChannel : .channel, server.broadcaster.group)
+        switch action {
+        case "NUMPAT": reply.integer(try await group.names(of: .pattern).count)
+        case "NUMSUB", "SHARDNUMSUB":
+            let names = arguments.rest()
+            let counts = try await group.counts(of: names.map { Topic(kind: kind, name: $0) })
+            reply.array(2 * names.count)
+            for (name, count) in zip(names, counts) { reply.field(name, number: count) }
+        default:
+            let pattern = Glob(arguments.isEmpty ? "*" : try arguments.next())
+            try arguments.finish()
+            reply.strings(try await group.names(of: kind).filter(pattern.matches))
+        }
+    }
+}

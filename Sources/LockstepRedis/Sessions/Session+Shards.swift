@@ -1,0 +1,170 @@
+import LockstepShards
+import LockstepStore
+import NIOCore
+
+// The commands that run in shards. A session has one request on its way at a time, so its commands take effect in their order, even
+// in different shards.
+extension Session {
+    /// The most commands and bytes of a pipeline that travel as one request.
+    private static let (pipelineCommands, pipelineBytes) = (512, 128 << 10)
+
+    func request(_ commands: [[ByteString]]) -> Request { Request(commands, database: database, usesRESP3: reply.usesRESP3) }
+
+    func runInShards(_ command: Command, _ words: [ByteString]) async throws {
+        if let kind = command.awaits { return try await runBlocking(command, words, awaiting: kind) }
+        if command.flags.contains(.allKeys) { return merge(try await runOnAllSlots(command, words)) }
+        if command.name == "script", words[1].uppercased == "FLUSH" {
+            for shard in try await (0..<server.dispatcher.runner.shardCount).dropFirst() {
+                _ = try await perform(request([words]), by: .shard(shard), asUpdate: true)
+            }
+        }
+        let route = server.dispatcher.route(for: command.positions(in: words))
+        let (commands, writes) = pipeline(beginningWith: command, words, route)
+        await answering(commands.count) {
+            let response = try await perform(request(commands), by: route, asUpdate: writes)
+            connection.putBack(commands[response.count...])
+            server.commandCount += response.count - 1
+            noteWatched(response.watched ?? [])
+            reply.bytes += response.replies
+        }
+    }
+
+    /// Returns a command with those that have arrived after it and can run in the same call, and whether any of them writes.
+    private func pipeline(beginningWith first: Command, _ words: [ByteString], _ route: Dispatcher.Route) -> ([[ByteString]], Bool) {
+        var (commands, writes, bytes) = ([words], first.flags.contains(.write), words.byteCount)
+        guard case .shard(let shard) = route, !connection.isMuted else { return (commands, writes) }
+        while commands.count < Self.pipelineCommands, let next = connection.availableCommand() {
+            bytes += next.byteCount
+            guard bytes < Self.pipelineBytes, let command = try? table.command(of: next), command.awaits == nil,
+                command.flags.isDisjoint(with: [.atNode, .allKeys]), command.name != "script",
+                case .shard(shard) = server.dispatcher.route(for: command.positions(in: next))
+            else {
+                connection.putBack(CollectionOfOne(next))
+                break
+            }
+            commands.append(next)
+            writes = writes || command.flags.contains(.write)
+        }
+        return (commands, writes)
+    }
+
+    /// Sends a request until at least one of its commands has run or blocks, and passes on the notices of the response.
+    func perform(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool) async throws -> Response {
+        var (request, route, asUpdate, caller) = (request, route, asUpdate, Caller(connection: connection))
+        if !subscriber.holdsMessages { connection.flush() }
+        while true {
+            let response = try await send(request, by: route, asUpdate: asUpdate, for: caller)
+            guard response.count == 0 else { return response }
+            switch response.stop {
+            case .blocked: return response
+            case .needsUpdate: asUpdate = true
+            case .needsScripts(let hashes): (request.scripts, asUpdate) = (try await scripts(hashes), true)
+            case .elsewhere:
+                server.dispatcher.refreshLayout()
+                if request.watched == nil { request.commands.removeLast(request.commands.count - 1) }
+                route = .keys(positions(of: request))
+            case nil: break
+            }
+            if caller.hasGivenUp { throw CancellationError() }
+        }
+    }
+
+    private func send(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool, for caller: Caller) async throws -> Response {
+        let response: Response
+        do {
+            response = try await server.dispatcher.send(request, by: route, asUpdate: asUpdate, for: caller)
+        } catch let error as LockstepError where error.code == .outcomeUnknown {
+            server.broadcaster.postInBackground([.wakeAll])
+            throw error
+        }
+        // The commands have run, so no failure from here on may take their replies.
+        if let notices = response.notices { _ = try? await server.broadcaster.post(notices.map(Broadcasts.Post.notice)) }
+        if let sources = response.scripts {
+            var registration = Request([])
+            registration.scripts = sources
+            _ = try? await server.dispatcher.send(registration, by: .shard(0), asUpdate: true, for: Caller(connection: nil))
+        }
+        return response
+    }
+
+    func positions(of request: Request) -> [KeyPosition] {
+        if let slot = request.slot { return [KeyPosition(firstIn: slot)] }
+        return request.commands.flatMap { (try? table.command(of: $0))?.positions(in: $0) ?? [] }
+            + (request.watched ?? []).map(\.key.keyPosition)
+    }
+
+    /// Returns the sources of those scripts that shard 0 has.
+    private func scripts(_ hashes: [ByteString]) async throws -> [ByteString] {
+        var sources: [ByteString] = []
+        for hash in Set(hashes) {
+            let reply = try await perform(Request([["script", "show", hash]]), by: .shard(0), asUpdate: true).replies
+            if reply.first == UInt8(ascii: "$") { sources.append(ByteString(Array(Self.split(reply).rest.dropLast(2)))) }
+        }
+        return sources
+    }
+
+    // MARK: - Commands for all keys
+
+    /// Runs a command in each shard, from the first slot to the last, and returns the replies. A slot that moves is covered once.
+    func runOnAllSlots(_ command: Command, _ words: [ByteString]) async throws -> [[UInt8]] {
+        var (replies, request) = ([[UInt8]](), request([words]))
+        request.slot = 0
+        while request.slot != nil {
+            let route = server.dispatcher.route(for: positions(of: request))
+            let response = try await perform(request, by: route, asUpdate: command.flags.contains(.write))
+            replies.append(response.replies)
+            request.slot = response.nextSlot
+        }
+        return replies
+    }
+
+    /// Splits a reply into the number in its first line, and the bytes after that line.
+    static func split(_ reply: some Collection<UInt8>) -> (number: Int, rest: ArraySlice<UInt8>) {
+        let line = reply.prefix { $0 != 13 }
+        return (ByteString(Array(line.dropFirst())).integer ?? 0, ArraySlice(reply.dropFirst(line.count + 2)))
+    }
+
+    /// Writes one reply for the replies of all shards: the sum of numbers, the elements of arrays, or any one string.
+    private func merge(_ replies: [[UInt8]]) {
+        if let only = replies.count == 1 ? replies[0] : replies.first(where: { $0.first == UInt8(ascii: "-") }) { return reply.bytes += only }
+        let parts = replies.map(Self.split)
+        let sum = parts.reduce(0) { $0 + $1.number }
+        switch replies[0].first {
+        case UInt8(ascii: ":"): reply.integer(sum)
+        case UInt8(ascii: "*"):
+            reply.array(sum)
+            reply.bytes += parts.flatMap(\.rest)
+        default: reply.bytes += zip(replies, parts).filter { !$1.rest.isEmpty }.randomElement()?.0 ?? replies[0]
+        }
+    }
+
+    // MARK: - Blocking
+
+    private func runBlocking(_ command: Command, _ words: [ByteString], awaiting kind: ValueKind) async throws {
+        let waiter = server.waiters.add(for: Set(command.awaitedKeys(in: words).map { Key($0, in: database) }), holding: kind)
+        self.waiter = waiter
+        defer { server.waiters.remove(self.waiter.take() ?? waiter) }
+        var (request, start) = (request([words]), NIODeadline.now())
+        while true {
+            waiter.isWoken = false
+            let route = server.dispatcher.route(for: command.positions(in: words))
+            let response = try await perform(request, by: route, asUpdate: waiter.isBlocked || command.flags.contains(.write))
+            guard case .blocked(let arguments, let timeout) = response.stop else { return reply.bytes += response.replies }
+            (request.commands, request.hasBlocked, waiter.isBlocked) = ([arguments], true, true)
+            let end = timeout.map { start + .milliseconds(Int64(min($0, 1 << 40))) } ?? .distantFuture
+            await wait(for: waiter, until: min(end, .now() + .milliseconds(Int64(Response.Stop.renewalMilliseconds))))
+            if connection.hasEnded { throw CancellationError() }
+            if case let error?? = waiter.interruption { throw error }
+            if waiter.interruption != nil || .now() >= end { return reply.nullArray() }
+        }
+    }
+
+    private func wait(for waiter: Waiters.Waiter, until time: NIODeadline) async {
+        guard !waiter.isWoken, waiter.interruption == nil, !connection.hasEnded else { return }
+        let alarm = RedisLoop.schedule(at: time) { waiter.signal.send() }
+        connection.onEnd = { waiter.signal.send() }
+        await waiter.signal.wait()
+        connection.onEnd = nil
+        alarm.cancel()
+    }
+}

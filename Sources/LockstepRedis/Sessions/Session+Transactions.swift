@@ -1,0 +1,54 @@
+import LockstepStore
+
+extension Session {
+    func beginTransaction() {
+        transaction = Transaction()
+        reply.ok()
+    }
+
+    func enqueue(_ command: Command, _ words: [ByteString]) throws(CommandError) {
+        guard command.name != "multi", command.name != "watch" else {
+            transaction?.isAborted = true
+            throw CommandError("Command '\(command.name)' not allowed inside a transaction")
+        }
+        guard connection.heldBytes + words.byteCount <= CommandParser.commandBytesMax else {
+            transaction?.isAborted = true
+            throw CommandError("A transaction may have at most \(CommandParser.commandBytesMax >> 20) MiB.")
+        }
+        transaction?.commands.append((command, words))
+        connection.heldBytes += words.byteCount
+        reply.status("QUEUED")
+    }
+
+    func noteWatched(_ keys: [WatchedKey]) {
+        guard !keys.isEmpty else { return }
+        watched += keys
+        connection.heldBytes += keys.map(\.key.name).byteCount
+    }
+
+    func endTransaction() { (transaction, watched, connection.heldBytes) = (nil, [], 0) }
+
+    /// Runs the commands of shards as one update, and then the commands of this node, such as `PUBLISH`.
+    func execute() async throws {
+        guard let transaction else { throw CommandError("EXEC without MULTI") }
+        let runsInShard = { (command: Command) in !command.flags.contains(.atNode) || command.name == "select" }
+        var request = request(transaction.commands.filter { runsInShard($0.command) }.map(\.words))
+        request.watched = watched
+        endTransaction()
+        guard !transaction.isAborted else { throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.") }
+        let response = try await perform(request, by: server.dispatcher.route(for: positions(of: request)), asUpdate: true)
+        guard let ends = response.ends else { return reply.bytes += response.replies }
+        var ranges = zip([0] + ends, ends).map { $0..<$1 }.makeIterator()
+        subscriber.holdsMessages = true
+        defer { subscriber.holdsMessages = false }
+        reply.array(transaction.commands.count)
+        for (command, words) in transaction.commands {
+            let range = runsInShard(command) ? ranges.next() : nil
+            if command.flags.contains(.atNode) {
+                await answering { try await runAtNode(command, words, isNested: true) }
+            } else {
+                reply.bytes += response.replies[range ?? 0..<0]
+            }
+        }
+    }
+}

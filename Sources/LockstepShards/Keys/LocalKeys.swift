@@ -1,0 +1,44 @@
+/// The keys that a shard can use at this moment: the keys that the running method has named, and all keys in the slots that the shard
+/// owns and has not lent.
+public struct LocalKeys {
+    fileprivate let shard: Shard
+    /// True if the shard can use every key, because it is the only shard or the actor has no shards.
+    public let containsAll: Bool
+
+    /// The index of the shard; 0 if the actor has no shards.
+    public var shardIndex: Int { shard.place?.index ?? 0 }
+
+    /// Returns whether the shard can use the keys at a position.
+    public func contains(_ position: KeyPosition) -> Bool { containsAll || shard.scope.permits(position.rawValue) }
+
+    /// Returns the consecutive slots, from `slot` on, in which the shard can use all keys. The range may be empty.
+    public func slots(from slot: Int) -> Range<Int> {
+        slot..<(containsAll ? Slot.count : (slot..<Slot.count).first { !shard.isLocal($0) } ?? Slot.count)
+    }
+}
+
+extension ReplicatedActor where Sharded: ShardedHandle<Self> {
+    /// Lets the running method use keys that it has not named, as far as its shard has them.
+    ///
+    /// ```swift
+    /// /// Removes those of the keys that this shard has, and returns the other keys.
+    /// distributed func remove(_ keys: [String]) throws -> [String] {
+    ///     try withLocalKeys { local in
+    ///         let own = try keys.filter { try local.contains($0.keyPosition) }
+    ///         for key in own { stock[key] = nil }
+    ///         return keys.filter { !own.contains($0) }
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// `body` may also count and visit the entries of a ``KeyedMap``. It must then pass over the entries that ``LocalKeys`` does not
+    /// contain, because another shard may have newer values for them.
+    ///
+    /// - Throws: `keyNotNamed` if `body` has used a key that the shard does not have; otherwise the error of `body`.
+    public func withLocalKeys<Value>(_ body: (LocalKeys) throws -> Value) throws -> Value {
+        let shard = Sharded.shardOf(self)
+        try shard.checkRunning()
+        let local = LocalKeys(shard: shard, containsAll: shard.hasAllSlots)
+        return try shard.scope.widen(to: local.containsAll ? .all : .slots(of: shard)) { try body(local) }
+    }
+}

@@ -1,0 +1,120 @@
+import LockstepShards
+
+/// A Redis command: its form, its keys, and the code that a shard runs for it.
+///
+/// The log of a durable group holds commands by name. So a release that adds a command, or changes what a command does, must raise
+/// the level of ``StoreShard`` and keep the former behavior below that level.
+package final class Command: Sendable {
+    package struct Flags: OptionSet, Sendable {
+        package let rawValue: Int
+
+        package init(rawValue: Int) { self.rawValue = rawValue }
+
+        package static let write = Flags(rawValue: 1 << 0)
+        /// The command writes, and is refused at the memory limit.
+        package static let grow: Flags = [write, Flags(rawValue: 1 << 1)]
+        /// The command takes time in proportion to the sizes of its values, however short its reply is.
+        static let linear = Flags(rawValue: 1 << 2)
+        /// The command concerns all keys of a database.
+        package static let allKeys = Flags(rawValue: 1 << 3)
+        package static let noScript = Flags(rawValue: 1 << 4)
+        /// The node of the client answers the command. A shard runs the command only for a script.
+        package static let atNode = Flags(rawValue: 1 << 5)
+    }
+
+    /// The places of a command's keys among its name and arguments.
+    package enum Keys: Sendable {
+        case none
+        /// From `first` through `last`, where -1 is the last argument.
+        case range(first: Int, last: Int, step: Int = 1)
+        /// As many keys as the argument at `index` says, after that argument; and the destination before it, if there is one.
+        case counted(index: Int, hasDestination: Bool = false)
+        case found(@Sendable ([ByteString]) -> [ByteString])
+
+        static let (first, second) = (Keys.range(first: 1, last: 1), Keys.range(first: 2, last: 2))
+        static let (firstTwo, all) = (Keys.range(first: 1, last: 2), Keys.range(first: 1, last: -1))
+    }
+
+    /// The name in lower case.
+    package let name: String
+    /// The number of words, counting the name; negative for a least number.
+    package let arity: Int
+    package let flags: Flags
+    package let keys: Keys
+    /// The kind of value for which the command may block; nil if it never blocks.
+    package let awaits: ValueKind?
+    let run: @Sendable (Interpreter) throws -> Void
+
+    init(
+        _ name: String, _ arity: Int, _ flags: Flags = [], keys: Keys = .first, awaits: ValueKind? = nil,
+        run: @escaping @Sendable (Interpreter) throws -> Void
+    ) {
+        (self.name, self.arity, self.flags, self.keys, self.awaits, self.run) = (name, arity, flags, keys, awaits, run)
+    }
+
+    /// Describes a command that only a node answers.
+    package convenience init(atNode name: String, _ arity: Int) {
+        self.init(name, arity, [.atNode, .noScript], keys: .none) { _ in }
+    }
+
+    /// The commands that a shard runs.
+    package static let all = [strings, bitmaps, generic, hashes, lists, sets, sortedSets, streams, consumerGroups, scripting]
+        .flatMap(\.self)
+
+    /// Throws unless the command has a number of words that it can have.
+    package func checkArity(of arguments: [ByteString]) throws(CommandError) {
+        guard arity < 0 ? arguments.count >= -arity : arguments.count == arity else { throw .arity(of: name) }
+    }
+
+    /// Returns the keys among the words of the command, which must have its arity. A malformed command may have none.
+    package func keys(in arguments: [ByteString]) -> [ByteString] {
+        switch keys {
+        case .none: return []
+        case .range(let first, let last, let step):
+            let end = min(last < 0 ? arguments.count + last : last, arguments.count - 1)
+            return stride(from: first, through: end, by: step).map { arguments[$0] }
+        case .counted(let index, let hasDestination):
+            let counted = arguments[(index + 1)...].prefix(max(0, arguments[index].integer ?? 0))
+            return (hasDestination ? [arguments[1]] : []) + counted
+        case .found(let find): return find(arguments)
+        }
+    }
+
+    /// Returns the keys for which a blocking command waits. A command that moves an element does not wait for its destination.
+    package func awaitedKeys(in arguments: [ByteString]) -> [ByteString] {
+        if case .range(1, 2, _) = keys { [arguments[1]] } else { keys(in: arguments) }
+    }
+
+    /// Returns the positions that decide in which shard the command runs.
+    package func positions(in arguments: [ByteString]) -> [KeyPosition] {
+        guard name == "scan" else { return keys(in: arguments).map(\.keyPosition) }
+        return [KeyPosition(rawValue: (try? ScanCursor.digest(of: arguments[1])) ?? 0)]
+    }
+}
+
+/// Finds commands by their names, in any case.
+package struct CommandTable: Sendable {
+    private let commands: [ByteString: Command]
+    /// The last result. Most clients repeat their commands, and a comparison is cheaper than a hash.
+    private var last: (name: ByteString, command: Command?) = ("", nil)
+
+    package init(_ commands: [Command]) {
+        self.commands = Dictionary(commands.map { (ByteString($0.name).uppercased, $0) }) { $1 }
+    }
+
+    /// Returns the command of some words, which must not be empty, and checks their number.
+    package mutating func command(of arguments: [ByteString]) throws(CommandError) -> Command {
+        guard let command = command(named: arguments[0]) else {
+            let start = arguments.dropFirst().prefix(8).map { "'\($0.excerpt)' " }.joined().prefix(128)
+            throw CommandError("unknown command '\(arguments[0].excerpt)', with args beginning with: \(start)")
+        }
+        try command.checkArity(of: arguments)
+        return command
+    }
+
+    package mutating func command(named name: ByteString) -> Command? {
+        guard name.count <= 32 else { return nil }
+        if name != last.name { last = (name, commands[name.uppercased]) }
+        return last.command
+    }
+}

@@ -1,0 +1,35 @@
+/// The error reply of a command. The texts are Valkey's, because clients and their tests match them.
+package struct CommandError: Error, Equatable {
+    /// The reply without its leading minus: a code in capitals, and a message.
+    package let text: String
+
+    package init(code: String = "ERR", _ message: String) { text = "\(code) \(message)" }
+
+    /// Throws the error, for use after `??`.
+    package func thrown<Value>() throws(CommandError) -> Value { throw self }
+
+    package static let syntax = CommandError("syntax error")
+    package static let notInteger = CommandError("value is not an integer or out of range")
+    package static let noScript = CommandError(code: "NOSCRIPT", "No matching script.")
+    static let notFloat = CommandError("value is not a valid float")
+    static let notPositive = CommandError("value is out of range, must be positive")
+    static let noSuchKey = CommandError("no such key")
+    static let wrongType = CommandError(code: "WRONGTYPE", "Operation against a key holding the wrong kind of value")
+    static let outOfMemory = CommandError(code: "OOM", "command not allowed when used memory > 'maxmemory'.")
+    static let stringTooLong = CommandError("string exceeds maximum allowed size (proto-max-bulk-len)")
+    static let replyTooLong = CommandError(
+        "The reply would exceed \(Reply.bytesMax >> 20) MiB. The command has run; ask for the data in parts.")
+
+    package static func arity(of command: String) -> CommandError {
+        CommandError("wrong number of arguments for '\(command)' command")
+    }
+
+    package static func unknownSubcommand(_ name: ByteString, of command: String) -> CommandError {
+        CommandError("unknown subcommand '\(name.excerpt)'. Try \(command.uppercased()) HELP.")
+    }
+
+    static func notLocal(_ key: ByteString) -> CommandError {
+        CommandError(
+            "The key '\(key.excerpt)' is in another shard. Declare the key, or give it the hash tag of a declared key.")
+    }
+}

@@ -1,0 +1,54 @@
+import LockstepShards
+
+/// Takes Redis commands to the shards of a namespace, for a server of the Redis protocol on a member.
+package struct CommandRunner: Sendable {
+    /// One shard, which runs the commands whose keys it has, and stops at the first other command.
+    package struct Shard: Sendable {
+        fileprivate let handle: StoreShard.Handle
+
+        /// The members that have replicas of the shard.
+        package var replicas: [View.Member] { handle.group.members }
+
+        /// Sends requests as one update, and returns as soon as the update has its place. Until then, cancelling the task withdraws it.
+        package nonisolated(nonsending) func begin(_ requests: [Request], isAtMemoryLimit: Bool) async throws -> Call<[Response]> {
+            try await isAtMemoryLimit ? handle.pipeline.free(requests) : handle.pipeline.run(requests)
+        }
+
+        /// Runs requests as one linearizable query.
+        package nonisolated(nonsending) func read(_ requests: [Request]) async throws -> [Response] {
+            try await handle.read(requests, Reading())
+        }
+    }
+
+    /// The most bytes of an argument.
+    package static let argumentBytesMax = StringValue.bytesMax
+
+    private let namespace: Namespace
+
+    package init(_ namespace: Namespace) { self.namespace = namespace }
+
+    package var isDurable: Bool { namespace.isDurable }
+
+    /// The shard of each slot, as runs of consecutive slots. During a resize some slots may have moved on already.
+    package var layout: [(slots: Range<Int>, shard: Int)] { get async throws { try await namespace.shards.shards.layout } }
+
+    /// The number of shards, with those that a resize has emptied.
+    package var shardCount: Int { get async throws { try await namespace.shards.shards.groupCount } }
+
+    package func shard(_ index: Int) async throws -> Shard { Shard(handle: try await namespace.shards.shards.shard(index)) }
+
+    /// Runs a request in one shard that has, or borrows, the keys at all positions.
+    package nonisolated(nonsending) func run(_ request: Request, with keys: [KeyPosition], isAtMemoryLimit: Bool) async throws -> [Response] {
+        try await isAtMemoryLimit ? namespace.shards.free([request], with: keys) : namespace.shards.run([request], with: keys)
+    }
+
+    /// Runs a request as ``run(_:with:isAtMemoryLimit:)`` does, but as a query.
+    package nonisolated(nonsending) func read(_ request: Request, with keys: [KeyPosition]) async throws -> [Response] {
+        try await namespace.shards.read([request], Reading(), with: keys)
+    }
+
+    /// Runs a call, and runs it again after preparing a shard that is new.
+    package nonisolated(nonsending) func withPreparedShards(_ call: nonisolated(nonsending) () async throws -> [Response]) async throws -> [Response] {
+        try await namespace.withSettings(call)
+    }
+}

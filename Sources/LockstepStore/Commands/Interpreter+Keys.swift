@@ -1,0 +1,256 @@
+import LockstepShards
+
+extension Command {
+    /// The commands for keys of any type.
+    static let generic = [
+        Command("del", -2, .write, keys: .all) { try $0.deleteKeys() },
+        Command("unlink", -2, .write, keys: .all) { try $0.deleteKeys() },
+        Command("exists", -2, keys: .all) { try $0.countKeys() },
+        Command("touch", -2, keys: .all) { try $0.countKeys() },
+        Command("type", 2) { try $0.reply.status($0.keys.entry($0.arguments.next())?.value.kind.rawValue ?? "none") },
+        Command("rename", 3, .write, keys: .firstTwo) { try $0.rename(replacing: true) },
+        Command("renamenx", 3, .write, keys: .firstTwo) { try $0.rename(replacing: false) },
+        Command("copy", -3, .grow, keys: .firstTwo) { try $0.copy() },
+        Command("move", 3, .write) { try $0.move() },
+        Command("expire", -3, .write) { try $0.expire(.seconds) },
+        Command("pexpire", -3, .write) { try $0.expire(.milliseconds) },
+        Command("expireat", -3, .write) { try $0.expire(.unixSeconds) },
+        Command("pexpireat", -3, .write) { try $0.expire(.unixMilliseconds) },
+        Command("persist", 2, .write) { try $0.persist() },
+        Command("ttl", 2) { try $0.readDeadline(.seconds) },
+        Command("pttl", 2) { try $0.readDeadline(.milliseconds) },
+        Command("expiretime", 2) { try $0.readDeadline(.unixSeconds) },
+        Command("pexpiretime", 2) { try $0.readDeadline(.unixMilliseconds) },
+        Command("watch", -2, .noScript, keys: .all) { try $0.watch() },
+        Command("memory", -2, keys: .second) { try $0.memoryUsage() },
+        Command("sort", -2, [.grow, .linear], keys: .found(SortOptions.keys)) { try $0.sort(mayStore: true) },
+        Command("sort_ro", -2, .linear) { try $0.sort(mayStore: false) },
+        Command("scan", -2, keys: .none) { try $0.scanKeys() },
+        Command("keys", 2, .allKeys, keys: .none) { try $0.listKeys() },
+        Command("randomkey", 1, .allKeys, keys: .none) { try $0.randomKey() },
+        Command("dbsize", 1, .allKeys, keys: .none) { try $0.reply.integer($0.keys.indices(in: $0.coveredSlots()).count) },
+        Command("flushdb", -1, [.write, .allKeys], keys: .none) { try $0.flush([$0.keys.database]) },
+        Command("flushall", -1, [.write, .allKeys], keys: .none) { try $0.flush(Array(0..<Key.databaseCount)) },
+        Command("info", -1, [.allKeys, .atNode, .noScript], keys: .none) { try $0.describeDatabases() },
+    ]
+}
+
+/// The conditions under which a command sets a deadline.
+struct DeadlineCondition {
+    private var options: Set<ByteString> = []
+
+    /// Returns false unless the option is `NX`, `XX`, `GT` or `LT`.
+    mutating func add(_ option: ByteString) -> Bool {
+        guard ["NX", "XX", "GT", "LT"].contains(option) else { return false }
+        options.insert(option)
+        return true
+    }
+
+    func check() throws(CommandError) {
+        if options.contains("NX"), options.count > 1 {
+            throw CommandError("NX and XX, GT or LT options at the same time are not compatible")
+        }
+        if options.isSuperset(of: ["GT", "LT"]) { throw CommandError("GT and LT options at the same time are not compatible") }
+    }
+
+    func allows(_ deadline: Int, inPlaceOf former: Int?) -> Bool {
+        options.allSatisfy { option in
+            guard let former else { return option == "NX" || option == "LT" }
+            return option == "XX" || option == "GT" && deadline > former || option == "LT" && deadline < former
+        }
+    }
+}
+
+/// The options of `SCAN` and its relatives.
+struct ScanOptions {
+    let start: UInt64
+    var count = 10
+    var kind: ValueKind?
+    var omitsValues = false
+    private var pattern: Glob?
+
+    /// - Parameter extra: The option that only this command has: `TYPE`, `NOVALUES` or `NOSCORES`.
+    init(_ arguments: inout Arguments, extra: ByteString?) throws {
+        start = try ScanCursor.digest(of: arguments.next())
+        while let option = arguments.option() {
+            switch option {
+            case "MATCH": pattern = Glob(try arguments.next())
+            case "COUNT":
+                count = try arguments.integer()
+                guard count > 0 else { throw CommandError.syntax }
+            case "TYPE" where option == extra:
+                let name = try arguments.next().excerpt
+                kind = try ValueKind(rawValue: name.lowercased()) ?? CommandError("unknown type name '\(name)'").thrown()
+            case extra: omitsValues = true
+            case "NOVALUES": throw CommandError("NOVALUES option can only be used in HSCAN")
+            case "NOSCORES": throw CommandError("NOSCORES option can only be used in ZSCAN")
+            default: throw CommandError.syntax
+            }
+        }
+    }
+
+    func matches(_ name: ByteString) -> Bool { pattern?.matches(name) ?? true }
+}
+
+extension Interpreter {
+    fileprivate func deleteKeys() throws { reply.integer(try arguments.rest().count { try keys.remove($0) }) }
+
+    fileprivate func countKeys() throws { reply.integer(try arguments.rest().count { try keys.entry($0) != nil }) }
+
+    /// Copies an entry with its deadline. Returns false if the destination exists and must stay.
+    private func copy(_ entry: Entry, to key: ByteString, in database: Int, replacing: Bool) throws -> Bool {
+        try keys.inDatabase(database) {
+            guard try replacing || keys.entry(key) == nil else { return false }
+            try keys.set(key, to: entry.value, deadline: entry.deadline == 0 ? nil : entry.deadline)
+            return true
+        }
+    }
+
+    fileprivate func rename(replacing: Bool) throws {
+        let (source, destination) = (try arguments.next(), try arguments.next())
+        guard let entry = try keys.entry(source) else { throw CommandError.noSuchKey }
+        let isMoved = try source != destination && copy(entry, to: destination, in: keys.database, replacing: replacing)
+        if isMoved { try keys.remove(source) }
+        if replacing { reply.ok() } else { reply.flag(isMoved) }
+    }
+
+    private static let sameObjects = CommandError("source and destination objects are the same")
+
+    fileprivate func copy() throws {
+        let (source, destination) = (try arguments.next(), try arguments.next())
+        var (database, replacing) = (keys.database, false)
+        while !arguments.isEmpty {
+            if try arguments.choice("DB", "REPLACE") { database = try arguments.database() } else { replacing = true }
+        }
+        guard source != destination || database != keys.database else { throw Self.sameObjects }
+        reply.flag(try keys.entry(source).map { try copy($0, to: destination, in: database, replacing: replacing) } ?? false)
+    }
+
+    fileprivate func move() throws {
+        let (key, database) = (try arguments.next(), try arguments.database())
+        guard database != keys.database else { throw Self.sameObjects }
+        reply.flag(try keys.entry(key).map { try copy($0, to: key, in: database, replacing: false) && keys.remove(key) } ?? false)
+    }
+
+    fileprivate func watch() throws {
+        let watched = try arguments.rest().map { WatchedKey(key: Key($0, in: keys.database), version: try keys.watch($0)) }
+        response.watched = (response.watched ?? []) + watched
+        reply.ok()
+    }
+
+    /// Replies with an estimate: the bytes of the key and its value, from a sample of a container's elements.
+    fileprivate func memoryUsage() throws {
+        guard arguments.accept("USAGE") else { throw CommandError.unknownSubcommand(arguments.all[1], of: "memory") }
+        let key = try arguments.next()
+        if arguments.accept("SAMPLES") { _ = try arguments.integer(atLeast: 0, or: .syntax) }
+        try arguments.finish()
+        guard let value = try keys.entry(key)?.value else { return reply.null() }
+        let sample: [Int] =
+            switch value {
+            case .string, .pages: [1]
+            case .list(let list): list.prefix(16).map { 40 + $0.count }
+            case .set(let set): set.numbers.prefix(16).map { 64 + $0.key.count }
+            case .hash(let hash): hash.fields.prefix(16).map { 88 + $0.key.count + $0.value.value.count }
+            case .sortedSet(let set): set.scores.prefix(16).map { 112 + $0.key.count }
+            case .stream(let stream): stream.entries.prefix(16).map { $0.value.reduce(80) { $0 + 24 + $1.count } }
+            }
+        reply.integer(96 + key.count + sample.reduce(0, +) * value.count / max(1, sample.count))
+    }
+
+    // MARK: - Deadlines
+
+    fileprivate func expire(_ form: DeadlineForm) throws {
+        let (key, time) = (try arguments.next(), try arguments.next())
+        var condition = DeadlineCondition()
+        for option in arguments.rest() where !condition.add(option.uppercased) {
+            throw CommandError("Unsupported option \(option.excerpt)")
+        }
+        try condition.check()
+        let deadline = try deadline(time, form, atLeast: .min)
+        guard let entry = try keys.entry(key), condition.allows(deadline, inPlaceOf: entry.deadline == 0 ? nil : entry.deadline)
+        else { return reply.flag(false) }
+        try keys.set(key, to: entry.value, deadline: deadline)
+        reply.flag(true)
+    }
+
+    fileprivate func persist() throws {
+        let key = try arguments.next()
+        guard let entry = try keys.entry(key), entry.deadline != 0 else { return reply.flag(false) }
+        try keys.set(key, to: entry.value)
+        reply.flag(true)
+    }
+
+    fileprivate func readDeadline(_ form: DeadlineForm) throws {
+        guard let deadline = try keys.entry(arguments.next())?.deadline else { return reply.integer(-2) }
+        reply.integer(deadline == 0 ? -1 : form.number(deadline, now: keys.now))
+    }
+
+    // MARK: - All keys
+
+    fileprivate func scanKeys() throws {
+        let options = try ScanOptions(&arguments, extra: "TYPE")
+        if isNested { _ = try coveredSlots() }
+        var found: [ByteString] = []
+        let next = keys.scan(from: KeyPosition(rawValue: options.start), local, while: { $0 < options.count }) { name, entry in
+            if options.matches(name), options.kind ?? entry.value.kind == entry.value.kind { found.append(name) }
+        }
+        reply.array(2)
+        reply.string(ScanCursor.text(of: next?.rawValue))
+        reply.strings(found)
+    }
+
+    /// Replies to a scan of a container. Like Redis, it returns a small container whole, in the order of `small`.
+    func scan<Element>(
+        _ map: ReplicatedMap<ByteString, Element>, _ options: ScanOptions, small: () -> [ByteString],
+        value: ((Element) -> ByteString)? = nil
+    ) {
+        var (names, next) = (map.count <= 128 ? small() : [], nil as UInt64?)
+        if map.count > 128 {
+            next = ScanCursor.walk(map.ranks(ofDigests: options.start ... .max), while: { $0 < options.count }) {
+                map.entry(at: $0).digest
+            } visit: {
+                names.append(map.entry(at: $0).key)
+            }
+        }
+        let value = options.omitsValues ? nil : value
+        reply.array(2)
+        reply.string(ScanCursor.text(of: next))
+        reply.strings(names.filter(options.matches).flatMap { [$0, value.flatMap(map[$0].map)].compactMap(\.self) })
+    }
+
+    fileprivate func listKeys() throws {
+        let (pattern, ranks) = (Glob(try arguments.next()), keys.indices(in: try coveredSlots()))
+        let entries = AnySequence(keys.entries).dropFirst(ranks.lowerBound.rank).prefix(ranks.count)
+        reply.strings(entries.compactMap { keys.isLive($0.value) && pattern.matches($0.key) ? $0.key : nil })
+    }
+
+    fileprivate func randomKey() throws {
+        let entries = keys.entries[keys.indices(in: try coveredSlots())]
+        let start = entries.isEmpty ? 0 : randomNumber(below: entries.count)
+        reply.string([entries.dropFirst(start), entries.prefix(start)].joined().first { keys.isLive($0.value) }?.key)
+    }
+
+    fileprivate func flush(_ databases: [Int]) throws {
+        if !arguments.isEmpty { _ = try arguments.choice("SYNC", "ASYNC") }
+        try arguments.finish()
+        let slots = try coveredSlots()
+        for database in databases { try keys.inDatabase(database) { try keys.removeAll(in: slots) } }
+        reply.ok()
+    }
+
+    /// Replies with three numbers for each database: its keys, its keys that expire, and the sum of their milliseconds to live. The
+    /// last two are estimated from 256 keys. The node makes a section of `INFO` from them.
+    fileprivate func describeDatabases() throws {
+        let slots = try coveredSlots()
+        let numbers = (0..<Key.databaseCount).flatMap { database in
+            keys.inDatabase(database) {
+                let entries = keys.entries[keys.indices(in: slots)]
+                let sample = entries.prefix(256).map(\.value.deadline)
+                let lives = sample.filter { $0 > keys.now }.map { min($0 - keys.now, 1 << 36) }
+                let estimate = { (sum: Int) in Int(clamping: Int128(sum) * Int128(entries.count) / Int128(max(1, sample.count))) }
+                return [entries.count, estimate(lives.count), estimate(lives.reduce(0, +))]
+            }
+        }
+        reply.integers(numbers)
+    }
+}

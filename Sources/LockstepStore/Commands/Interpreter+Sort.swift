@@ -1,0 +1,84 @@
+/// The options of `SORT`.
+struct SortOptions {
+    var (weights, destination): (ByteString?, ByteString?)
+    var projections: [ByteString] = []
+    var (offset, count) = (0, -1)
+    var (isDescending, isAlphabetical) = (false, false)
+
+    init(_ words: [ByteString], mayStore: Bool) throws(CommandError) {
+        var arguments = Arguments(words, from: 2)
+        while let option = arguments.option() {
+            switch option {
+            case "ASC", "DESC": isDescending = option == "DESC"
+            case "ALPHA": isAlphabetical = true
+            case "LIMIT" where arguments.count >= 2: (offset, count) = (try arguments.integer(), try arguments.integer())
+            case "BY": weights = try arguments.next()
+            case "GET": projections.append(try arguments.next())
+            case "STORE" where mayStore: destination = try arguments.next()
+            default: throw .syntax
+            }
+        }
+    }
+
+    /// Returns the source and the destination of a command.
+    @Sendable static func keys(in words: [ByteString]) -> [ByteString] {
+        [words[1], (try? SortOptions(words, mayStore: true))?.destination].compactMap(\.self)
+    }
+}
+
+extension Interpreter {
+    func sort(mayStore: Bool) throws {
+        let options = try SortOptions(arguments.all, mayStore: mayStore)
+        let value = try keys.entry(arguments.next())?.value
+        var elements: [ByteString] =
+            switch value {
+            case nil: []
+            case .list(let list): Array(list)
+            case .set(let set): set.members
+            case .sortedSet(let set): set.elements.map(\.member)
+            default: throw CommandError.wrongType
+            }
+        if options.weights?.contains(UInt8(ascii: "*")) ?? true {
+            elements = try sorted(elements, options)
+        } else if value?.kind == .set, options.destination != nil || isNested {
+            elements.sort()
+        }
+        if options.isDescending { elements.reverse() }
+        let chosen = elements.dropFirst(max(0, options.offset)).prefix(options.count < 0 ? .max : options.count)
+        let projections = options.projections.isEmpty ? ["#"] : options.projections
+        guard chosen.count * projections.count <= max(chosen.count, 10_000_000) else { throw CommandError.replyTooLong }
+        let results = try chosen.flatMap { element in try projections.map { try lookUp($0, for: element) } }
+        if let destination = options.destination {
+            try keys.replace(destination, by: ListValue(results.map { $0 ?? "" }))
+            return reply.integer(results.count)
+        }
+        reply.array(results.count)
+        for result in results { reply.string(result) }
+    }
+
+    private func sorted(_ elements: [ByteString], _ options: SortOptions) throws -> [ByteString] {
+        let weights = try elements.map { try lookUp(options.weights ?? "#", for: $0) }
+        if options.isAlphabetical {
+            let weighted = zip(weights, elements).map { ($0 == nil ? 0 : 1, $0 ?? "", $1) }
+            return weighted.sorted(by: <).map(\.2)
+        }
+        let scores = try weights.map { weight in
+            guard let weight, !weight.isEmpty else { return 0.0 }
+            return try weight.double ?? CommandError("One or more scores can't be converted into double").thrown()
+        }
+        return zip(scores, elements).sorted(by: <).map(\.1)
+    }
+
+    /// Returns the value that a pattern names for an element: `#` is the element, `a_*` is a string, and `a_*->b` is a field.
+    private func lookUp(_ pattern: ByteString, for element: ByteString) throws -> ByteString? {
+        guard pattern != "#" else { return element }
+        let bytes = pattern.bytes
+        guard let star = bytes.firstIndex(of: UInt8(ascii: "*")) else { return nil }
+        let arrow = bytes[star...].firstRange(of: "->".utf8).flatMap { $0.upperBound < bytes.count ? $0 : nil }
+        let key = ByteString(Array(bytes[..<star]) + element.bytes + bytes[star + 1..<(arrow?.lowerBound ?? bytes.count)])
+        try checkLocal(key)
+        guard let value = try keys.entry(key)?.value else { return nil }
+        guard let arrow else { return StringValue(value)?.whole }
+        return HashValue(value)?[pattern.part(arrow.upperBound..<bytes.count)]
+    }
+}

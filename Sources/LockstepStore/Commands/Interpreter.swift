@@ -1,0 +1,198 @@
+import LockstepShards
+
+/// Runs Redis commands on the keys of one shard. Each command is a method, which reads ``arguments`` and writes one ``reply``.
+///
+/// Every replica runs the same commands, so a command must not trap on any input: that would end all nodes at once.
+final class Interpreter {
+    enum Mode {
+        case update
+        case updateAtMemoryLimit
+        case query(Reading)
+
+        var reading: Reading? { if case .query(let reading) = self { reading } else { nil } }
+    }
+
+    /// The size of the replies from which the later commands of a call are left to the next call.
+    private static let usualReplyBytes = 4 << 20
+    private static let table = CommandTable(Command.all)
+
+    let keys = Keyspace()
+    /// The shard's scripts by their hashes, which the shard lends together with its keys.
+    @exclusivity(unchecked) var scripts = ReplicatedMap<ByteString, StoredScript>()
+    @exclusivity(unchecked) var arguments = Arguments([])
+    @exclusivity(unchecked) var reply = Reply()
+    @exclusivity(unchecked) var response = Response()
+    @exclusivity(unchecked) private(set) var request = Request([])
+    @exclusivity(unchecked) var table = Interpreter.table
+    @exclusivity(unchecked) private var random = UpdateRandom(seed: 0)
+    /// Nil only between two calls.
+    @exclusivity(unchecked) private(set) var local: LocalKeys!
+    @exclusivity(unchecked) private(set) var isAtMemoryLimit = false
+    /// True inside a transaction or a script, where no command may wait.
+    @exclusivity(unchecked) var isNested = false
+    let lua: LuaSandbox
+
+    init() throws(StoreError) { lua = try LuaSandbox() }
+
+    func run(_ requests: [Request], _ mode: Mode, _ local: LocalKeys, seed: UInt64) -> [Response] {
+        (self.local, random) = (local, UpdateRandom(seed: seed))
+        isAtMemoryLimit = if case .updateAtMemoryLimit = mode { true } else { false }
+        defer { (self.local, request, arguments) = (nil, Request([]), Arguments([])) }
+        var room = Self.usualReplyBytes
+        return requests.map { request in
+            guard room > 0, (0..<Key.databaseCount).contains(request.database) else { return Response() }
+            let response = run(request, room: room)
+            room -= response.replies.count
+            return response
+        }
+    }
+
+    private func run(_ request: Request, room: Int) -> Response {
+        (self.request, keys.database, reply) = (request, request.database, Reply(usesRESP3: request.usesRESP3))
+        reply.bytes.reserveCapacity(64 * min(request.commands.count, 64))
+        do {
+            if !keys.isQuery { for source in request.scripts ?? [] { cache(source) } }
+            if let watched = request.watched {
+                try runTransaction(watching: watched)
+            } else {
+                for command in request.commands where reply.bytes.count < room {
+                    try checkPresence(for: command)
+                    try run(command)
+                    response.count += 1
+                }
+            }
+        } catch {
+            response.stop = error as? Response.Stop ?? .needsUpdate
+        }
+        for key in exchange(&keys.consequences.awaited, with: []) {
+            let value = keys.state.databases[key.database][key.name]?.value
+            announce(.changed(key, kind: value?.kind, count: value?.count ?? 0))
+        }
+        response.replies = exchange(&reply.bytes, with: [])
+        return exchange(&response, with: Response())
+    }
+
+    private func runTransaction(watching watched: [WatchedKey]) throws {
+        guard !keys.isQuery else { throw Keyspace.NeedsUpdate() }
+        guard watched.allSatisfy({ local.contains($0.key.keyPosition) }) else { throw Response.Stop.elsewhere }
+        for command in request.commands { try checkPresence(for: command) }
+        response.count = 1
+        if isAtMemoryLimit, request.commands.contains(where: { command(of: $0)?.flags.contains(.grow) == true }) {
+            let reason = "Transaction discarded because of: \(CommandError.outOfMemory.text)"
+            return reply.error(CommandError(code: "EXECABORT", reason))
+        }
+        for key in watched {
+            guard (0..<Key.databaseCount).contains(key.key.database),
+                try keys.inDatabase(key.key.database, { try keys.watchedVersion(of: key.key.name) }) == key.version
+            else { return reply.nullArray() }
+        }
+        isNested = true
+        defer { isNested = false }
+        response.ends = try request.commands.map { command in
+            try run(command)
+            return reply.bytes.count
+        }
+    }
+
+    private func command(of words: [ByteString]) -> Command? { words.isEmpty ? nil : try? table.command(of: words) }
+
+    /// Stops before a command whose keys or script this shard does not have.
+    private func checkPresence(for words: [ByteString]) throws(Response.Stop) {
+        guard !local.containsAll || local.shardIndex != 0, let command = command(of: words) else { return }
+        guard command.positions(in: words).allSatisfy(local.contains) else { throw .elsewhere }
+        if request.watched == nil, command.flags.contains(.allKeys), !local.containsAll,
+            request.slot.map(slots(from:))?.isEmpty ?? true
+        {
+            throw .elsewhere
+        }
+        if local.shardIndex != 0, request.scripts == nil, command.name.hasPrefix("evalsha"), script(words[1]) == nil {
+            let named = request.commands.filter { self.command(of: $0)?.name.hasPrefix("evalsha") == true }
+            throw .needsScripts(named.map { $0[1] })
+        }
+    }
+
+    /// Runs a command, and writes its reply or its error. Throws only to stop the request, before the command has had any effect.
+    func run(_ words: [ByteString], check: (Command) throws -> Void = { _ in }) throws {
+        let start = reply.bytes.count
+        do {
+            guard !words.isEmpty else { throw CommandError.syntax }
+            let command = try table.command(of: words)
+            try check(command)
+            if keys.isQuery, command.flags.contains(.write) { throw Keyspace.NeedsUpdate() }
+            if isAtMemoryLimit, !isNested, command.flags.contains(.grow) { throw CommandError.outOfMemory }
+            arguments = Arguments(words)
+            try command.run(self)
+            if reply.isTruncated { throw CommandError.replyTooLong }
+        } catch {
+            reply.truncate(to: start)
+            guard let error = error as? CommandError else { throw error }
+            reply.error(error)
+        }
+    }
+
+    // MARK: - For commands
+
+    func announce(_ notice: Notice) {
+        if response.notices == nil { response.notices = [] }
+        response.notices?.append(notice)
+    }
+
+    /// Throws for a key that the command has not declared, unless this shard has it.
+    func checkLocal(_ key: ByteString) throws(CommandError) {
+        guard local.containsAll || local.contains(key.keyPosition) else { throw .notLocal(key) }
+    }
+
+    private func slots(from slot: Int) -> Range<Int> {
+        (0..<KeyPosition.slotCount).contains(slot) ? local.slots(from: slot) : 0..<0
+    }
+
+    /// Returns the slots that a command for all keys covers in this shard.
+    func coveredSlots() throws(CommandError) -> Range<Int> {
+        guard local.containsAll || !isNested else {
+            throw CommandError("A transaction or a script cannot use all keys of a store that has several shards.")
+        }
+        let slots = slots(from: request.slot ?? 0)
+        response.nextSlot = slots.upperBound < KeyPosition.slotCount ? slots.upperBound : nil
+        return slots
+    }
+
+    /// Returns a random number below a positive bound. The standard library may change its own algorithm with any release.
+    func randomNumber(below bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+
+    /// Returns random ranks below `size`: `count` different ranks, or `-count` ranks that may repeat.
+    func randomRanks(_ count: Int, below size: Int) throws(CommandError) -> [Int] {
+        guard count >= -10_000_000 else { throw CommandError("value is out of range") }
+        guard size > 0, count < size else { return Array(0..<size) }
+        guard count >= 0 else { return (0 ..< -count).map { _ in randomNumber(below: size) } }
+        // Floyd's algorithm.
+        var chosen = Set<Int>()
+        return (size - count..<size).map { last in
+            let rank = randomNumber(below: last + 1)
+            return chosen.insert(chosen.contains(rank) ? last : rank).memberAfterInsert
+        }
+    }
+
+    /// Returns the first of some keys that has a container of a type; nil if none has.
+    func firstPresent<Contents: Container>(_ names: some Sequence<ByteString>, _ type: Contents.Type) throws -> ByteString? {
+        try names.first { key in
+            guard let value = try keys.entry(key)?.value else { return false }
+            guard Contents(value) != nil || request.hasBlocked == true else { throw CommandError.wrongType }
+            return Contents(value) != nil
+        }
+    }
+
+    /// Ends a command that has found nothing. It waits for its keys, except inside a transaction or a script.
+    func block(on names: some Sequence<ByteString>, for timeout: Int?, as words: [ByteString]? = nil) throws {
+        guard !isNested else { return reply.nullArray() }
+        guard !(timeout ?? 0).addingReportingOverflow(keys.now).overflow else {
+            throw CommandError("timeout is out of range")
+        }
+        for key in names { try keys.noteAwaited(key, for: 3 * Response.Stop.renewalMilliseconds) }
+        throw Response.Stop.blocked(arguments: words ?? arguments.all, timeout: timeout)
+    }
+}
+
+extension Response.Stop {
+    /// The milliseconds after which a blocked command must be repeated, so that its shard goes on announcing its keys.
+    package static let renewalMilliseconds = 10_000
+}

@@ -1,0 +1,115 @@
+/// Writes replies in the Redis protocol, RESP2 or RESP3.
+package struct Reply: Sendable {
+    /// The most bytes of the replies to one request.
+    static let bytesMax = 200 << 20
+
+    package var bytes: [UInt8] = []
+    package var usesRESP3: Bool
+    /// True if strings were left out at ``bytesMax``.
+    private(set) var isTruncated = false
+
+    package init(usesRESP3: Bool = false) { self.usesRESP3 = usesRESP3 }
+
+    /// Takes back all that was written after `count` bytes.
+    package mutating func truncate(to count: Int) {
+        bytes.removeLast(bytes.count - count)
+        isTruncated = false
+    }
+
+    private mutating func line(_ type: Unicode.Scalar, _ text: String) {
+        bytes.append(UInt8(ascii: type))
+        bytes += text.utf8.lazy.map { $0 == 13 || $0 == 10 ? 32 : $0 }
+        endLine()
+    }
+
+    private mutating func line(_ type: Unicode.Scalar, _ number: Int) {
+        bytes.append(UInt8(ascii: type))
+        if number < 0 { bytes.append(UInt8(ascii: "-")) }
+        var power: UInt = 1
+        while number.magnitude / power >= 10 { power *= 10 }
+        while power > 0 {
+            bytes.append(48 + UInt8(number.magnitude / power % 10))
+            power /= 10
+        }
+        endLine()
+    }
+
+    private mutating func endLine() {
+        bytes.append(13)
+        bytes.append(10)
+    }
+
+    package mutating func ok() { ("+OK\r\n" as StaticString).withUTF8Buffer { bytes.append(contentsOf: $0) } }
+
+    package mutating func status(_ text: String) { line("+", text) }
+
+    package mutating func error(_ error: CommandError) { line("-", error.text) }
+
+    package mutating func integer(_ number: Int?) { if let number { line(":", number) } else { null() } }
+
+    /// Writes 1 or 0.
+    package mutating func flag(_ flag: Bool) { line(":", flag ? 1 : 0) }
+
+    package mutating func null() { if usesRESP3 { line("_", "") } else { line("$", -1) } }
+
+    package mutating func nullArray() { if usesRESP3 { line("_", "") } else { line("*", -1) } }
+
+    package mutating func string(_ string: ByteString?) {
+        guard let string else { return null() }
+        guard bytes.count + string.count <= Self.bytesMax else { return isTruncated = true }
+        line("$", string.count)
+        string.withBytes { bytes.append(contentsOf: $0) }
+        endLine()
+    }
+
+    /// Writes text that a person reads, such as that of `INFO`.
+    package mutating func text(_ text: String) {
+        guard usesRESP3 else { return string(ByteString(text)) }
+        line("=", text.utf8.count + 4)
+        bytes += "txt:\(text)\r\n".utf8
+    }
+
+    mutating func score(_ score: Double?) {
+        let text = score.map(ByteString.init(score:))
+        if usesRESP3, let text { line(",", text.description) } else { string(text) }
+    }
+
+    /// Begins an array of `count` replies.
+    package mutating func array(_ count: Int) { line("*", count) }
+
+    /// Begins `count` pairs of a key and a value.
+    package mutating func map(_ count: Int) { if usesRESP3 { line("%", count) } else { line("*", 2 * count) } }
+
+    /// Begins a set of `count` replies.
+    package mutating func set(_ count: Int) { line(usesRESP3 ? "~" : "*", count) }
+
+    /// Begins a message of `count` replies for which the client has not asked.
+    package mutating func push(_ count: Int) { line(usesRESP3 ? ">" : "*", count) }
+
+    /// Begins `count` pairs, each of which begins with ``pair()``. RESP2 has them flat, and RESP3 has an array for each pair.
+    mutating func pairs(_ count: Int) { array(usesRESP3 ? count : 2 * count) }
+
+    mutating func pair() { if usesRESP3 { array(2) } }
+
+    package mutating func strings(_ strings: some Collection<ByteString>) {
+        array(strings.count)
+        for string in strings { self.string(string) }
+    }
+
+    package mutating func integers(_ numbers: [Int]) {
+        array(numbers.count)
+        for number in numbers { integer(number) }
+    }
+
+    /// Writes a key and its value within a map.
+    package mutating func field(_ name: ByteString, _ value: ByteString) {
+        string(name)
+        string(value)
+    }
+
+    /// Writes a key and its number within a map.
+    package mutating func field(_ name: ByteString, number: Int?) {
+        string(name)
+        integer(number)
+    }
+}

@@ -1,0 +1,71 @@
+import LockstepShards
+
+/// Consecutive commands of one client, which a shard runs in their order.
+@Wire
+package struct Request: Codable, Sendable {
+    /// Each command as its name and its arguments.
+    package var commands: [[ByteString]]
+    package var database: Int
+    package var usesRESP3: Bool
+    /// Nil unless the commands are a transaction; then the keys that the client has watched.
+    package var watched: [WatchedKey]?
+    /// True if the command has blocked before. A key of the wrong type is then no error, but lets the command block again.
+    package var hasBlocked: Bool?
+    /// The slot at which a command for all keys begins or goes on; nil if the command needs a shard that has all slots.
+    package var slot: Int?
+    /// The sources of scripts that the shard takes into its cache first.
+    package var scripts: [ByteString]?
+
+    package init(_ commands: [[ByteString]], database: Int = 0, usesRESP3: Bool = false) {
+        (self.commands, self.database, self.usesRESP3) = (commands, database, usesRESP3)
+    }
+}
+
+/// A key with the version that it had at `WATCH`.
+@Wire
+package struct WatchedKey: Codable, Sendable {
+    package let key: Key
+    let version: Int64
+}
+
+/// A shard's answer to a ``Request``.
+@Wire
+package struct Response: Codable, Sendable {
+    /// The reason why a command has not run.
+    @Wire
+    package enum Stop: Codable, Sendable, Error {
+        /// A key of the command is in another shard, or is lent.
+        case elsewhere
+        /// The command was sent as a query, and has to change something.
+        case needsUpdate
+        /// The shard lacks these scripts, which shard 0 may have.
+        case needsScripts([ByteString])
+        /// The command waits for its keys, for some milliseconds or for ever. It is then repeated with these arguments.
+        case blocked(arguments: [ByteString], timeout: Int?)
+    }
+
+    /// The replies in the Redis protocol.
+    package var replies: [UInt8] = []
+    /// The number of commands that have run, where a transaction counts as one. It may be too low without a ``stop``, if the replies have become long.
+    package var count = 0
+    package var stop: Stop?
+    /// The end of each reply of a transaction; nil if a watched key has changed, or the transaction was refused.
+    package var ends: [Int]?
+    /// The keys of `WATCH`.
+    package var watched: [WatchedKey]?
+    /// The slot at which a command for all keys goes on; nil after the last slot.
+    package var nextSlot: Int?
+    /// The notices for the clients of all nodes.
+    package var notices: [Notice]?
+    /// The sources of the scripts that `EVAL` has taught a shard other than shard 0.
+    package var scripts: [ByteString]?
+}
+
+/// An event in a shard that concerns the clients of all nodes.
+@Wire
+package enum Notice: Codable, Sendable {
+    /// A key for which clients wait has changed. `kind` is nil if the key is absent now.
+    case changed(Key, kind: ValueKind?, count: Int)
+    /// A client or a script has published a message.
+    case message(ByteString, channel: ByteString, isSharded: Bool)
+}

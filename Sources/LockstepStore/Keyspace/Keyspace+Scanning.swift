@@ -1,0 +1,56 @@
+import LockstepShards
+
+extension Keyspace {
+    /// Visits the entries that have not expired, from a position up to the first slot that is not local.
+    ///
+    /// - Parameter goesOn: Receives the number of entries so far, and returns false to stop early.
+    /// - Returns: The position at which to go on, in any shard; nil after the last slot.
+    func scan(
+        from start: KeyPosition, _ local: LocalKeys, while goesOn: (Int) -> Bool, _ visit: (ByteString, Entry) throws -> Void
+    ) rethrows -> KeyPosition? {
+        let slots = local.slots(from: start.slot)
+        guard !slots.isEmpty else { return start }
+        let ranks = entries.index(from: start).rank..<indices(in: slots).upperBound.rank
+        let next = try ScanCursor.walk(ranks, while: goesOn) { rank in
+            entries[ReplicatedIndex(rank: rank)].key.keyPosition.rawValue
+        } visit: { rank in
+            let (name, entry) = entries[ReplicatedIndex(rank: rank)]
+            if isLive(entry) { try visit(name, entry) }
+        }
+        return next.map(KeyPosition.init(rawValue:))
+            ?? (slots.upperBound < KeyPosition.slotCount ? KeyPosition(firstIn: slots.upperBound) : nil)
+    }
+
+    /// Returns false for an entry whose deadline has passed, and that no update has removed yet.
+    func isLive(_ entry: Entry) -> Bool { entry.deadline == 0 || entry.deadline > now }
+}
+
+/// The cursors of `SCAN` and its relatives. A cursor is a place in the order of hashes, so it stays valid on every node, and whatever
+/// is added, removed or moved.
+enum ScanCursor {
+    /// The low bits of a hash that a cursor leaves out, so that it fits into the numbers of JavaScript and Lua.
+    private static let shift: UInt64 = 11
+
+    /// Returns the first hash that a cursor stands for.
+    static func digest(of cursor: ByteString) throws(CommandError) -> UInt64 {
+        guard let number = UInt64(cursor.excerpt) else { throw CommandError("invalid cursor") }
+        return min(number, .max >> shift) << shift
+    }
+
+    /// Returns the cursor for a hash, or for the end.
+    static func text(of digest: UInt64?) -> ByteString { ByteString(Int((digest ?? 0) >> shift)) }
+
+    /// Visits some ranks in the order of their hashes, and returns the hash at which to go on; nil after the last rank.
+    static func walk(
+        _ ranks: Range<Int>, while goesOn: (Int) -> Bool, digest: (Int) -> UInt64, visit: (Int) throws -> Void
+    ) rethrows -> UInt64? {
+        for rank in ranks {
+            // A cursor cannot point between two entries that it does not tell apart.
+            if rank > ranks.lowerBound, !goesOn(rank - ranks.lowerBound), digest(rank) >> shift > digest(rank - 1) >> shift {
+                return digest(rank)
+            }
+            try visit(rank)
+        }
+        return nil
+    }
+}

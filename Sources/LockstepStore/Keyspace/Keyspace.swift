@@ -1,0 +1,281 @@
+import LockstepShards
+
+/// The keys of one shard during one call. All changes pass through this type, which gives them versions, and records them for the
+/// history, the subscriptions and the blocked clients.
+final class Keyspace {
+    /// The replicated state, which the shard lends to this type for the duration of a call.
+    struct State {
+        var databases = Array(repeating: KeyedMap<ByteString, Entry>(), count: Key.databaseCount)
+        var marks = KeyedMap<Key, Mark>()
+        /// The former states of each key, oldest first.
+        var history = KeyedMap<Key, ReplicatedArray<Revision>>()
+        /// For each key of which anything expires, the first such time.
+        var agenda = KeyedMap<Key, Int>()
+        /// The last version that the shard has assigned.
+        var lastVersion: Int64 = 0
+    }
+
+    /// The consequences of the changes, which the shard passes on after the call.
+    struct Consequences {
+        var changes: [KeyChange] = []
+        /// The changed keys for which clients wait.
+        var awaited: [Key] = []
+    }
+
+    /// The error of a query that would have to change the state. The caller repeats the query as an update.
+    struct NeedsUpdate: Error, Codable {}
+
+    @exclusivity(unchecked) var state = State()
+    @exclusivity(unchecked) var consequences = Consequences()
+    @exclusivity(unchecked) var settings = Settings()
+    /// The database of the keys that the methods take.
+    @exclusivity(unchecked) var database = 0
+    /// The time of the call, which stands still while the call runs.
+    @exclusivity(unchecked) var time = Timestamp(nanoseconds: 0)
+    @exclusivity(unchecked) var isQuery = false
+
+    /// The time of the call in milliseconds since 1970.
+    var now: Int { time.milliseconds }
+
+    var entries: KeyedMap<ByteString, Entry> { _read { yield state.databases[database] } }
+
+    /// Runs `body` with another database.
+    func inDatabase<Value>(_ other: Int, _ body: () throws -> Value) rethrows -> Value {
+        let former = exchange(&database, with: other)
+        defer { database = former }
+        return try body()
+    }
+
+    // MARK: - Reading
+
+    /// Returns the entry of a key, after removing all of it that has expired.
+    ///
+    /// Only an update removes anything. So a key expires at one position of the order, whatever the clocks of the readers say.
+    func entry(_ key: ByteString) throws -> Entry? {
+        guard let entry = state.databases[database][key] else { return nil }
+        guard let due = entry.due, due <= now else { return entry }
+        guard !isQuery else { throw NeedsUpdate() }
+        if entry.deadline != 0, entry.deadline <= now {
+            store(nil, for: key, as: .expired)
+        } else {
+            let now = now
+            try change(key, former: Revision(consume entry)) { (hash: inout HashValue) in hash.removeFields(dueBy: now) }
+        }
+        return state.databases[database][key]
+    }
+
+    func string(_ key: ByteString) throws -> StringValue? {
+        try entry(key).map { try StringValue($0.value) ?? CommandError.wrongType.thrown() }
+    }
+
+    func container<Contents: Container>(_ key: ByteString, _ type: Contents.Type = Contents.self) throws -> Contents? {
+        try entry(key).map { try Contents($0.value) ?? CommandError.wrongType.thrown() }
+    }
+
+    // MARK: - Changing
+
+    /// Replaces the value of a key. A deadline that has passed removes the key instead.
+    func set(_ key: ByteString, to value: Value, deadline: Int? = nil) throws {
+        if isObserved { _ = try entry(key) }
+        let isDue = deadline ?? .max <= now
+        store(isDue ? nil : Entry(value: value, version: 0, deadline: deadline ?? 0), for: key)
+    }
+
+    /// Replaces the value of a key, and keeps its deadline.
+    func update(_ key: ByteString, to value: Value) throws {
+        store(Entry(value: value, version: 0, deadline: try entry(key)?.deadline ?? 0), for: key)
+    }
+
+    /// Replaces the value of a key by a container, or removes the key if the container is empty.
+    func replace(_ key: ByteString, by contents: some Container) throws {
+        if contents.isEmpty { try remove(key) } else { try set(key, to: contents.value) }
+    }
+
+    /// Returns true if the key was present.
+    @discardableResult
+    func remove(_ key: ByteString) throws -> Bool {
+        guard try entry(key) != nil else { return false }
+        store(nil, for: key)
+        return true
+    }
+
+    /// Changes the container of a key in place. An absent key has an empty container. `body` must use no key.
+    @discardableResult
+    func change<Contents: Container, Result>(
+        _ key: ByteString, _ type: Contents.Type = Contents.self, _ body: (inout Contents) throws -> Result
+    ) throws -> Result {
+        let former = try entry(key).map { Contents($0.value) != nil ? Revision($0) : try CommandError.wrongType.thrown() }
+        return try change(key, former: former, body)
+    }
+
+    private func change<Contents: Container, Result>(
+        _ key: ByteString, former: Revision?, _ body: (inout Contents) throws -> Result
+    ) throws -> Result {
+        var version: Int64?
+        defer { if let version { noteChange(of: key, from: former, in: version, mayExpire: Contents.self == HashValue.self) } }
+        func change(_ entry: inout Entry?) throws -> Result {
+            // The entry must not keep a reference meanwhile, or the change would copy the container.
+            var contents = entry.take().flatMap { Contents($0.value) } ?? Contents()
+            let digest = contents.digest
+            defer {
+                if contents.digest != digest || former != nil && contents.isEmpty { version = nextVersion(after: former) }
+                if !contents.isEmpty, let version = version ?? former?.version {
+                    entry = Entry(value: contents.value, version: version, deadline: former?.deadline ?? 0)
+                }
+            }
+            return try body(&contents)
+        }
+        return try change(&state.databases[database][key])
+    }
+
+    private func store(_ new: consuming Entry?, for key: ByteString, as removal: KeyChange.Kind = .removed) {
+        var (former, version, mayExpire) = (nil as Revision?, 0 as Int64, false)
+        func replace(_ entry: inout Entry?) {
+            (former, mayExpire) = (entry.map(Revision.init), entry?.due != nil || new?.due != nil)
+            version = nextVersion(after: former)
+            entry = new.take()
+            entry?.version = version
+            if former == nil, entry == nil { version = 0 }
+        }
+        replace(&state.databases[database][key])
+        if version != 0 { noteChange(of: key, from: former, in: version, mayExpire: mayExpire, as: removal) }
+    }
+
+    /// Returns a version that is later than the time of the call. A key may come from a shard whose clock is ahead.
+    private func nextVersion(after former: Revision?) -> Int64 {
+        state.lastVersion = max(state.lastVersion, time.nanoseconds, former?.version ?? 0) + 1
+        return state.lastVersion
+    }
+
+    /// True if a change may have to be recorded for the history or a subscription.
+    private var isObserved: Bool { settings.retention > 0 || !settings.subscriptions.isEmpty }
+
+    private func noteChange(
+        of name: ByteString, from former: Revision?, in version: Int64, mayExpire: Bool,
+        as removal: KeyChange.Kind = .removed
+    ) {
+        let key = Key(name, in: database)
+        if !state.marks.isEmpty, let mark = state.marks[key] {
+            state.marks[key]?.version = version
+            if mark.awaitedUntil > now, consequences.awaited.last != key { consequences.awaited.append(key) }
+        }
+        if settings.retention > 0, var former {
+            former.end = version
+            state.history[key, default: []].append(former)
+        }
+        if settings.subscriptions.contains(where: { $0.covers(key) }) {
+            let change = KeyChange(key, to: entries[name]?.value, in: Version(rawValue: version), removal: removal)
+            consequences.changes.append(change)
+        }
+        if mayExpire || former != nil && (former?.deadline != 0 || settings.retention > 0) { schedule(key) }
+    }
+
+    /// Removes the keys of the database in some slots.
+    func removeAll(in slots: Range<Int>) throws {
+        guard slots.count == KeyPosition.slotCount, !isObserved else {
+            for key in indices(in: slots).map({ entries[$0].key }) { try remove(key) }
+            return
+        }
+        for (key, _) in state.marks where key.database == database { try remove(key.name) }
+        if state.databases.indices.allSatisfy({ $0 == database || state.databases[$0].isEmpty }), state.marks.isEmpty,
+            state.history.isEmpty
+        {
+            Self.clearInBackground(&state.agenda)
+        }
+        Self.clearInBackground(&state.databases[database])
+    }
+
+    /// Empties a map, and frees its entries on another thread: that takes a tenth of a second for a million entries.
+    private static func clearInBackground<Key, Value>(_ map: inout KeyedMap<Key, Value>) {
+        let former = map
+        map.removeAll()
+        if former.count > 4096 { Task.detached(priority: .background) { withExtendedLifetime(former) {} } }
+    }
+
+    /// Returns the indices of the database's entries in some slots.
+    func indices(in slots: Range<Int>) -> Range<ReplicatedIndex> {
+        func index(_ slot: Int) -> ReplicatedIndex {
+            slot < KeyPosition.slotCount ? entries.index(from: KeyPosition(firstIn: slot)) : entries.endIndex
+        }
+        return index(slots.lowerBound)..<index(slots.upperBound)
+    }
+
+    // MARK: - Marks
+
+    /// The milliseconds for which a client may watch an absent key. After that, its transaction fails as if the key had changed.
+    private static let watchLifetime = 600_000
+
+    /// Returns the version of a key as `WATCH` and `EXEC` compare it; nil if the key is absent and unmarked.
+    func watchedVersion(of key: ByteString) throws -> Int64? {
+        try entry(key)?.version ?? state.marks[Key(key, in: database)]?.version
+    }
+
+    /// Returns the version of a key, and makes sure that any change of the key changes that version.
+    func watch(_ key: ByteString) throws -> Int64 {
+        try entry(key)?.version ?? mark(key, for: Self.watchLifetime, isAwaited: false)
+    }
+
+    /// Announces the changes of a key to blocked clients for some time.
+    func noteAwaited(_ key: ByteString, for milliseconds: Int) throws {
+        _ = try mark(key, for: milliseconds, isAwaited: true)
+    }
+
+    private func mark(_ name: ByteString, for milliseconds: Int, isAwaited: Bool) throws -> Int64 {
+        guard !isQuery else { throw NeedsUpdate() }
+        let key = Key(name, in: database)
+        var mark = state.marks[key] ?? Mark(version: nextVersion(after: nil))
+        mark.deadline = max(mark.deadline, now + milliseconds)
+        if isAwaited { mark.awaitedUntil = now + milliseconds }
+        state.marks[key] = mark
+        schedule(key)
+        return mark.version
+    }
+
+    // MARK: - Expiry
+
+    /// Removes all that has expired of a key: its entry, fields, mark and history.
+    func sweep(_ key: Key) throws {
+        _ = try inDatabase(key.database) { try entry(key.name) }
+        if state.marks[key]?.deadline ?? .max <= now { state.marks[key] = nil }
+        while let due = historyDue(of: key), due <= now { _ = state.history[key]?.popFirst() }
+        if state.history[key]?.isEmpty == true { state.history[key] = nil }
+        schedule(key)
+    }
+
+    private func historyDue(of key: Key) -> Int? {
+        guard !state.history.isEmpty, let oldest = state.history[key]?.first else { return nil }
+        return Timestamp(nanoseconds: oldest.end).milliseconds + settings.retention + 1
+    }
+
+    private func schedule(_ key: Key) {
+        let markDue = state.marks.isEmpty ? nil : state.marks[key]?.deadline
+        let due = min(state.databases[key.database][key.name]?.due ?? .max, markDue ?? .max, historyDue(of: key) ?? .max)
+        if state.agenda[key] ?? .max != due { state.agenda[key] = due == .max ? nil : due }
+    }
+
+    // MARK: - The past
+
+    /// Returns the state of a key as of a version, or its present state; nil if the key was absent.
+    ///
+    /// - Parameter lastUpdate: The time of the shard's last update. No later change gets a version up to that time.
+    func revision(of name: ByteString, asOf version: Version?, lastUpdate: Timestamp) throws -> Revision? {
+        let present = try entry(name).map(Revision.init)
+        guard let version = version?.rawValue else { return present }
+        guard version <= max(state.lastVersion, lastUpdate.nanoseconds, present?.version ?? 0) else {
+            throw isQuery ? NeedsUpdate() : StoreError.versionInFuture(Version(rawValue: version))
+        }
+        // The present state has not changed since its own version, so it needs no history.
+        if let present, present.version <= version { return present }
+        let first = settings.firstVersion(at: lastUpdate)
+        guard settings.retention > 0, version >= first else {
+            throw StoreError.historyUnavailable(earliest: Version(rawValue: first))
+        }
+        let revisions = state.history[Key(name, in: database)] ?? []
+        var (low, high) = (0, revisions.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if revisions[middle].end > version { high = middle } else { low = middle + 1 }
+        }
+        return low < revisions.count && revisions[low].version <= version ? revisions[low] : nil
+    }
+}

@@ -1,0 +1,305 @@
+import LockstepShards
+
+/// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
+@Replicated
+distributed actor StoreShard: ResultAware {
+    // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
+    private var database0 = KeyedMap<ByteString, Entry>()
+    private var database1 = KeyedMap<ByteString, Entry>()
+    private var database2 = KeyedMap<ByteString, Entry>()
+    private var database3 = KeyedMap<ByteString, Entry>()
+    private var database4 = KeyedMap<ByteString, Entry>()
+    private var database5 = KeyedMap<ByteString, Entry>()
+    private var database6 = KeyedMap<ByteString, Entry>()
+    private var database7 = KeyedMap<ByteString, Entry>()
+    private var database8 = KeyedMap<ByteString, Entry>()
+    private var database9 = KeyedMap<ByteString, Entry>()
+    private var database10 = KeyedMap<ByteString, Entry>()
+    private var database11 = KeyedMap<ByteString, Entry>()
+    private var database12 = KeyedMap<ByteString, Entry>()
+    private var database13 = KeyedMap<ByteString, Entry>()
+    private var database14 = KeyedMap<ByteString, Entry>()
+    private var database15 = KeyedMap<ByteString, Entry>()
+    private var marks = KeyedMap<Key, Mark>()
+    private var history = KeyedMap<Key, ReplicatedArray<Revision>>()
+    private var agenda = KeyedMap<Key, Int>()
+    private var backlogs = KeyedMap<Key, Backlog>()
+    @PerShard private var lastVersion: Int64 = 0
+    @PerShard private var settings: Settings? = nil
+    @PerShard private var scripts = ReplicatedMap<ByteString, StoredScript>()
+    /// The key of each change that this shard has sent to a subscription, and that has not arrived yet.
+    @PerShard private var deliveries = ReplicatedMap<EffectID, Key>()
+    @Local private var interpreter: Interpreter
+
+    init(actorSystem: LockstepSystem) throws {
+        self.actorSystem = actorSystem
+        interpreter = try Interpreter()
+    }
+
+    // MARK: - Redis commands
+
+    /// Runs the commands whose keys are in this shard.
+    distributed func run(_ requests: [Request]) throws -> [Response] { try interpret(requests, .update) }
+
+    /// Runs commands as ``run(_:)`` does, but refuses those that take more memory.
+    distributed func free(_ requests: [Request]) throws -> [Response] { try interpret(requests, .updateAtMemoryLimit) }
+
+    @Query
+    distributed func read(_ requests: [Request], _ reading: Reading) throws -> [Response] {
+        try interpret(requests, .query(reading))
+    }
+
+    @Keyed(by: "keys")
+    distributed func run(_ requests: [Request], with keys: [KeyPosition]) throws -> [Response] {
+        try interpret(requests, .update)
+    }
+
+    @Keyed(by: "keys")
+    distributed func free(_ requests: [Request], with keys: [KeyPosition]) throws -> [Response] {
+        try interpret(requests, .updateAtMemoryLimit)
+    }
+
+    @Keyed(by: "keys") @Query
+    distributed func read(_ requests: [Request], _ reading: Reading, with keys: [KeyPosition]) throws -> [Response] {
+        try interpret(requests, .query(reading))
+    }
+
+    private func interpret(_ requests: [Request], _ mode: Interpreter.Mode) throws -> [Response] {
+        let seed = mode.reading?.seed ?? context.random.next()
+        return try withKeyspace(mode.reading) { _, local in interpreter.run(requests, mode, local, seed: seed) }
+    }
+
+    // MARK: - The typed interface
+
+    @Keyed(by: "key")
+    distributed func put(_ value: ByteString, for key: Key, lifetime: Int?, if condition: Condition) throws -> Version {
+        try withKeyspace(nil, in: key.database) { keys, _ in
+            try condition.check(keys.entry(key.name))
+            try keys.set(key.name, to: Value(value), deadline: lifetime.map { keys.now &+ $0 })
+            return Version(rawValue: keys.state.lastVersion)
+        }
+    }
+
+    @Keyed(by: "key")
+    distributed func remove(_ key: Key, if condition: Condition) throws -> Bool {
+        try withKeyspace(nil, in: key.database) { keys, _ in
+            try condition.check(keys.entry(key.name))
+            return try keys.remove(key.name)
+        }
+    }
+
+    @Keyed(by: "key") @Query
+    distributed func get(_ key: Key, asOf version: Version?, _ reading: Reading) throws -> Item? {
+        try item(key, asOf: version, reading)
+    }
+
+    /// Answers a ``get(_:asOf:_:)`` that has thrown ``Keyspace/NeedsUpdate``.
+    @Keyed(by: "key")
+    distributed func getInOrder(_ key: Key, asOf version: Version?) throws -> Item? { try item(key, asOf: version, nil) }
+
+    private func item(_ key: Key, asOf version: Version?, _ reading: Reading?) throws -> Item? {
+        try withKeyspace(reading, in: key.database) { keys, _ in
+            guard let revision = try keys.revision(of: key.name, asOf: version, lastUpdate: context.now),
+                revision.deadline == 0 || revision.deadline > version?.time.milliseconds ?? keys.now
+            else { return nil }
+            return Item(key.name, revision)
+        }
+    }
+
+    /// Returns the keys with a prefix among some thousand keys from a position on.
+    @Keyed(by: "cursor") @Query
+    distributed func list(_ prefix: Key, from cursor: KeyPosition, withValues: Bool, _ reading: Reading) throws -> Page {
+        try withKeyspace(reading, in: prefix.database) { keys, local in
+            var (page, bytes) = (Page(), 0)
+            page.next = keys.scan(from: cursor, local, while: { $0 < 2048 && bytes < 1 << 20 }) { name, entry in
+                guard name.starts(with: prefix.name) else { return }
+                page.items.append(Item(name, Revision(entry), withValue: withValues))
+                bytes += name.count + (page.items.last?.value?.count ?? 0)
+            }
+            return page
+        }
+    }
+
+    // MARK: - Settings
+
+    @Query distributed func currentSettings() -> Settings? { settings }
+
+    /// Takes a copy of shard 0's settings, unless this shard has a later copy.
+    distributed func adopt(_ copy: Settings) { if copy.number > settings?.number ?? -1 { settings = copy } }
+
+    /// Changes the settings of shard 0, and returns them.
+    distributed func change(_ change: Settings.Change) throws -> Settings {
+        var changed = settings ?? Settings()
+        try changed.apply(change, at: context.now)
+        settings = changed
+        return changed
+    }
+
+    // MARK: - Expiry
+
+    /// Returns the keys of which something has expired, among some thousand from a rank of the agenda on.
+    @Query
+    distributed func dueKeys(from rank: Int, _ reading: Reading) -> DueKeys {
+        let start = (0..<agenda.count).contains(rank) ? rank : 0
+        let ranks = start..<min(start + DueKeys.sampleCount, agenda.count)
+        let keys = ranks.map { agenda[ReplicatedIndex(rank: $0)] }.filter { $0.value <= reading.time.milliseconds }
+        let stuck = backlogs.prefix(DueKeys.sampleCount).filter { $0.value.inFlight == 0 }
+        return DueKeys(keys: keys.map(\.key) + stuck.map(\.key), next: ranks.upperBound - keys.count, total: agenda.count)
+    }
+
+    distributed func sweep(_ due: [Key]) throws {
+        try withKeyspace(nil) { keys, local in
+            for key in due where local.contains(key.keyPosition) {
+                try keys.sweep(key)
+                sendBacklog(of: key, from: local.shardIndex)
+            }
+        }
+    }
+
+    // MARK: - Lending the state
+
+    private func withKeyspace<Result>(
+        _ reading: Reading?, in database: Int = 0, _ body: (Keyspace, LocalKeys) throws -> Result
+    ) throws -> Result {
+        guard let settings else { throw SettingsMissing() }
+        guard (0..<Key.databaseCount).contains(database) else { throw StoreError.noSuchDatabase(database) }
+        let keys = interpreter.keys
+        (keys.settings, keys.database, keys.isQuery) = (settings, database, reading != nil)
+        keys.time = max(context.now, reading?.time ?? context.now)
+        return try withLocalKeys { local in
+            exchangeState(with: &keys.state)
+            defer {
+                exchangeState(with: &keys.state)
+                for change in exchange(&keys.consequences, with: .init()).changes { send(change, from: local.shardIndex) }
+            }
+            return try body(keys, local)
+        }
+    }
+
+    private func exchangeState(with state: inout Keyspace.State) {
+        swap(&database0, &state.databases[0])
+        swap(&database1, &state.databases[1])
+        swap(&database2, &state.databases[2])
+        swap(&database3, &state.databases[3])
+        swap(&database4, &state.databases[4])
+        swap(&database5, &state.databases[5])
+        swap(&database6, &state.databases[6])
+        swap(&database7, &state.databases[7])
+        swap(&database8, &state.databases[8])
+        swap(&database9, &state.databases[9])
+        swap(&database10, &state.databases[10])
+        swap(&database11, &state.databases[11])
+        swap(&database12, &state.databases[12])
+        swap(&database13, &state.databases[13])
+        swap(&database14, &state.databases[14])
+        swap(&database15, &state.databases[15])
+        swap(&marks, &state.marks)
+        swap(&history, &state.history)
+        swap(&agenda, &state.agenda)
+        swap(&lastVersion, &state.lastVersion)
+        swap(&scripts, &interpreter.scripts)
+    }
+
+    // MARK: - Subscriptions
+
+    private func send(_ change: KeyChange, from shard: Int) {
+        var callbacks: [Callback<KeyChange>] = []
+        for subscription in settings?.subscriptions ?? [] where subscription.covers(change.storedKey) {
+            if !callbacks.contains(subscription.callback) { callbacks.append(subscription.callback) }
+        }
+        for callback in callbacks {
+            backlogs[change.storedKey, default: Backlog()].waiting.append(Backlog.Delivery(callback: callback, change: change))
+        }
+        sendBacklog(of: change.storedKey, from: shard)
+    }
+
+    /// Sends the waiting changes of a key, unless another shard's changes of that key are still on their way.
+    private func sendBacklog(of key: Key, from shard: Int) {
+        guard var backlog = backlogs[key], backlog.inFlight == 0 || backlog.sender == shard else { return }
+        // After a full outbox, an arrival or a sweep tries again.
+        while let next = backlog.waiting.first, let id = try? call(next.callback, with: next.change) {
+            _ = backlog.waiting.popFirst()
+            (backlog.sender, backlog.inFlight, deliveries[id]) = (shard, backlog.inFlight + 1, key)
+        }
+        backlogs[key] = backlog.inFlight == 0 && backlog.waiting.isEmpty ? nil : backlog
+    }
+
+    func effectSucceeded(_ result: EffectResult) { finishDelivery(result.id) }
+
+    func effectFailed(_ failure: EffectFailure) { finishDelivery(failure.id) }
+
+    private func finishDelivery(_ id: EffectID) {
+        guard let key = deliveries.removeValue(forKey: id) else { return }
+        try? withLocalKeys { local in
+            // A timer finds a key that has moved, or is lent.
+            if local.contains(key.keyPosition) { try noteArrival(of: key) } else { try after(.zero).noteArrival(of: key) }
+        }
+    }
+
+    @Keyed(by: "key")
+    distributed func noteArrival(of key: Key) throws {
+        try withLocalKeys { local in
+            if let count = backlogs[key]?.inFlight { backlogs[key]?.inFlight = max(0, count - 1) }
+            sendBacklog(of: key, from: local.shardIndex)
+        }
+    }
+}
+
+/// The changes of one key on their way to subscriptions. The backlog moves with its key, so that the changes of one shard cannot
+/// overtake those of another.
+@Wire
+struct Backlog: Codable, Sendable {
+    @Wire
+    struct Delivery: Codable, Sendable {
+        let callback: Callback<KeyChange>
+        let change: KeyChange
+    }
+
+    /// The number of changes that the shard `sender` has sent, and that have not arrived.
+    var inFlight = 0
+    var sender = 0
+    var waiting = ReplicatedArray<Delivery>()
+}
+
+/// The inputs of a query that its group cannot supply: the group's own time and random numbers change only with updates.
+@Wire
+struct Reading: Codable, Sendable {
+    var time = Timestamp.present
+    var seed = UInt64.random(in: 0 ... .max)
+}
+
+/// A key with its state, as the typed interface reads it.
+@Wire
+struct Item: Codable, Sendable {
+    let name: ByteString
+    let kind: ValueKind
+    /// Nil unless the value is a string, and was asked for.
+    let value: ByteString?
+    let version: Int64
+    let deadline: Int
+
+    init(_ name: ByteString, _ revision: Revision, withValue: Bool = true) {
+        (self.name, kind, version, deadline) = (name, revision.kind, revision.version, revision.deadline)
+        value = withValue ? revision.string.flatMap(StringValue.init)?.whole : nil
+    }
+}
+
+/// A part of a list of keys.
+@Wire
+struct Page: Codable, Sendable {
+    var items: [Item] = []
+    /// The position of the next part; nil after the last part.
+    var next: KeyPosition?
+}
+
+/// The result of looking at a part of a shard's agenda.
+@Wire
+struct DueKeys: Codable, Sendable {
+    static let sampleCount = 2048
+
+    let keys: [Key]
+    /// The rank at which the next part begins after `keys` have been swept.
+    let next: Int
+    /// The length of the agenda.
+    let total: Int
+}

@@ -1,0 +1,46 @@
+import LockstepShards
+
+extension Node {
+    /// Hosts a namespace of the store, and returns it.
+    ///
+    /// Every member but witnesses calls this once, with the same arguments. The nodes of `lockstep store` host the default namespace
+    /// with the default options.
+    ///
+    /// - Parameters:
+    ///   - name: The namespace's name, which no other group of the cluster may have.
+    ///   - shards: The number of shards with which the namespace begins. ``Namespace/resize(toShards:)`` changes it later.
+    ///   - placement: The members that have the replicas of each shard.
+    ///   - options: The options of each shard. The default is durable, and needs a node with a data directory.
+    /// - Throws: The errors of hosting a sharded actor.
+    public func namespace(
+        _ name: String = Namespace.defaultName, shards: Int = 1, placement: ReplicaPlacement = .everyone,
+        options: GroupOptions = GroupOptions(durability: .everyMember)
+    ) async throws -> Namespace {
+        var shardOptions = options
+        shardOptions.ringBytes = options.ringBytes ?? 1 << 19
+        shardOptions.allowedAtMemoryLimit.formUnion(["free", "remove", "getInOrder", "sweep", "adopt", "change", "noteArrival"])
+        var feedOptions = GroupOptions()
+        (feedOptions.changesKept, feedOptions.allowedAtMemoryLimit) = (1 << 16, ["note", "noteGap"])
+        let feed = try await host(Feed.group(of: name), options: feedOptions) { Feed(actorSystem: $0) }
+        let shards = try await host(GroupID(name), shards: shards, placement: placement, options: shardOptions) {
+            try StoreShard(actorSystem: $0)
+        }
+        var namespace = Namespace(name, shards) { feed }
+        namespace.isDurable = options.durability != .inMemory
+        Task.detached { [namespace] in await Maintenance(namespace, on: self).run() }
+        return namespace
+    }
+}
+
+extension Client {
+    /// Returns a namespace that the members of the cluster host.
+    ///
+    /// - Throws: `groupNotHosted` if no member hosts the namespace in time.
+    public func namespace(_ name: String = Namespace.defaultName) async throws -> Namespace {
+        Namespace(name, try await shards(StoreShard.self, GroupID(name))) { try await self.group(Feed.self, Feed.group(of: name)) }
+    }
+}
+
+extension Feed {
+    fileprivate static func group(of namespace: String) -> GroupID { GroupID("\(namespace).watches") }
+}

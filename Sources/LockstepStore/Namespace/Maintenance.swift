@@ -1,0 +1,68 @@
+import LockstepShards
+
+/// Removes what has expired in the shards of which this node has the first replica, and keeps their settings up to date.
+///
+/// The node looks for work with queries of its own replicas, so an idle store writes nothing to its log.
+struct Maintenance {
+    private static let period = Duration.milliseconds(100)
+    /// The number of periods between two looks at the shards and the settings, and at a shard in which nothing expires.
+    private static let slowPeriods = 10
+
+    private struct Shard {
+        let handle: StoreShard.Handle
+        /// The rank in the shard's agenda at which the next look begins; nil if the agenda was empty.
+        var rank: Int?
+    }
+
+    private let namespace: Namespace
+    private let node: Node
+
+    init(_ namespace: Namespace, on node: Node) { (self.namespace, self.node) = (namespace, node) }
+
+    /// Runs until the node leaves. Any other failure is tried again in the next period.
+    func run() async {
+        var shards: [Shard] = []
+        for period in 0... {
+            let isSlowPeriod = period.isMultiple(of: Self.slowPeriods)
+            do {
+                if isSlowPeriod { try await addNew(to: &shards) }
+            } catch {
+                if let code = (error as? LockstepError)?.code, [.notMember, .groupDeleted].contains(code) { return }
+            }
+            for index in shards.indices where isSlowPeriod || shards[index].rank != nil {
+                guard shards[index].handle.group.members.first?.name == node.configuration.name else { continue }
+                if isSlowPeriod { try? await checkSettings(of: shards[index].handle, against: shards[0].handle) }
+                shards[index].rank = try? await sweep(shards[index])
+            }
+            try? await Task.sleep(for: Self.period)
+        }
+    }
+
+    private func addNew(to shards: inout [Shard]) async throws {
+        let all = namespace.shards.within(.seconds(1)).shards
+        for index in try await (0..<all.groupCount).dropFirst(shards.count) {
+            shards.append(Shard(handle: try await all.shard(index).reading(.local).within(.seconds(1))))
+        }
+    }
+
+    /// Finishes a change of the settings whose caller has died, and ends the watches that were not renewed.
+    private func checkSettings(of shard: StoreShard.Handle, against first: StoreShard.Handle) async throws {
+        let original = try await first.currentSettings() ?? Settings()
+        if try await shard.currentSettings()?.number ?? -1 < original.number { try await shard.adopt(original) }
+        let now = Timestamp.present.milliseconds
+        if shard.group.id == first.group.id, let ended = original.subscriptions.first(where: { $0.deadline ?? .max < now }) {
+            _ = try await first.change(.unsubscribe(name: ended.name))
+        }
+    }
+
+    /// Sweeps a part of the agenda, and further parts as long as they have many due keys. Returns the next ``Shard/rank``.
+    private func sweep(_ shard: Shard) async throws -> Int? {
+        var (rank, deadline) = (shard.rank ?? 0, ContinuousClock.now + Self.period / 2)
+        while true {
+            let due = try await shard.handle.dueKeys(from: rank, Reading())
+            if !due.keys.isEmpty { try await shard.handle.sweep(due.keys) }
+            rank = due.next
+            guard due.keys.count > DueKeys.sampleCount / 10, .now < deadline else { return due.total == 0 ? nil : rank }
+        }
+    }
+}

@@ -1,0 +1,207 @@
+import LockstepShards
+
+extension Command {
+    /// The commands that run and manage scripts, and the commands of a node that a script may use too.
+    static let scripting = [
+        Command("eval", -3, [.write, .noScript], keys: .counted(index: 2)) { try $0.evaluate(byHash: false, mayWrite: true) },
+        Command("evalsha", -3, [.write, .noScript], keys: .counted(index: 2)) { try $0.evaluate(byHash: true, mayWrite: true) },
+        Command("eval_ro", -3, .noScript, keys: .counted(index: 2)) { try $0.evaluate(byHash: false, mayWrite: false) },
+        Command("evalsha_ro", -3, .noScript, keys: .counted(index: 2)) { try $0.evaluate(byHash: true, mayWrite: false) },
+        Command("script", -2, [.write, .noScript], keys: .none) { try $0.manageScripts() },
+        Command("publish", 3, .atNode, keys: .none) { try $0.publish(isSharded: false) },
+        Command("spublish", 3, .atNode, keys: .none) { try $0.publish(isSharded: true) },
+        Command("select", 2, .atNode, keys: .none) { try $0.select() },
+        Command("time", 1, keys: .none) { $0.time() },
+        Command("ping", -1, .atNode, keys: .none) { $0.arguments.isEmpty ? $0.reply.status("PONG") : $0.reply.string($0.arguments.all[1]) },
+        Command("echo", 2, .atNode, keys: .none) { $0.reply.string($0.arguments.all[1]) },
+    ]
+}
+
+/// A script in the cache of a shard.
+@Wire
+struct StoredScript: Codable, Sendable {
+    let source: ByteString
+    /// The order in which scripts are evicted; nil for a script of `SCRIPT LOAD`, which stays.
+    let age: Int?
+}
+
+/// The first line of a script, such as `#!lua flags=no-writes`.
+private struct ScriptHeader {
+    private(set) var flags: Set<Substring> = []
+    private(set) var length = 0
+
+    init(_ source: ByteString) throws(CommandError) {
+        guard source.starts(with: "#!".utf8) else { return }
+        guard let end = source.firstIndex(of: 10) else { throw CommandError("Invalid script shebang") }
+        let words = source.part(0..<end).excerpt.split(whereSeparator: \.isWhitespace)
+        guard words.first == "#!lua" else { throw CommandError("Unexpected engine in script shebang: \(words.first ?? "")") }
+        for word in words.dropFirst() {
+            guard word.hasPrefix("flags=") else { throw CommandError("Unknown lua shebang option: \(word)") }
+            for flag in word.dropFirst(6).split(separator: ",") {
+                guard ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"].contains(flag) else {
+                    throw CommandError("Unexpected flag in script shebang: \(flag)")
+                }
+                flags.insert(flag)
+            }
+        }
+        length = end
+    }
+}
+
+extension Interpreter {
+    /// The most scripts that a shard keeps only because `EVAL` has run them.
+    private static let evaluatedScriptsMax = 500
+
+    func script(_ hash: ByteString) -> ByteString? { hash.count == 40 ? scripts[hash.uppercased]?.source : nil }
+
+    /// Takes a script into the cache. Returns false if the cache has the script already.
+    @discardableResult
+    func cache(_ source: ByteString, hash: ByteString? = nil) -> Bool {
+        let key = (hash ?? source.sha1).uppercased
+        guard scripts[key] == nil else { return false }
+        let evictable = scripts.compactMap { key, script in script.age.map { (age: $0, key: key) } }
+        if evictable.count >= Self.evaluatedScriptsMax, let oldest = evictable.min(by: <) { scripts[oldest.key] = nil }
+        scripts[key] = StoredScript(source: source, age: (evictable.map(\.age).max() ?? 0) + 1)
+        return true
+    }
+
+    private func load(_ source: ByteString, hash: ByteString) throws -> ScriptHeader {
+        let header = try ScriptHeader(source)
+        do {
+            try lua.load(Array(source.bytes[header.length...]), hash: hash)
+        } catch let error as LuaSandbox.LimitExceeded {
+            throw CommandError("Compiling the script takes more than \(error.limit).")
+        }
+        return header
+    }
+
+    fileprivate func evaluate(byHash: Bool, mayWrite: Bool) throws {
+        let (script, keyCount) = (try arguments.next(), try arguments.integer())
+        guard keyCount <= arguments.count else { throw CommandError("Number of keys can't be greater than number of args") }
+        guard keyCount >= 0 else { throw CommandError("Number of keys can't be negative") }
+        guard let source = byHash ? self.script(script) : script else { throw CommandError.noScript }
+        let hash = byHash ? ByteString(script.description.lowercased()) : source.sha1
+        let header = try load(source, hash: hash)
+        if self.script(hash) == nil {
+            guard !keys.isQuery else { throw Keyspace.NeedsUpdate() }
+            cache(source, hash: hash)
+            if local.shardIndex != 0 { response.scripts = (response.scripts ?? []) + [source] }
+        }
+        var input = Reply()
+        input.array(4)
+        input.strings(try arguments.next(keyCount))
+        input.strings(arguments.rest())
+        input.integer(reply.usesRESP3 ? 3 : 2)
+        input.string(hash)
+        guard !input.isTruncated else { throw CommandError("The arguments of a script may have \(Reply.bytesMax >> 20) MiB together.") }
+        let output = try run(on: input.bytes, mayWrite: mayWrite && !header.flags.contains("no-writes"), header)
+        guard reply.bytes.count + output.count <= Reply.bytesMax else { throw CommandError.replyTooLong }
+        reply.bytes += output
+    }
+
+    /// Runs the loaded script. A script that is stopped has changed nothing; a script that raises an error keeps its changes.
+    private func run(on input: [UInt8], mayWrite: Bool, _ header: ScriptHeader) throws -> [UInt8] {
+        let before = (state: keys.state, consequences: keys.consequences, notices: response.notices)
+        let outer = (exchange(&reply, with: Reply()), exchange(&isNested, with: true), keys.database)
+        defer { (reply, isNested, keys.database) = outer }
+        do {
+            return try lua.run(on: input) { request in
+                reply.truncate(to: 0)
+                // As in Redis, a script that has begun to write may finish.
+                let mayGrow = !isAtMemoryLimit || header.flags.contains("allow-oom") || keys.state.lastVersion > before.state.lastVersion
+                let cost = try answer(request, mayWrite: mayWrite, mayGrow: mayGrow)
+                return (reply.bytes, cost)
+            }
+        } catch {
+            (keys.state, keys.consequences, response.notices) = before
+            switch error {
+            case let error as LuaSandbox.LimitExceeded:
+                throw CommandError("The script was stopped at its limit of \(error.limit), and has changed nothing.")
+            case let error as KeyElsewhere: throw CommandError.notLocal(error.key)
+            default: throw error
+            }
+        }
+    }
+
+    private struct KeyElsewhere: Error { let key: ByteString }
+
+    /// Writes the answer to a script's request, and returns the number of instructions that the work counts as.
+    private func answer(_ request: LuaSandbox.Request, mayWrite: Bool, mayGrow: Bool) throws -> Int {
+        var cost = 200
+        switch request {
+        case .random: reply.integer(randomNumber(below: 1 << 53))
+        case .sha1(let text): reply.string(text.sha1)
+        case .command(let words, _) where words.isEmpty:
+            reply.error(CommandError("Please specify at least one argument for this call"))
+        case .command(let words, let usesRESP3):
+            reply.usesRESP3 = usesRESP3
+            guard let command = table.command(named: words[0]), (try? command.checkArity(of: words)) != nil else {
+                let isKnown = table.command(named: words[0]) != nil
+                reply.error(CommandError(isKnown ? "Wrong number of args calling command from script" : "Unknown command called from script"))
+                break
+            }
+            try run(words) { command in
+                if command.flags.contains(.noScript) { throw CommandError("This command is not allowed from script") }
+                if !mayWrite, command.flags.contains(.write) {
+                    throw CommandError("Write commands are not allowed from read-only scripts.")
+                }
+                if !mayGrow, command.flags.contains(.grow) { throw CommandError.outOfMemory }
+                cost += try self.cost(of: command, words)
+            }
+        }
+        return cost
+    }
+
+    /// Returns the instructions that a command counts as beyond a simple one, and stops the script at a key of another shard.
+    private func cost(of command: Command, _ words: [ByteString]) throws -> Int {
+        if command.flags.contains(.allKeys) || command.name == "scan" {
+            return 4 * min(keys.entries.count, command.name == "keys" ? .max : 256)
+        }
+        let isLinear = command.flags.contains(.linear)
+        guard isLinear || !local.containsAll else { return 0 }
+        return try command.keys(in: words).reduce(0) { cost, key in
+            guard local.contains(key.keyPosition) else { throw KeyElsewhere(key: key) }
+            guard isLinear, let value = keys.entries[key]?.value else { return cost }
+            return cost + value.count * (value.kind == .string ? 1 : 8)
+        }
+    }
+
+    fileprivate func manageScripts() throws {
+        let action = try arguments.subcommand(among: ["LOAD": 3, "EXISTS": -3, "SHOW": 3, "FLUSH": -2, "KILL": 2])
+        switch action {
+        case "LOAD":
+            guard !isAtMemoryLimit else { throw CommandError.outOfMemory }
+            let source = try arguments.next()
+            let hash = source.sha1
+            _ = try load(source, hash: hash)
+            scripts[hash.uppercased] = StoredScript(source: source, age: nil)
+            reply.string(hash)
+        case "EXISTS": reply.integers(arguments.rest().map { script($0) == nil ? 0 : 1 })
+        case "SHOW": reply.string(try script(arguments.next()) ?? CommandError.noScript.thrown())
+        case "FLUSH":
+            _ = arguments.accept("SYNC") || arguments.accept("ASYNC")
+            guard arguments.isEmpty else { throw CommandError("SCRIPT FLUSH only support SYNC|ASYNC option") }
+            scripts.removeAll()
+            reply.ok()
+        default: throw CommandError(code: "NOTBUSY", "No scripts in execution right now.")
+        }
+    }
+
+    // MARK: - Commands of a node
+
+    /// A shard does not know the subscribers, so the reply is 0.
+    fileprivate func publish(isSharded: Bool) throws {
+        announce(.message(arguments.all[2], channel: arguments.all[1], isSharded: isSharded))
+        reply.integer(0)
+    }
+
+    fileprivate func select() throws {
+        keys.database = try arguments.database()
+        reply.ok()
+    }
+
+    fileprivate func time() {
+        let (seconds, microseconds) = Int(keys.time.nanoseconds / 1000).quotientAndRemainder(dividingBy: 1_000_000)
+        reply.strings([ByteString(seconds), ByteString(microseconds)])
+    }
+}

@@ -1,0 +1,126 @@
+import CLockstepLua
+
+/// Runs Lua scripts so that every replica gets the same result. This type holds the unsafe memory of the interpreter.
+///
+/// Each run begins with a copy of the interpreter's memory as it was just after the script was compiled. So nothing that an earlier
+/// script has done, and no difference between the caches of two replicas, can change a result.
+final class LuaSandbox {
+    /// The work that a script asks of the store.
+    enum Request {
+        case command([ByteString], usesRESP3: Bool)
+        case sha1(of: ByteString)
+        /// A number below 2⁵³.
+        case random
+    }
+
+    /// Answers a request in the Redis protocol, and says how many instructions the work counts as. An error stops the script.
+    typealias Host = (Request) throws -> (reply: [UInt8], cost: Int)
+
+    /// The error of a script that was stopped at one of its limits.
+    struct LimitExceeded: Error { let limit: String }
+
+    // Replicas must agree on the limits, so they are no settings.
+    private static let (instructionsMax, bytesMax) = (200_000_000, 256 << 20)
+    private static let cacheBytesMax = 16 << 20
+
+    private let lua: OpaquePointer
+    private var emptyImage: [UInt8] = []
+    private var images: [ByteString: [UInt8]] = [:]
+    private var host: Host?
+    private var lastReply = UnsafeMutableRawBufferPointer.allocate(byteCount: 4096, alignment: 1)
+    private var hostError: (any Error)?
+
+    init() throws(StoreError) {
+        guard let lua = lockstep_lua_create(Self.bytesMax) else { throw .noAddressSpace }
+        self.lua = lua
+        do {
+            _ = try call(with: PackageResources.prelude_lua) { lockstep_lua_begin(lua, $0, &$1) }
+        } catch {
+            preconditionFailure("the prelude of the store's scripts must run: \(error)")
+        }
+        emptyImage = image
+    }
+
+    deinit {
+        lockstep_lua_destroy(lua)
+        lastReply.deallocate()
+    }
+
+    private var image: [UInt8] { Array(UnsafeRawBufferPointer(lockstep_lua_image(lua))) }
+
+    private func restore(_ image: [UInt8]) { image.withUnsafeBytes { lockstep_lua_restore(lua, lockstep_bytes($0)) } }
+
+    /// Makes a script the one that ``run(on:host:)`` runs.
+    func load(_ source: @autoclosure () -> [UInt8], hash: ByteString) throws {
+        if let image = images[hash] { return restore(image) }
+        restore(emptyImage)
+        do {
+            _ = try call(with: source()) { lockstep_lua_compile(lua, $0, &$1) }
+        } catch let error as CommandError {
+            throw CommandError("Error compiling script (new function): \(error.text.dropFirst(4))")
+        }
+        if images.values.reduce(0, { $0 + $1.count }) > Self.cacheBytesMax { images = [:] }
+        images[hash] = image
+    }
+
+    /// Runs the loaded script, and returns its reply.
+    ///
+    /// - Parameter input: The value that the prelude passes to the script, in the Redis protocol.
+    /// - Throws: ``LimitExceeded``, or the error of `host`.
+    func run(on input: [UInt8], host: Host) throws -> [UInt8] {
+        let callbacks = lockstep_lua_host(context: Unmanaged.passUnretained(self).toOpaque()) { context, kind, words, count, reply in
+            guard let context, let reply else { return -1 }
+            let words = UnsafeBufferPointer(start: words, count: count).map { ByteString(copying: UnsafeRawBufferPointer($0)) }
+            return Unmanaged<LuaSandbox>.fromOpaque(context).takeUnretainedValue().answer(kind, words, &reply.pointee)
+        }
+        return try withoutActuallyEscaping(host) { host in
+            self.host = host
+            defer {
+                self.host = nil
+                // A script that has used much memory must not keep it from the keys.
+                if lockstep_lua_image(lua).count > Self.cacheBytesMax { restore(emptyImage) }
+                if lastReply.count > 4096 { resizeReply(to: 4096) }
+            }
+            return try call(with: input) { lockstep_lua_run(lua, $0, Int64(Self.instructionsMax), callbacks, &$1) }
+        }
+    }
+
+    private func answer(_ kind: Int32, _ words: [ByteString], _ reply: inout lockstep_bytes) -> Int64 {
+        let request: Request = kind == 0 ? .sha1(of: words.first ?? "") : kind == 1 ? .random : .command(words, usesRESP3: kind == 3)
+        do {
+            guard let (bytes, cost) = try host?(request) else { return -1 }
+            if bytes.count > lastReply.count { resizeReply(to: bytes.count) }
+            bytes.withUnsafeBytes { lastReply.copyMemory(from: $0) }
+            reply = lockstep_bytes(start: lastReply.baseAddress, count: bytes.count)
+            return Int64(cost)
+        } catch {
+            hostError = error
+            return -1
+        }
+    }
+
+    private func resizeReply(to count: Int) {
+        lastReply.deallocate()
+        lastReply = .allocate(byteCount: count, alignment: 1)
+    }
+
+    private func call(with input: [UInt8], _ function: (lockstep_bytes, inout lockstep_bytes) -> lockstep_lua_result) throws -> [UInt8] {
+        try input.withUnsafeBytes { input in
+            var output = lockstep_bytes()
+            switch function(lockstep_bytes(input), &output) {
+            case LOCKSTEP_LUA_OK: return Array(UnsafeRawBufferPointer(output))
+            case LOCKSTEP_LUA_ERROR: throw CommandError(String(decoding: UnsafeRawBufferPointer(output).prefix(1024), as: UTF8.self))
+            case LOCKSTEP_LUA_OUT_OF_MEMORY: throw LimitExceeded(limit: "\(Self.bytesMax >> 20) MiB of memory")
+            default: throw hostError.take() ?? LimitExceeded(limit: "\(Self.instructionsMax) instructions")
+            }
+        }
+    }
+}
+
+extension lockstep_bytes {
+    fileprivate init(_ bytes: UnsafeRawBufferPointer) { self.init(start: bytes.baseAddress, count: bytes.count) }
+}
+
+extension UnsafeRawBufferPointer {
+    fileprivate init(_ bytes: lockstep_bytes) { self.init(start: bytes.start, count: bytes.count) }
+}

@@ -1,0 +1,85 @@
+import LockstepShards
+
+/// A map from fields to strings. Each field may have a deadline.
+@Wire
+struct HashValue: Codable, Sendable {
+    @Wire
+    struct Field: Codable, Sendable {
+        var value: ByteString
+        /// The number of the field's insertion.
+        let number: Int
+
+        private enum CodingKeys: String, CodingKey { case value = "v", number = "n" }
+    }
+
+    /// The latest deadline of a field, in milliseconds since 1970. A score holds every smaller number exactly.
+    static let deadlineMax = (1 << 53) - 1
+
+    private(set) var fields = ReplicatedMap<ByteString, Field>()
+    /// The fields that expire, with their deadlines as scores.
+    private var deadlines = SortedSet()
+    private var lastNumber = 0
+
+    init() {}
+
+    var count: Int { fields.count }
+
+    subscript(field: ByteString) -> ByteString? { fields[field]?.value }
+
+    subscript(rank rank: Int) -> (field: ByteString, value: ByteString) {
+        let (name, field) = fields[ReplicatedIndex(rank: rank)]
+        return (name, field.value)
+    }
+
+    /// All fields and their values. A small hash has them in the order of insertion.
+    var pairs: [(field: ByteString, value: ByteString)] {
+        (count <= smallCount ? fields.sorted { $0.value.number < $1.value.number } : Array(fields))
+            .map { ($0.key, $0.value.value) }
+    }
+
+    /// Sets a field, and returns true if the field is new.
+    @discardableResult
+    mutating func set(_ field: ByteString, to value: ByteString, keepingDeadline: Bool = false) -> Bool {
+        let former = count
+        fields[field, default: Field(value: value, number: lastNumber + 1)].value = value
+        if !keepingDeadline { setDeadline(nil, of: field) }
+        lastNumber += count - former
+        return count > former
+    }
+
+    /// Returns true if the hash had the field.
+    @discardableResult
+    mutating func remove(_ field: ByteString) -> Bool {
+        setDeadline(nil, of: field)
+        return fields.removeValue(forKey: field) != nil
+    }
+
+    // MARK: - Deadlines
+
+    var firstDeadline: Int? { deadlines.isEmpty ? nil : Int(deadlines[rank: 0].score) }
+
+    func deadline(of field: ByteString) -> Int? { deadlines[field].map(Int.init) }
+
+    mutating func setDeadline(_ deadline: Int?, of field: ByteString) {
+        if let deadline {
+            deadlines.set(field, to: Double(min(deadline, Self.deadlineMax)))
+        } else if !deadlines.isEmpty {
+            deadlines.remove(field)
+        }
+    }
+
+    mutating func removeFields(dueBy time: Int) {
+        while let first = firstDeadline, first <= time { remove(deadlines[rank: 0].member) }
+    }
+}
+
+extension HashValue: Container {
+    init?(_ value: Value) {
+        guard case .hash(let hash) = value else { return nil }
+        self = hash
+    }
+
+    var value: Value { .hash(self) }
+    var isEmpty: Bool { fields.isEmpty }
+    var digest: UInt64 { fields.digest &+ deadlines.digest }
+}
