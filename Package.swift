@@ -367,6 +367,14 @@ let package = Package(
             dependencies: ["Lockstep", "LockstepLog", "LockstepShards", "LockstepSimulation", "LockstepTesting"],
             swiftSettings: swiftSettings),
         .testTarget(
+            name: "LockstepStoreTests",
+            dependencies: [
+                "Lockstep", "LockstepRedis", "LockstepShards", "LockstepStore", "LockstepTesting",
+                .product(name: "NIOCore", package: "swift-nio"),
+            ],
+            exclude: ["commands.txt"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepMonitoringTests",
             dependencies: ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"],
             swiftSettings: swiftSettings
@@ -377,8 +385,8 @@ let package = Package(
         .testTarget(
             name: "LockstepMacrosTests",
             dependencies: [
-                "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepShards",
-                "LockstepTesting",
+                "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepRedis",
+                "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepTesting",
             ],
             exclude: ["Fixtures"],
             swiftSettings: swiftSettings

@@ -74,6 +74,7 @@ static int request(lua_State *L) {
     int64_t cost = lua->host.answer(lua->host.context, (int)lua_tointeger(L, 1), words, (size_t)count, &reply);
     if (cost < 0) sandbox_stop(lua, LOCKSTEP_LUA_STOPPED_BY_HOST);
     sandbox_charge(L, cost + (int64_t)reply.count / 16);
+    lua_settop(L, 0);
     sandbox_push_reply(L, reply);
     lua_pushboolean(L, true);
     return 2;

@@ -17,9 +17,27 @@ actor RedisLoop {
         return try withoutActuallyEscaping(body) { try unsafeBitCast($0, to: (() throws -> Value).self)() }
     }
 
+    /// Starts a task on the loop's thread. Its calls of groups stay on that thread too, instead of passing through the global pool.
+    @discardableResult
+    static func start<Value: Sendable>(_ body: @escaping @RedisLoop @Sendable () async throws -> Value) -> Task<Value, any Error> {
+        Task(executorPreference: LoopTasks.shared) { try await body() }
+    }
+
     /// Runs `body` at a time, unless the result is cancelled before.
     static func schedule(at time: NIODeadline, _ body: @escaping @RedisLoop () -> Void) -> Scheduled<Void> {
         eventLoop.scheduleTask(deadline: time) { assumeIsolated(body) }
+    }
+}
+
+/// Runs the parts of a task that are isolated to no actor on the loop's thread.
+private final class LoopTasks: TaskExecutor {
+    static let shared = LoopTasks()
+
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        RedisLoop.eventLoop.execute {
+            job.runSynchronously(on: self.asUnownedTaskExecutor())
+        }
     }
 }
 

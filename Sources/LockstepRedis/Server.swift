@@ -20,6 +20,8 @@ final class Server {
     var commandCount = 0
     /// The values that `CONFIG SET` has given to parameters without an effect.
     var tuning: [String: String] = [:]
+    /// The time until which `CLIENT PAUSE` holds the commands for keys; with `holdsReads` also those that only read.
+    var pause: (end: NIODeadline, holdsReads: Bool)?
     private var bufferedBytes = 0
     private let bufferBytesMax: Int
     private var housekeeping: Task<Void, Never>?
@@ -61,9 +63,9 @@ final class Server {
         connectionCount += 1
         let session = Session(id: connectionCount, connection, self)
         sessions[session.id] = session
-        Task {
+        RedisLoop.start {
             await session.run()
-            sessions[session.id] = nil
+            self.sessions[session.id] = nil
         }
     }
 

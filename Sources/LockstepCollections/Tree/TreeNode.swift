@@ -146,7 +146,17 @@ extension ContiguousArray {
     @inlinable
     mutating func split() -> ContiguousArray {
         guard !isEmpty else { return [] }
-        defer { self = ContiguousArray(self[..<(count / 2)]) }
-        return ContiguousArray(self[(count / 2)...])
+        defer { self = takeLast(count) }
+        return takeLast(count - count / 2)
+    }
+
+    /// Moves the last elements into a new array. A copy would retain and release each of them.
+    @inlinable
+    mutating func takeLast(_ count: Int) -> ContiguousArray {
+        var taken = ContiguousArray()
+        taken.reserveCapacity(count)
+        for _ in 0..<count { taken.append(removeLast()) }
+        taken.reverse()
+        return taken
     }
 }

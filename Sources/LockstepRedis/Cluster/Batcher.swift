@@ -41,14 +41,15 @@ extension LockstepError {
 
 /// Runs a call in a task that is cancelled if one of its callers gives up. A cancelled call that has not been sent never runs.
 @RedisLoop
-func withdrawing<Result: Sendable>(for callers: [Caller], _ call: @escaping @RedisLoop () async throws -> Result) async throws -> Result {
-    let task = Task { try await call() }
+func withdrawing<Result: Sendable>(for callers: [Caller], _ call: @escaping @RedisLoop @Sendable () async throws -> Result) async throws -> Result {
+    let task = RedisLoop.start(call)
     for caller in callers { caller.connection?.whenGivingUp(since: caller.start) { task.cancel() } }
     defer { for caller in callers { caller.connection?.onEnd = nil } }
     return try await task.value
 }
 
-/// Sends the inputs of many clients as one call. One call is on its way at a time, and the inputs that arrive meanwhile form the next.
+/// Sends the inputs of many clients as one call. Only a few calls are on their way at a time, and the inputs that arrive meanwhile form
+/// the next call.
 @RedisLoop
 final class Batcher<Input: Sendable, Output: Sendable> {
     /// Returns an output for each input.
@@ -62,24 +63,36 @@ final class Batcher<Input: Sendable, Output: Sendable> {
     }
 
     /// The size above which a batch takes no further input.
-    private static var batchBytes: Int { 160 << 10 }
+    private static var batchBytes: Int { 24 << 10 }
 
     private let send: Send
     private var waiting: Deque<Entry> = []
-    private var isSending = false
+    private let sendersMax: Int
+    private var senders = 0
+    /// True while a sender has been started, and has not taken its first batch.
+    private var isStarting = false
 
-    init(_ send: @escaping Send) { self.send = send }
+    /// - Parameter callsMax: The most calls on their way. With more than one, the calls may overtake each other.
+    init(callsMax: Int = 1, _ send: @escaping Send) { (sendersMax, self.send) = (callsMax, send) }
 
     /// Returns the output for an input. Throws `CancellationError` if the input was not sent because a caller has given up.
     func submit(_ input: Input, bytes: Int, for caller: Caller) async throws -> Output {
-        if !exchange(&isSending, with: true) { Task { await sendAll() } }
+        startSender()
         return try await withUnsafeThrowingContinuation {
             waiting.append(Entry(input: input, bytes: bytes, caller: caller, continuation: $0))
         }
     }
 
+    private func startSender() {
+        guard !isStarting, senders < sendersMax else { return }
+        (isStarting, senders) = (true, senders + 1)
+        RedisLoop.start { await self.sendAll() }
+    }
+
     private func sendAll() async {
+        isStarting = false
         while case let batch = takeBatch(), !batch.isEmpty {
+            if !waiting.isEmpty { startSender() }
             do {
                 let outputs = try await send(batch.map(\.input), batch.map(\.caller))
                 for (entry, output) in zip(batch, outputs) { entry.continuation.resume(returning: output) }
@@ -87,7 +100,7 @@ final class Batcher<Input: Sendable, Output: Sendable> {
                 for entry in batch { entry.continuation.resume(throwing: error) }
             }
         }
-        isSending = false
+        senders -= 1
     }
 
     private func takeBatch() -> [Entry] {

@@ -23,6 +23,7 @@ final class Dispatcher {
     private var owners: [Int16] = []
     /// The shards that have slots.
     private(set) var activeShards: Set<Int> = [0]
+    private(set) var isTakingSnapshots = false
     private var isRefreshing = false
     private var shards: [Int: CommandRunner.Shard] = [:]
     private var lanes: [Int: Lanes] = [:]
@@ -62,13 +63,23 @@ final class Dispatcher {
         return shard
     }
 
+    /// Writes a snapshot of each durable shard of which a node has a replica.
+    func takeSnapshots(on node: Node) async throws {
+        isTakingSnapshots = true
+        defer { isTakingSnapshots = false }
+        for index in activeShards.sorted() where runner.isDurable {
+            let shard = try await shard(index)
+            if shard.replicas.contains(where: { $0.name == node.configuration.name }) { try await shard.takeSnapshot() }
+        }
+    }
+
     /// Sends a request, and holds it while the cluster cannot take it.
     func send(_ request: Request, by route: Route, asUpdate: Bool, for caller: Caller) async throws -> Response {
         try await caller.hold(isRepeatable: !asUpdate) {
             switch route {
             case .shard(let index):
                 let lanes = if let lanes = lanes[index] { lanes } else { try await openLanes(to: index) }
-                let bytes = request.commands.reduce(0) { $0 + $1.byteCount } + (request.scripts?.byteCount ?? 0)
+                let bytes = request.commands.byteCount + 64 + (request.scripts?.byteCount ?? 0)
                 return try await (asUpdate ? lanes.updates : lanes.queries).submit(request, bytes: bytes, for: caller)
             case .keys(let keys) where asUpdate:
                 return try await update { [runner] isAtLimit in
@@ -81,13 +92,14 @@ final class Dispatcher {
 
     private func openLanes(to index: Int) async throws -> Lanes {
         let shard = try await shard(index)
-        let updates = Batcher<Request, Response> { [unowned self] requests, callers in
+        // One batch is written to the disks while another runs, and a third is being collected.
+        let updates = Batcher<Request, Response>(callsMax: 3) { [unowned self] requests, callers in
             try await update { isAtLimit in
                 // The wait for the result must outlast a cancellation, because the other callers need it.
                 try await withdrawing(for: callers) { try await shard.begin(requests, isAtMemoryLimit: isAtLimit) }.value
             }
         }
-        let queries = Batcher<Request, Response> { [runner] requests, _ in
+        let queries = Batcher<Request, Response>(callsMax: 2) { [runner] requests, _ in
             try await runner.withPreparedShards { try await shard.read(requests) }
         }
         let opened = lanes[index] ?? Lanes(updates: updates, queries: queries)

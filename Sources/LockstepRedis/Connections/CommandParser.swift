@@ -56,8 +56,11 @@ struct CommandParser {
     /// Returns the number in a line such as `$5`, and the length of that line; nil if the line has not arrived.
     private static func header(of input: ByteBuffer, named name: StaticString) throws(CommandError) -> (number: Int, length: Int)? {
         let (number, end) = input.withUnsafeReadableBytes { bytes -> (Int?, Int) in
-            let end = bytes.prefix(32).firstIndex(of: 13) ?? min(bytes.count, 32)
-            return (ByteString(copying: UnsafeRawBufferPointer(rebasing: bytes[1..<end])).integer, end)
+            let isNegative = bytes.count > 1 && bytes[1] == UInt8(ascii: "-")
+            var (number, end) = (0, isNegative ? 2 : 1)
+            while end < min(bytes.count, 18), bytes[end] &- 48 < 10 { (number, end) = (number * 10 + Int(bytes[end] - 48), end + 1) }
+            let isComplete = end > (isNegative ? 2 : 1) && end < bytes.count && bytes[end] == 13
+            return (isComplete ? isNegative ? -number : number : nil, end)
         }
         guard end + 2 <= input.readableBytes else { return nil }
         guard let number else { throw error("invalid \(name) length") }

@@ -1,3 +1,4 @@
+import Glibc
 import Lockstep
 import LockstepStore
 
@@ -5,18 +6,28 @@ import LockstepStore
 enum NodeCommands {
     /// The commands that no shard knows. ``Command/all`` has further commands of the node, which scripts may use too.
     static let all = [
-        ("auth", -2), ("hello", -1), ("quit", -1), ("reset", 1), ("client", -2), ("command", -1), ("config", -2), ("cluster", -2),
-        ("multi", 1), ("exec", 1), ("discard", 1), ("unwatch", 1), ("wait", 3), ("waitaof", 4), ("role", 1), ("function", -2),
-        ("readonly", 1), ("readwrite", 1), ("asking", 1), ("pubsub", -2), ("subscribe", -2), ("psubscribe", -2), ("ssubscribe", -2),
-        ("unsubscribe", -1), ("punsubscribe", -1), ("sunsubscribe", -1),
-    ].map { Command(atNode: $0, $1) }
+        ("auth", -2), ("hello", -1), ("quit", -1), ("reset", 1), ("multi", 1), ("exec", 1), ("discard", 1), ("unwatch", 1), ("wait", 3),
+        ("waitaof", 4), ("role", 1), ("save", 1), ("bgsave", -1), ("lastsave", 1), ("readonly", 1), ("readwrite", 1), ("asking", 1),
+        ("subscribe", -2), ("psubscribe", -2), ("ssubscribe", -2), ("unsubscribe", -1), ("punsubscribe", -1), ("sunsubscribe", -1),
+    ].map { Command(atNode: $0, $1) } + containers
+
+    private static let containers = [
+        Command(atNode: "acl", -2, subcommands: ["WHOAMI": 2, "USERS": 2]),
+        Command(atNode: "client", -2, subcommands: ["ID": 2, "GETNAME": 2, "SETNAME": 3, "SETINFO": 4, "INFO": 2, "LIST": -2, "KILL": -3, "UNBLOCK": -3, "REPLY": 3, "NO-EVICT": 3, "NO-TOUCH": 3, "PAUSE": -3, "UNPAUSE": 2, "GETREDIR": 2, "TRACKINGINFO": 2]),
+        Command(atNode: "cluster", -2, subcommands: ["SLOTS": 2, "NODES": 2, "INFO": 2, "MYID": 2, "KEYSLOT": 3]),
+        Command(atNode: "command", -1, subcommands: ["INFO": -2, "COUNT": 2, "LIST": 2, "GETKEYS": -3]),
+        Command(atNode: "config", -2, subcommands: ["GET": -3, "SET": -4, "RESETSTAT": 2]),
+        Command(atNode: "function", -2, subcommands: ["LIST": -2, "FLUSH": -2]),
+        Command(atNode: "latency", -2, subcommands: ["LATEST": 2, "HISTORY": 3, "RESET": -2]),
+        Command(atNode: "pubsub", -2, subcommands: ["CHANNELS": -2, "SHARDCHANNELS": -2, "NUMSUB": -2, "SHARDNUMSUB": -2, "NUMPAT": 2]),
+        Command(atNode: "slowlog", -2, subcommands: ["GET": -2, "LEN": 2, "RESET": 2]),
+    ]
 
     /// The commands of Valkey 9 that the store does not have.
     static let absent: Set<String> = [
-        "acl", "bgrewriteaof", "bgsave", "commandlog", "debug", "dump", "failover", "fcall", "fcall_ro", "geoadd", "geodist", "geohash",
-        "geopos", "georadius", "georadius_ro", "georadiusbymember", "georadiusbymember_ro", "geosearch", "geosearchstore", "lastsave",
-        "latency", "lolwut", "migrate", "module", "monitor", "object", "pfdebug", "pfselftest", "psync", "replconf", "replicaof",
-        "restore", "restore-asking", "save", "shutdown", "slaveof", "slowlog", "swapdb", "sync",
+        "bgrewriteaof", "commandlog", "debug", "dump", "failover", "fcall", "fcall_ro", "lolwut", "migrate", "module", "monitor",
+        "object", "pfdebug", "pfselftest", "psync", "replconf", "replicaof", "restore", "restore-asking", "shutdown", "slaveof",
+        "swapdb", "sync",
     ]
 }
 
@@ -54,15 +65,26 @@ extension Session {
         case "info": try await describeServer(&arguments, as: command)
         case "cluster": try await describeCluster(&arguments)
         case "wait", "waitaof": try await countCopies(&arguments)
+        case "save":
+            try await server.dispatcher.takeSnapshots(on: server.node)
+            reply.ok()
+        case "bgsave":
+            Task { [server] in try await server.dispatcher.takeSnapshots(on: server.node) }
+            reply.status("Background saving started")
+        // All answered writes are on the disk at any time.
+        case "lastsave": reply.integer(server.dispatcher.runner.isDurable ? time(nil) : 0)
+        case "acl": if arguments.accept("WHOAMI") { reply.string("default") } else { reply.strings(["default"]) }
         case "role":
             reply.array(3)
             reply.field("master", number: 0)
             reply.array(0)
-        case "function":
-            // The store has no functions, so there are none to list or to flush.
-            if arguments.accept("LIST") { return reply.array(0) }
-            guard arguments.accept("FLUSH") else { throw CommandError.absent("function \(words[1].excerpt)") }
-            reply.ok()
+        case "function", "latency", "slowlog":
+            // The store has no functions, and its logs of slow commands are off. So these lists are always empty.
+            switch (command.name, arguments.option()) {
+            case (_, "LEN"), ("latency", "RESET"): reply.integer(0)
+            case (_, "FLUSH"), (_, "RESET"): reply.ok()
+            default: reply.array(0)
+            }
         case "readonly", "readwrite", "asking": reply.ok()
         default:
             let adds = !command.name.hasSuffix("unsubscribe")

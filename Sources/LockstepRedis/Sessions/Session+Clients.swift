@@ -4,10 +4,7 @@ import NIOCore
 // `CLIENT`, which sees the connections of this node only.
 extension Session {
     func manageClients(_ arguments: inout Arguments) throws {
-        let action = try arguments.subcommand(among: [
-            "ID": 2, "GETNAME": 2, "SETNAME": 3, "SETINFO": 4, "INFO": 2, "LIST": -2, "KILL": -3, "UNBLOCK": -3, "REPLY": 3,
-            "NO-EVICT": 3, "NO-TOUCH": 3,
-        ])
+        let action = try arguments.next().uppercased
         switch action {
         case "ID": reply.integer(id)
         case "GETNAME": reply.string(labels["name"].map { ByteString($0) })
@@ -23,6 +20,23 @@ extension Session {
         case "LIST": reply.text(try sessions(matching: &arguments, skippingSelf: false).map(\.summary).joined())
         case "KILL": try kill(&arguments)
         case "UNBLOCK": try unblock(&arguments)
+        case "PAUSE":
+            let milliseconds = try arguments.integer(atLeast: 0, or: CommandError("timeout is not an integer or out of range"))
+            let holdsReads = try arguments.isEmpty || arguments.choice("ALL", "WRITE")
+            server.pause = (.now() + .milliseconds(Int64(min(milliseconds, 1 << 40))), holdsReads)
+            reply.ok()
+        case "UNPAUSE":
+            server.pause = nil
+            reply.ok()
+        // No client can turn tracking on.
+        case "GETREDIR": reply.integer(-1)
+        case "TRACKINGINFO":
+            reply.map(3)
+            reply.string("flags")
+            reply.strings(["off"])
+            reply.field("redirect", number: -1)
+            reply.string("prefixes")
+            reply.array(0)
         case "REPLY":
             let mode = arguments.option()
             guard ["ON", "OFF", "SKIP"].contains(mode) else { throw CommandError.syntax }

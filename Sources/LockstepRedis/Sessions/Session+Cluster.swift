@@ -11,7 +11,7 @@ extension Session {
     }
 
     func describeCluster(_ arguments: inout Arguments) async throws {
-        let action = try arguments.subcommand(among: ["SLOTS": 2, "NODES": 2, "INFO": 2, "MYID": 2, "KEYSLOT": 3])
+        let action = try arguments.next().uppercased
         let ownID = Self.id(ofNode: server.node.configuration.name)
         switch action {
         case "KEYSLOT": reply.integer(try arguments.next().keyPosition.slot)

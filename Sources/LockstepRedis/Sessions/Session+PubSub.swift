@@ -13,18 +13,11 @@ extension Session {
             commands.append(next)
         }
         let posts = commands.map { Broadcasts.Post.notice(.message($0[2], channel: $0[1], isSharded: command.name == "spublish")) }
-        await holdingMessages {
-            await answering(posts.count) {
-                for count in try await server.broadcaster.post(posts, for: connection) { reply.integer(count) }
-            }
-        }
-    }
-
-    /// Runs `body`, whose replies precede the messages that arrive meanwhile.
-    private func holdingMessages(_ body: @RedisLoop () async throws -> Void) async rethrows {
         let former = exchange(&subscriber.holdsMessages, with: true)
-        defer { subscriber.holdsMessages = former }
-        try await body()
+        await answering(posts.count) {
+            for count in try await server.broadcaster.post(posts, for: connection) { reply.integer(count) }
+        }
+        subscriber.holdsMessages = former
     }
 
     /// Subscribes or unsubscribes, and confirms that when all nodes know it. Without names, it unsubscribes from all topics of the kind.
@@ -43,14 +36,11 @@ extension Session {
             confirmations.string(topic?.name)
             confirmations.integer(count)
         }
-        guard adding else {
-            await announce(topics)
-            return reply.bytes += confirmations.bytes
-        }
-        await holdingMessages {
-            await announce(topics)
-            reply.bytes += confirmations.bytes
-        }
+        // A confirmation comes after the messages of a topic that was left, and before those of a new topic.
+        let former = exchange(&subscriber.holdsMessages, with: adding || subscriber.holdsMessages)
+        await announce(topics)
+        if connection.isMuted { connection.send(confirmations.bytes) } else { reply.bytes += confirmations.bytes }
+        subscriber.holdsMessages = former
     }
 
     func unsubscribeFromAll() async {
@@ -70,7 +60,7 @@ extension Session {
     }
 
     func describeSubscriptions(_ arguments: inout Arguments) async throws {
-        let action = try arguments.subcommand(among: ["CHANNELS": -2, "SHARDCHANNELS": -2, "NUMSUB": -2, "SHARDNUMSUB": -2, "NUMPAT": 2])
+        let action = try arguments.next().uppercased
         let (kind, group) = (action.starts(with: "SHARD".utf8) ? Topic.Kind.shardChannel : .channel, server.broadcaster.group)
         switch action {
         case "NUMPAT": reply.integer(try await group.names(of: .pattern).count)

@@ -36,6 +36,7 @@ extension Session {
                 "blocked_clients": sessions.count { $0.waiter?.isBlocked == true },
                 "pubsub_clients": sessions.count { !$0.subscriber.topics.isEmpty },
                 "watching_clients": sessions.count { !$0.watched.isEmpty }, "total_blocking_keys": server.waiters.keyCount,
+                "total_blocking_keys_on_nokey": Set(sessions.filter { $0.lastCommand?.name == "xreadgroup" }.flatMap { $0.waiter?.keys ?? [] }).count,
             ]
         case "Memory":
             var usage = rusage()
@@ -46,7 +47,7 @@ extension Session {
                 "used_memory_peak_human": "\(max(used, peak) >> 20)M", "maxmemory": limit ?? 0, "maxmemory_policy": "noeviction",
                 "mem_allocator": "libc",
             ]
-        case "Persistence": return ["loading": 0, "aof_enabled": server.dispatcher.runner.isDurable ? 1 : 0]
+        case "Persistence": return ["loading": 0, "rdb_bgsave_in_progress": server.dispatcher.isTakingSnapshots ? 1 : 0, "aof_enabled": server.dispatcher.runner.isDurable ? 1 : 0]
         case "Stats":
             return ["total_connections_received": server.connectionCount, "total_commands_processed": server.commandCount, "evicted_keys": 0]
         case "Replication": return ["role": "master", "connected_slaves": 0]
@@ -101,7 +102,7 @@ extension Session {
             [
                 "maxmemory": "\(await server.node.memory.limit ?? 0)", "maxmemory-policy": "noeviction", "databases": "\(Key.databaseCount)",
                 "appendonly": server.dispatcher.runner.isDurable ? "yes" : "no", "appendfsync": "always", "save": "", "timeout": "0",
-                "notify-keyspace-events": "", "port": "\(server.port)", "maxclients": "\(server.configuration.connectionsMax)",
+                "notify-keyspace-events": "", "slowlog-log-slower-than": "-1", "latency-monitor-threshold": "0", "port": "\(server.port)", "maxclients": "\(server.configuration.connectionsMax)",
                 "proto-max-bulk-len": "\(CommandRunner.argumentBytesMax)",
                 "cluster-enabled": server.dispatcher.hasSeveralShards ? "yes" : "no",
             ]
@@ -109,7 +110,7 @@ extension Session {
     }
 
     func configure(_ arguments: inout Arguments) async throws {
-        let (action, fixed) = (try arguments.subcommand(among: ["GET": -3, "SET": -4, "RESETSTAT": 2]), await fixedParameters)
+        let (action, fixed) = (try arguments.next().uppercased, await fixedParameters)
         switch action {
         case "GET":
             let patterns = arguments.rest().map { Glob(ByteString($0.excerpt.lowercased())) }
@@ -139,7 +140,7 @@ extension Session {
 
     func describeCommands(_ arguments: inout Arguments) throws {
         let all = Command.all + NodeCommands.all
-        let action = arguments.isEmpty ? "INFO" : try arguments.subcommand(among: ["INFO": -2, "COUNT": 2, "LIST": 2, "GETKEYS": -3])
+        let action = arguments.isEmpty ? "INFO" : try arguments.next().uppercased
         switch action {
         case "COUNT": reply.integer(all.count)
         case "LIST": reply.strings(all.map { ByteString($0.name) })
@@ -166,7 +167,7 @@ extension Session {
             case .counted, .found: ([0, 0, 0], true)
             }
         let flags = [
-            ("write", command.flags.contains(.write)), ("readonly", command.flags.isDisjoint(with: [.write, .atNode])),
+            ("write", command.flags.contains(.write)), ("readonly", !command.flags.contains(.write) && !command.flags.contains(.atNode)),
             ("denyoom", command.flags.contains(.grow)), ("noscript", command.flags.contains(.noScript)), ("movablekeys", isMovable),
             ("pubsub", ["subscribe", "publish", "pubsub"].contains(where: command.name.hasSuffix)), ("blocking", command.awaits != nil),
         ].filter(\.1)

@@ -35,8 +35,7 @@ extension Session {
         guard case .shard(let shard) = route, !connection.isMuted else { return (commands, writes) }
         while commands.count < Self.pipelineCommands, let next = connection.availableCommand() {
             bytes += next.byteCount
-            guard bytes < Self.pipelineBytes, let command = try? table.command(of: next), command.awaits == nil,
-                command.flags.isDisjoint(with: [.atNode, .allKeys]), command.name != "script",
+            guard bytes < Self.pipelineBytes, let command = try? table.command(of: next), command.joinsPipelines,
                 case .shard(shard) = server.dispatcher.route(for: command.positions(in: next))
             else {
                 connection.putBack(CollectionOfOne(next))
@@ -52,6 +51,10 @@ extension Session {
     func perform(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool) async throws -> Response {
         var (request, route, asUpdate, caller) = (request, route, asUpdate, Caller(connection: connection))
         if !subscriber.holdsMessages { connection.flush() }
+        while let pause = server.pause, .now() < pause.end, asUpdate || pause.holdsReads {
+            try await Task.sleep(for: .milliseconds(10))
+            if caller.hasGivenUp { throw CancellationError() }
+        }
         while true {
             let response = try await send(request, by: route, asUpdate: asUpdate, for: caller)
             guard response.count == 0 else { return response }
@@ -61,7 +64,7 @@ extension Session {
             case .needsScripts(let hashes): (request.scripts, asUpdate) = (try await scripts(hashes), true)
             case .elsewhere:
                 server.dispatcher.refreshLayout()
-                if request.watched == nil { request.commands.removeLast(request.commands.count - 1) }
+                if request.watched == nil { request.commands = CommandList(Array(request.commands.prefix(1))) }
                 route = .keys(positions(of: request))
             case nil: break
             }
@@ -150,7 +153,7 @@ extension Session {
             let route = server.dispatcher.route(for: command.positions(in: words))
             let response = try await perform(request, by: route, asUpdate: waiter.isBlocked || command.flags.contains(.write))
             guard case .blocked(let arguments, let timeout) = response.stop else { return reply.bytes += response.replies }
-            (request.commands, request.hasBlocked, waiter.isBlocked) = ([arguments], true, true)
+            (request.commands, request.hasBlocked, waiter.isBlocked) = (CommandList([arguments]), true, true)
             let end = timeout.map { start + .milliseconds(Int64(min($0, 1 << 40))) } ?? .distantFuture
             await wait(for: waiter, until: min(end, .now() + .milliseconds(Int64(Response.Stop.renewalMilliseconds))))
             if connection.hasEnded { throw CancellationError() }

@@ -7,7 +7,7 @@ extension Session {
     }
 
     func enqueue(_ command: Command, _ words: [ByteString]) throws(CommandError) {
-        guard command.name != "multi", command.name != "watch" else {
+        guard !["multi", "watch", "save"].contains(command.name) else {
             transaction?.isAborted = true
             throw CommandError("Command '\(command.name)' not allowed inside a transaction")
         }

@@ -37,16 +37,6 @@ package struct Arguments: Sendable {
         return false
     }
 
-    /// Reads a subcommand, and checks the number of words as ``Command/arity`` does.
-    package mutating func subcommand(among arities: [ByteString: Int]) throws(CommandError) -> ByteString {
-        let name = try next().uppercased
-        guard let arity = arities[name] else { throw .unknownSubcommand(all[1], of: commandName) }
-        guard arity < 0 ? all.count >= -arity : all.count == arity else {
-            throw .arity(of: "\(commandName)|\(name.description.lowercased())")
-        }
-        return name
-    }
-
     package mutating func integer(or error: @autoclosure () -> CommandError = .notInteger) throws(CommandError) -> Int {
         guard let number = try next().integer else { throw error() }
         return number
@@ -115,5 +105,15 @@ extension Range<Int> {
     init(_ first: Int, through last: Int, of count: Int) {
         let (start, end) = (first < 0 ? Swift.max(first + count, 0) : first, last < 0 ? last + count : Swift.min(last, count - 1))
         self = start <= end ? start..<end + 1 : 0..<0
+    }
+
+    /// Returns the first number that meets a condition, which all later numbers must meet too; the upper bound if there is none.
+    func partitionPoint(where isReached: (Int) -> Bool) -> Int {
+        var (low, high) = (lowerBound, upperBound)
+        while low < high {
+            let middle = (low + high) / 2
+            if isReached(middle) { high = middle } else { low = middle + 1 }
+        }
+        return low
     }
 }

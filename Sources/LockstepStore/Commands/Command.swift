@@ -39,6 +39,8 @@ package final class Command: Sendable {
     package let name: String
     /// The number of words, counting the name; negative for a least number.
     package let arity: Int
+    /// The arity of each subcommand, by its name in upper case; empty for a command without subcommands.
+    let subcommands: [ByteString: Int]
     package let flags: Flags
     package let keys: Keys
     /// The kind of value for which the command may block; nil if it never blocks.
@@ -47,23 +49,34 @@ package final class Command: Sendable {
 
     init(
         _ name: String, _ arity: Int, _ flags: Flags = [], keys: Keys = .first, awaits: ValueKind? = nil,
+        subcommands: [ByteString: Int] = [:],
         run: @escaping @Sendable (Interpreter) throws -> Void
     ) {
         (self.name, self.arity, self.flags, self.keys, self.awaits, self.run) = (name, arity, flags, keys, awaits, run)
+        self.subcommands = subcommands
     }
 
     /// Describes a command that only a node answers.
-    package convenience init(atNode name: String, _ arity: Int) {
-        self.init(name, arity, [.atNode, .noScript], keys: .none) { _ in }
+    package convenience init(atNode name: String, _ arity: Int, subcommands: [ByteString: Int] = [:]) {
+        self.init(name, arity, [.atNode, .noScript], keys: .none, subcommands: subcommands) { _ in }
     }
 
     /// The commands that a shard runs.
-    package static let all = [strings, bitmaps, generic, hashes, lists, sets, sortedSets, streams, consumerGroups, scripting]
+    package static let all = [strings, bitmaps, generic, hashes, lists, sets, sortedSets, locations, streams, consumerGroups, scripting]
         .flatMap(\.self)
 
-    /// Throws unless the command has a number of words that it can have.
-    package func checkArity(of arguments: [ByteString]) throws(CommandError) {
-        guard arity < 0 ? arguments.count >= -arity : arguments.count == arity else { throw .arity(of: name) }
+    /// True if the command can travel to a shard together with the commands around it.
+    package var joinsPipelines: Bool { awaits == nil && subcommands.isEmpty && !flags.contains(.atNode) && !flags.contains(.allKeys) }
+
+    /// Throws unless the command has a number of words that it can have, and a subcommand that it knows.
+    package func checkArity(of words: [ByteString]) throws(CommandError) {
+        func fits(_ arity: Int) -> Bool { arity < 0 ? words.count >= -arity : words.count == arity }
+        guard fits(arity) else { throw .arity(of: name) }
+        guard !subcommands.isEmpty, words.count > 1 else { return }
+        guard let arity = subcommands[words[1].uppercased] else {
+            throw CommandError("unknown subcommand '\(words[1].excerpt)'. Try \(name.uppercased()) HELP.")
+        }
+        guard fits(arity) else { throw .arity(of: "\(name)|\(words[1].excerpt.lowercased())") }
     }
 
     /// Returns the keys among the words of the command, which must have its arity. A malformed command may have none.

@@ -24,10 +24,6 @@ package struct CommandError: Error, Equatable {
         CommandError("wrong number of arguments for '\(command)' command")
     }
 
-    package static func unknownSubcommand(_ name: ByteString, of command: String) -> CommandError {
-        CommandError("unknown subcommand '\(name.excerpt)'. Try \(command.uppercased()) HELP.")
-    }
-
     static func notLocal(_ key: ByteString) -> CommandError {
         CommandError(
             "The key '\(key.excerpt)' is in another shard. Declare the key, or give it the hash tag of a declared key.")

@@ -9,6 +9,9 @@ package struct CommandRunner: Sendable {
         /// The members that have replicas of the shard.
         package var replicas: [View.Member] { handle.group.members }
 
+        /// Returns when this node has written all of its replica's state to its disk.
+        package func takeSnapshot() async throws { try await handle.group.takeSnapshot(whole: true) }
+
         /// Sends requests as one update, and returns as soon as the update has its place. Until then, cancelling the task withdraws it.
         package nonisolated(nonsending) func begin(_ requests: [Request], isAtMemoryLimit: Bool) async throws -> Call<[Response]> {
             try await isAtMemoryLimit ? handle.pipeline.free(requests) : handle.pipeline.run(requests)

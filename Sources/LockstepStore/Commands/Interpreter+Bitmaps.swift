@@ -46,7 +46,7 @@ private struct BitField {
     }
 
     func write(_ value: Int, to string: inout StringValue) {
-        let mask = Int128(1 << Int128(width) - 1) << shift
+        let mask = ((1 as Int128) << width - 1) << shift
         let word = word(in: string) & ~mask | Int128(value) << shift & mask
         let written = bytes.map { UInt8(truncatingIfNeeded: word >> (8 * (bytes.upperBound - 1 - $0))) }
         string.write(ByteString(written), at: bytes.lowerBound)

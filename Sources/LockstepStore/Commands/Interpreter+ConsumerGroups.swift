@@ -2,13 +2,13 @@ import LockstepShards
 
 extension Command {
     static let consumerGroups = [
-        Command("xgroup", -2, .write, keys: .second) { try $0.manageGroup() },
+        Command("xgroup", -2, .write, keys: .second, subcommands: ["CREATE": -5, "SETID": -5, "DESTROY": 4, "CREATECONSUMER": 5, "DELCONSUMER": 5]) { try $0.manageGroup() },
         Command("xreadgroup", -7, .write, keys: .found(StreamRead.keys), awaits: .stream) { try $0.readAsGroup() },
         Command("xack", -4, .write) { try $0.acknowledge() },
         Command("xpending", -3) { try $0.listPending() },
         Command("xclaim", -6, .write) { try $0.claim() },
         Command("xautoclaim", -6, .write) { try $0.claimIdle() },
-        Command("xinfo", -2, keys: .second) { try $0.describeStream() },
+        Command("xinfo", -2, keys: .second, subcommands: ["STREAM": -3, "GROUPS": 3, "CONSUMERS": 4]) { try $0.describeStream() },
     ]
 }
 
@@ -42,7 +42,7 @@ extension Interpreter {
     }
 
     fileprivate func manageGroup() throws {
-        let action = try arguments.subcommand(among: ["CREATE": -5, "SETID": -5, "DESTROY": 4, "CREATECONSUMER": 5, "DELCONSUMER": 5])
+        let action = try arguments.next().uppercased
         let (key, name) = (try arguments.next(), try arguments.next())
         let operand = arguments.isEmpty ? "" : try arguments.next()
         var (createsStream, readCount) = (false, nil as Int?)
@@ -278,7 +278,7 @@ extension Interpreter {
     // MARK: - XINFO
 
     fileprivate func describeStream() throws {
-        let (subject, key) = (try arguments.subcommand(among: ["STREAM": -3, "GROUPS": 3, "CONSUMERS": 4]), try arguments.next())
+        let (subject, key) = (try arguments.next().uppercased, try arguments.next())
         guard let stream = try keys.container(key, Stream.self) else { throw CommandError.noSuchKey }
         switch subject {
         case "GROUPS":

@@ -78,10 +78,11 @@ extension Interpreter {
     }
 
     fileprivate func incrementFieldByFloat() throws {
-        let (key, field, increment) = (try arguments.next(), try arguments.next(), try arguments.double())
-        guard increment.isFinite else { throw CommandError("value is NaN or Infinity") }
+        let (key, field, increment) = (try arguments.next(), try arguments.next(), try arguments.next())
+        guard let number = increment.double else { throw CommandError.notFloat }
+        guard number.isFinite else { throw CommandError("value is NaN or Infinity") }
         try keys.change(key, HashValue.self) { hash in
-            guard let counter = (hash[field] ?? "0").double else { throw CommandError("hash value is not a float") }
+            guard case let counter = hash[field] ?? "0", counter.double != nil else { throw CommandError("hash value is not a float") }
             let sum = try Self.sum(counter, increment)
             hash.set(field, to: sum, keepingDeadline: true)
             reply.string(sum)

@@ -22,7 +22,7 @@ extension Command {
         Command("expiretime", 2) { try $0.readDeadline(.unixSeconds) },
         Command("pexpiretime", 2) { try $0.readDeadline(.unixMilliseconds) },
         Command("watch", -2, .noScript, keys: .all) { try $0.watch() },
-        Command("memory", -2, keys: .second) { try $0.memoryUsage() },
+        Command("memory", -2, keys: .second, subcommands: ["USAGE": -3]) { try $0.memoryUsage() },
         Command("sort", -2, [.grow, .linear], keys: .found(SortOptions.keys)) { try $0.sort(mayStore: true) },
         Command("sort_ro", -2, .linear) { try $0.sort(mayStore: false) },
         Command("scan", -2, keys: .none) { try $0.scanKeys() },
@@ -140,7 +140,7 @@ extension Interpreter {
 
     /// Replies with an estimate: the bytes of the key and its value, from a sample of a container's elements.
     fileprivate func memoryUsage() throws {
-        guard arguments.accept("USAGE") else { throw CommandError.unknownSubcommand(arguments.all[1], of: "memory") }
+        _ = try arguments.next()
         let key = try arguments.next()
         if arguments.accept("SAMPLES") { _ = try arguments.integer(atLeast: 0, or: .syntax) }
         try arguments.finish()

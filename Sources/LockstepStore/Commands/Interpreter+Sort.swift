@@ -63,7 +63,7 @@ extension Interpreter {
             return weighted.sorted(by: <).map(\.2)
         }
         let scores = try weights.map { weight in
-            guard let weight, !weight.isEmpty else { return 0.0 }
+            guard let weight else { return 0.0 }
             return try weight.double ?? CommandError("One or more scores can't be converted into double").thrown()
         }
         return zip(scores, elements).sorted(by: <).map(\.1)

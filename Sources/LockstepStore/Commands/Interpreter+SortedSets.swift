@@ -75,13 +75,14 @@ private struct ScoreRange {
         return { score == .infinity ? $0.count : $0.rank(of: .init(score: score.nextUp, member: "")) }
     }
 
-    /// Returns a function for the number of elements below a bound such as `[a`, `(a`, `-` or `+`. All scores must be equal.
+    /// Returns a function for the number of elements below a bound such as `[a`, `(a`, `-` or `+`. The set must be in the order
+    /// of its members, as it is if all scores are equal.
     private static func memberBound(_ text: ByteString, isUpper: Bool) throws(CommandError) -> (SortedSet) -> Int {
         if text == "-" || text == "+" { return { text == "-" ? 0 : $0.count } }
         let isOpen = text.first == UInt8(ascii: "(")
         guard isOpen || text.first == UInt8(ascii: "[") else { throw CommandError("min or max not valid string range item") }
         let member = ByteString(text.bytes.dropFirst() + (isOpen != isUpper ? [0] : []))
-        return { $0.isEmpty ? 0 : $0.rank(of: .init(score: $0[rank: 0].score, member: member)) }
+        return { set in (0..<set.count).partitionPoint { set[rank: $0].member >= member } }
     }
 }
 
@@ -96,7 +97,7 @@ extension SortedSet {
 }
 
 extension Interpreter {
-    fileprivate func nextSortedSet() throws -> SortedSet { try keys.container(arguments.next()) ?? SortedSet() }
+    func nextSortedSet() throws -> SortedSet { try keys.container(arguments.next()) ?? SortedSet() }
 
     private func reply(_ element: SortedSet.Element) {
         reply.string(element.member)
@@ -112,7 +113,7 @@ extension Interpreter {
         }
     }
 
-    fileprivate func addScores(increments: Bool) throws {
+    func addScores(increments: Bool) throws {
         let key = try arguments.next()
         var options: [ByteString] = increments ? ["INCR"] : []
         while !increments, arguments.count > 0, arguments.all[arguments.index].first ?? 0 > UInt8(ascii: "9"),

@@ -46,11 +46,13 @@ enum DeadlineForm {
     private var isRelative: Bool { self == .seconds || self == .milliseconds }
 
     /// Returns the milliseconds since 1970 that a number stands for; nil if they overflow.
-    func deadline(_ number: Int, now: Int) -> Int? { Int(exactly: Int128(number) * Int128(unit) + Int128(isRelative ? now : 0)) }
+    func deadline(_ number: Int, now: Int) -> Int? {
+        Int(exactly: Int128(number) * Int128(unit)).flatMap { Int(exactly: Int128($0) + Int128(isRelative ? now : 0)) }
+    }
 
-    /// Returns the number that stands for a deadline, rounded to the nearest or up.
-    func number(_ deadline: Int, now: Int, roundsUp: Bool = false) -> Int {
-        Int((Int128(deadline - (isRelative ? now : 0)) + Int128(roundsUp ? unit - 1 : unit / 2)) / Int128(unit))
+    /// Returns the number that stands for a deadline, rounded to the nearest.
+    func number(_ deadline: Int, now: Int) -> Int {
+        Int((Int128(deadline - (isRelative ? now : 0)) + Int128(unit / 2)) / Int128(unit))
     }
 }
 
@@ -197,7 +199,7 @@ extension Interpreter {
     }
 
     /// Returns the sum of a counter and an increment.
-    static func sum(_ counter: Double, _ increment: Double) throws(CommandError) -> ByteString {
+    static func sum(_ counter: ByteString, _ increment: ByteString) throws(CommandError) -> ByteString {
         guard let sum = ByteString(sumOf: counter, increment) else { throw CommandError("increment would produce NaN or Infinity") }
         return sum
     }
@@ -217,8 +219,9 @@ extension Interpreter {
 
     fileprivate func incrementByFloat() throws {
         let key = try arguments.next()
-        guard let counter = (try keys.string(key)?.whole ?? "0").double else { throw CommandError.notFloat }
-        let sum = try Self.sum(counter, arguments.double())
+        let (counter, increment) = (try keys.string(key)?.whole ?? "0", try arguments.next())
+        guard counter.double != nil, increment.double != nil else { throw CommandError.notFloat }
+        let sum = try Self.sum(counter, increment)
         try keys.update(key, to: Value(sum))
         reply.string(sum)
     }

@@ -49,13 +49,14 @@ final class Interpreter {
 
     private func run(_ request: Request, room: Int) -> Response {
         (self.request, keys.database, reply) = (request, request.database, Reply(usesRESP3: request.usesRESP3))
-        reply.bytes.reserveCapacity(64 * min(request.commands.count, 64))
+        reply.bytes.reserveCapacity(256)
         do {
             if !keys.isQuery { for source in request.scripts ?? [] { cache(source) } }
             if let watched = request.watched {
                 try runTransaction(watching: watched)
             } else {
-                for command in request.commands where reply.bytes.count < room {
+                for command in request.commands {
+                    guard reply.bytes.count < room else { break }
                     try checkPresence(for: command)
                     try run(command)
                     response.count += 1
@@ -94,7 +95,7 @@ final class Interpreter {
         }
     }
 
-    private func command(of words: [ByteString]) -> Command? { words.isEmpty ? nil : try? table.command(of: words) }
+    private func command(of words: [ByteString]) -> Command? { try? table.command(of: words) }
 
     /// Stops before a command whose keys or script this shard does not have.
     private func checkPresence(for words: [ByteString]) throws(Response.Stop) {
@@ -115,7 +116,6 @@ final class Interpreter {
     func run(_ words: [ByteString], check: (Command) throws -> Void = { _ in }) throws {
         let start = reply.bytes.count
         do {
-            guard !words.isEmpty else { throw CommandError.syntax }
             let command = try table.command(of: words)
             try check(command)
             if keys.isQuery, command.flags.contains(.write) { throw Keyspace.NeedsUpdate() }

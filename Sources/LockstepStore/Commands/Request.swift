@@ -3,8 +3,7 @@ import LockstepShards
 /// Consecutive commands of one client, which a shard runs in their order.
 @Wire
 package struct Request: Codable, Sendable {
-    /// Each command as its name and its arguments.
-    package var commands: [[ByteString]]
+    package var commands: CommandList
     package var database: Int
     package var usesRESP3: Bool
     /// Nil unless the commands are a transaction; then the keys that the client has watched.
@@ -17,7 +16,7 @@ package struct Request: Codable, Sendable {
     package var scripts: [ByteString]?
 
     package init(_ commands: [[ByteString]], database: Int = 0, usesRESP3: Bool = false) {
-        (self.commands, self.database, self.usesRESP3) = (commands, database, usesRESP3)
+        (self.commands, self.database, self.usesRESP3) = (CommandList(commands), database, usesRESP3)
     }
 }
 

@@ -271,11 +271,7 @@ final class Keyspace {
             throw StoreError.historyUnavailable(earliest: Version(rawValue: first))
         }
         let revisions = state.history[Key(name, in: database)] ?? []
-        var (low, high) = (0, revisions.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if revisions[middle].end > version { high = middle } else { low = middle + 1 }
-        }
-        return low < revisions.count && revisions[low].version <= version ? revisions[low] : nil
+        let index = revisions.indices.partitionPoint { revisions[$0].end > version }
+        return index < revisions.count && revisions[index].version <= version ? revisions[index] : nil
     }
 }

@@ -7,7 +7,7 @@ extension Command {
         Command("evalsha", -3, [.write, .noScript], keys: .counted(index: 2)) { try $0.evaluate(byHash: true, mayWrite: true) },
         Command("eval_ro", -3, .noScript, keys: .counted(index: 2)) { try $0.evaluate(byHash: false, mayWrite: false) },
         Command("evalsha_ro", -3, .noScript, keys: .counted(index: 2)) { try $0.evaluate(byHash: true, mayWrite: false) },
-        Command("script", -2, [.write, .noScript], keys: .none) { try $0.manageScripts() },
+        Command("script", -2, [.write, .noScript], keys: .none, subcommands: ["LOAD": 3, "EXISTS": -3, "SHOW": 3, "FLUSH": -2, "KILL": 2]) { try $0.manageScripts() },
         Command("publish", 3, .atNode, keys: .none) { try $0.publish(isSharded: false) },
         Command("spublish", 3, .atNode, keys: .none) { try $0.publish(isSharded: true) },
         Command("select", 2, .atNode, keys: .none) { try $0.select() },
@@ -34,7 +34,7 @@ private struct ScriptHeader {
         guard source.starts(with: "#!".utf8) else { return }
         guard let end = source.firstIndex(of: 10) else { throw CommandError("Invalid script shebang") }
         let words = source.part(0..<end).excerpt.split(whereSeparator: \.isWhitespace)
-        guard words.first == "#!lua" else { throw CommandError("Unexpected engine in script shebang: \(words.first ?? "")") }
+        guard words.first == "#!lua" else { throw CommandError("Could not find scripting engine '\(words.first?.dropFirst(2) ?? "")'") }
         for word in words.dropFirst() {
             guard word.hasPrefix("flags=") else { throw CommandError("Unknown lua shebang option: \(word)") }
             for flag in word.dropFirst(6).split(separator: ",") {
@@ -167,7 +167,7 @@ extension Interpreter {
     }
 
     fileprivate func manageScripts() throws {
-        let action = try arguments.subcommand(among: ["LOAD": 3, "EXISTS": -3, "SHOW": 3, "FLUSH": -2, "KILL": 2])
+        let action = try arguments.next().uppercased
         switch action {
         case "LOAD":
             guard !isAtMemoryLimit else { throw CommandError.outOfMemory }

@@ -107,20 +107,29 @@ local original_tohex = bit.tohex
 function bit.tohex(number, digits) return original_tohex(number, math.max(-8, math.min(8, bit.tobit(digits or 8)))) end
 
 -- cjson takes its buffers from the process, so a value is paid for before it is encoded.
+local allows_sparse_arrays = false
+
 local function charge_for(value, depth)
     if type(value) == "string" then return charge(4 * #value) end
     if type(value) ~= "table" then return end
     if depth > 1000 then error("Cannot serialise, excessive nesting (1001)", 0) end
     for key, element in next, value do
+        if allows_sparse_arrays and type(key) == "number" then charge(16 * key) end
         charge_for(key, depth + 1)
         charge_for(element, depth + 1)
     end
 end
 
-local json_encode, json_decode = cjson.encode, cjson.decode
+local json_encode, json_decode, json_sparse, json_depth = cjson.encode, cjson.decode, cjson.encode_sparse_array, cjson.decode_max_depth
 cjson.encode_keep_buffer(false)
-cjson.new, cjson.encode_sparse_array, cjson.decode_max_depth = nil
+cjson.new = nil
 function cjson.encode_keep_buffer() return false end
+function cjson.decode_max_depth(depth) return json_depth(depth and math.min(depth, 1000)) end
+
+function cjson.encode_sparse_array(...)
+    allows_sparse_arrays = true
+    return json_sparse(...)
+end
 
 function cjson.encode(...)
     charge_for(..., 1)

@@ -43,13 +43,25 @@ extension ByteString {
         self.init(isPlain ? decimal.text : "\(mantissa.text)e\(magnitude < 0 ? "-" : "+")\(abs(magnitude))")
     }
 
-    /// Creates the text of a sum, without an exponent; nil if the sum is not finite.
+    /// Creates the text of a number with a fixed number of decimals, from 1 to 9.
+    init(_ number: Double, decimals: Int) {
+        let factor = (0..<decimals).reduce(1) { factor, _ in factor * 10 }
+        guard let scaled = Int(exactly: (number * Double(factor)).rounded()) else {
+            self.init(score: number)
+            return
+        }
+        let (whole, fraction) = scaled.magnitude.quotientAndRemainder(dividingBy: UInt(factor))
+        self.init("\(scaled < 0 ? "-" : "")\(whole).\(String(fraction + UInt(factor)).dropFirst())")
+    }
+
+    /// Creates the text of the sum of two numbers, without an exponent; nil unless the sum is a finite number.
     ///
     /// Redis adds in `long double`, which differs between processors. A decimal sum gives the results that users see there, such as
     /// 0.3 for 0.1 + 0.2, on every processor.
-    init?(sumOf one: Double, _ other: Double) {
-        guard (one + other).isFinite else { return nil }
-        self.init((DecimalNumber(one).adding(DecimalNumber(other)) ?? DecimalNumber(one + other)).text)
+    init?(sumOf one: ByteString, _ other: ByteString) {
+        guard let first = one.double, let second = other.double, (first + second).isFinite else { return nil }
+        let terms = [(one, first), (other, second)].map { $0.integer.map { DecimalNumber(Int128($0), exponent: 0) } ?? DecimalNumber($1) }
+        self.init((terms[0].adding(terms[1]) ?? DecimalNumber(first + second)).text)
     }
 }
 
@@ -76,7 +88,7 @@ private struct DecimalNumber {
     /// Returns the exact sum; nil if the exponents are too far apart.
     func adding(_ other: DecimalNumber) -> DecimalNumber? {
         let (low, high) = exponent < other.exponent ? (self, other) : (other, self)
-        guard high.exponent - low.exponent <= 20 else { return nil }
+        guard high.exponent - low.exponent <= 18 else { return nil }
         let scaled = (low.exponent..<high.exponent).reduce(high.significand) { scaled, _ in scaled * 10 }
         return DecimalNumber(scaled + low.significand, exponent: low.exponent)
     }

@@ -18,14 +18,14 @@ from harness import Connection, Error, Store, valkey
 FORMS = """
 SET key value [NX|XX] [GET] [EXAT far|KEEPTTL]; SET key value IFEQ value; GET key; GETSET key value; GETDEL key; SETNX key value
 DELIFEQ key value; GETEX key [EXAT far|PERSIST]; MGET {key}; MSET {key value}; MSETNX {key value}; APPEND key value; STRLEN key
-SETRANGE key small value; GETRANGE key index index; INCR key; DECR key; INCRBY key integer; DECRBY key integer; INCRBYFLOAT key half
+SETRANGE key small value; GETRANGE key index index; INCR key; DECR key; INCRBY key integer; DECRBY key integer; INCRBYFLOAT float half
 LCS key key [LEN|IDX] [MINMATCHLEN small] [WITHMATCHLEN]; SETBIT key offset 0|1; GETBIT key offset; BITCOUNT key [index index [BIT|BYTE]]
 BITPOS key 0|1 [index [index [BIT|BYTE]]]; BITOP AND|OR|XOR key {key}; BITOP NOT key key; BITFIELD_RO key GET width offset
 BITFIELD key [OVERFLOW WRAP|SAT|FAIL] {SET|INCRBY width offset integer} [GET width offset]; PFADD log {count}; PFCOUNT {log}; PFMERGE log {log}
 DEL {key}; EXISTS {key}; TYPE key; RENAME key key; RENAMENX key key; COPY key key [DB 0|1] [REPLACE]; MOVE key 0|1; SELECT 0|0|1; DBSIZE
 KEYS pattern; EXPIREAT key far|1 [NX|XX|GT|LT]; EXPIRETIME key; PERSIST key; SORT list [LIMIT index index] [DESC] [ALPHA] [STORE list]
 HSET hash {member value}; HSETNX hash member value; HGET hash member; HMGET hash {member}; HDEL hash {member}; HLEN hash; HKEYS hash
-HVALS hash; HGETALL hash; HEXISTS hash member; HSTRLEN hash member; HINCRBY hash member integer; HINCRBYFLOAT hash member half
+HVALS hash; HGETALL hash; HEXISTS hash member; HSTRLEN hash member; HINCRBY hash member integer; HINCRBYFLOAT hash f half
 HEXPIREAT hash far|1 [NX|XX|GT|LT] FIELDS 2 member member; HEXPIRETIME hash FIELDS 1 member; HPERSIST hash FIELDS 1 member
 HGETEX hash [EXAT far|PERSIST] FIELDS 1 member; HSETEX hash [FNX|FXX] [EXAT far|KEEPTTL] FIELDS 1 member value; HGETDEL hash FIELDS 1 member
 LPUSH list {value}; RPUSH list {value}; LPUSHX list value; LPOP list [small]; RPOP list [small]; LLEN list; LINDEX list index
@@ -46,12 +46,15 @@ XTRIM stream MAXLEN small; XREAD [COUNT small] STREAMS stream id|$|+; XGROUP CRE
 XGROUP DESTROY stream group; XGROUP CREATECONSUMER|DELCONSUMER stream group member; XACK stream group {id}; XPENDING stream group
 XREADGROUP GROUP group member [COUNT small] [NOACK] STREAMS stream >|>|0; XCLAIM stream group member 0 {id} [FORCE] [JUSTID]
 XAUTOCLAIM stream group member 0 start [COUNT small] [JUSTID]; XINFO GROUPS stream; HELLO 2|3; MULTI; EXEC; EXEC; EXEC; WATCH key; DISCARD
-EVAL script 1 key value; EVAL text 0 value lua
+GEOADD places [NX|CH] {degrees degrees member}; GEODIST places member member [km|mi]; GEOHASH places {member}
+GEOSEARCH places FROMLONLAT degrees degrees BYRADIUS reach km ASC [COUNT 3] [WITHDIST] [WITHHASH]
+GEOSEARCH places FROMLONLAT degrees degrees BYBOX reach reach km DESC; EVAL script 1 key value; EVAL text 0 value lua
 """
 KEYS = {kind: [f"{kind}{index}" for index in range(3)] for kind in ["key", "hash", "list", "set", "zset", "stream"]}
 WORDS = {
     "log": ["log0", "log1", "log2"], "words": ["words"], "group": ["g", "h"], "far": [4102444800, 4102444900],
     "value": ["", "a", "ab", "banana", "0", "7", "-3", "1.5", "x" * 30], "member": ["a", "b", "c", "d", "1", "2", "10"],
+    "degrees": [number / 997 for number in range(-60000, 60000)], "reach": [0, 500, 2000, 5000],
     "small": range(5), "count": range(5000), "index": range(-6, 7), "offset": [0, 1, 7, 8, 13, 100, 200000],
     "integer": [0, 1, -1, 5, 255, -129, 2**62, 2**63 - 1, 1 - 2**63], "half": [0, 0.5, -1.5, 2, 1024.25],
     "score": [0, 1, 2, -1, 0.1, 1e-9, 2.5e20, 1e300, "inf", "-inf"], "bound": [0, 1, "(1", 2, "(0", "-inf", "+inf", "(inf"],
@@ -112,7 +115,7 @@ class Generator:
     def command(self):
         """Returns a command, and whether it is damaged."""
         words = self.expand(self.random.choice(self.forms))
-        if self.random.random() > 0.1 or len(words) < 3 or words[0] in ("EVAL", "XADD", "PFADD", "PFMERGE") or "words" in words:
+        if self.random.random() > 0.1 or len(words) < 3 or words[0] in ("EVAL", "XADD", "PFADD", "PFMERGE") or {"words", "places", "FIELDS"} & set(words):
             return words, False
         place = self.random.randrange(2, len(words) + 1)
         words[place:place + 1] = self.random.choice([[], ["wrong"], [""]])
@@ -164,6 +167,6 @@ if __name__ == "__main__":
         parser.add_argument(f"--{name}", type=int, default=default)
     options = parser.parse_args()
     with Store("--shards", str(options.shards)) as store, valkey() as port:
-        found = compare(Connection(store.ports[1]), Connection(port), Generator(options.seed), options.commands, options.shards > 1)
+        found = compare(store.connect(1), Connection(port), Generator(options.seed), options.commands, options.shards > 1)
     print(f"{options.commands} commands, {found} differences.")
     sys.exit(1 if found else 0)

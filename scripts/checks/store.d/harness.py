@@ -22,10 +22,12 @@ class Error(str):
 class Connection:
     """A client of RESP2 and RESP3. An aggregate of RESP3 is returned as a tuple of its type and its elements."""
 
-    def __init__(self, port, host="127.0.0.1", timeout=60):
-        self.socket = socket.create_connection((host, port), timeout)
+    def __init__(self, port, host="127.0.0.1", password=None):
+        self.socket = socket.create_connection((host, port), 90)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.file = self.socket.makefile("rb")
+        if password:
+            self("AUTH", password)
 
     def close(self):
         self.file.close()
@@ -66,12 +68,12 @@ def free_ports(count):
             return list(range(first, first + count))
 
 
-def wait_for(port, host="127.0.0.1", seconds=90):
+def wait_for(port, host="127.0.0.1", password=None, seconds=90):
     """Returns a connection to a server as soon as that answers a read."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError):
-            connection = Connection(port, host, seconds)
+            connection = Connection(port, host, password)
             if not str(connection("EXISTS", "a")).startswith(("UNAVAILABLE", "LOADING")):
                 return connection
         time.sleep(0.05)
@@ -84,7 +86,7 @@ class Store(contextlib.AbstractContextManager):
     def __init__(self, *options):
         self.folder, self.options = tempfile.mkdtemp(prefix="lockstep-store-"), list(options)
         self.cluster, self.ports, self.processes = os.path.basename(self.folder), free_ports(3), {}
-        self.hosts = ["127.0.0.1"] * 3
+        self.hosts, self.password = ["127.0.0.1"] * 3, None
 
     def __enter__(self):
         try:
@@ -110,7 +112,10 @@ class Store(contextlib.AbstractContextManager):
             if node not in self.processes or self.processes[node].poll() is not None:
                 self.start(node)
         for host, port in zip(self.hosts, self.ports):
-            wait_for(port, host).close()
+            wait_for(port, host, self.password).close()
+
+    def connect(self, node):
+        return Connection(self.ports[node], self.hosts[node], self.password)
 
     def kill(self, *nodes):
         for node in nodes:

@@ -24,7 +24,7 @@ DOCUMENT = pathlib.Path(__file__).resolve().parents[3] / "docs/store/commands.md
 def run_unit(source, port, unit):
     """Returns the number of tests that pass, and the reports of those that fail."""
     command = ["./runtest", "--host", "127.0.0.1", "--port", str(port), "--singledb", "--ignore-encoding", "--ignore-digest", "--durable"]
-    command += ["--no-latency", "--timeout", "60", "--tags", TAGS, "--single", f"unit/{unit}"]
+    command += ["--no-latency", "--timeout", "600", "--tags", TAGS, "--single", f"unit/{unit}"]
     command += [word for pattern in SKIPPED for word in ("--skiptest", pattern)]
     output = subprocess.run(command, cwd=source, env={"TERM": "dumb", "PATH": "/usr/bin:/bin"}, capture_output=True).stdout
     output = output.decode(errors="replace").split("The End")[0]

@@ -5,7 +5,7 @@ import LockstepFleet
 
 /// A plain, blocking TCP socket: the baseline for the fabric.
 struct PlainSocket: ~Copyable {
-    private let descriptor: Int32
+    let descriptor: Int32
 
     private init(_ descriptor: Int32) { self.descriptor = descriptor }
 

@@ -1,6 +1,6 @@
 import Glibc
 
-/// The memory of this process, as the kernel counts it.
+/// The memory of a process, as the kernel counts it.
 struct ProcessMemory {
     /// The resident memory, code included.
     let residentBytes: UInt64
@@ -21,11 +21,14 @@ struct ProcessMemory {
         ownBytes = 1024 * ((kilobytes["RssAnon"] ?? 0) + (kilobytes["RssShmem"] ?? 0))
     }
 
-    static var now: ProcessMemory {
+    /// Reads the memory of the process with a name in `/proc`.
+    init(process: String) {
         var buffer = [UInt8](repeating: 0, count: 8192)
-        guard let file = fopen("/proc/self/status", "r") else { return ProcessMemory(status: "") }
-        defer { fclose(file) }
-        let count = fread(&buffer, 1, buffer.count, file)
-        return ProcessMemory(status: String(decoding: buffer[..<count], as: UTF8.self))
+        let file = fopen("/proc/\(process)/status", "r")
+        defer { if let file { fclose(file) } }
+        let count = file.map { Int(fread(&buffer, 1, buffer.count, $0)) } ?? 0
+        self.init(status: String(decoding: buffer[..<count], as: UTF8.self))
     }
+
+    static var now: ProcessMemory { ProcessMemory(process: "self") }
 }

@@ -1,0 +1,51 @@
+import Glibc
+import Lockstep
+import LockstepConsole
+import LockstepTesting
+
+/// The servers of one measurement: three nodes of the store, or one or three servers of Valkey or Redis.
+final class RedisServers {
+    let addresses: [NodeAddress]
+    private let folder: TemporaryFolder
+    private let commands: [[String]]
+    private(set) var processes: [ChildProcess] = []
+
+    private init(count: Int, in directory: String?, command: (_ number: Int, NodeAddress, _ folder: String) -> [String]) throws {
+        let folder = try TemporaryFolder(in: directory)
+        // An address of this host that no other process uses, so that fixed ports are free.
+        let host = "127" + (1...3).map { _ in ".\(UInt8.random(in: 1...254))" }.joined()
+        (self.folder, addresses) = (folder, (0..<count).map { NodeAddress(host, port: 16379 + $0) })
+        commands = addresses.enumerated().map { command($0, $1, "\(folder.path)/\($0)") }
+        processes = try (0..<count).map(start)
+    }
+
+    deinit { ChildProcess.end(processes, grace: .zero) }
+
+    static func store(in directory: String?) throws -> RedisServers {
+        let (program, cluster) = (try ExecutableFolder.path(of: "lockstep"), "perf-store-\(getpid())")
+        return try RedisServers(count: 3, in: directory) { number, address, folder in
+            ["env", "LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=n\(number)", "LOCKSTEP_EXPECTING=3", program, "store"]
+                + ["--data", folder, "--bind", address.host, "--port", "\(address.port)"]
+        }
+    }
+
+    /// Starts a lone server without persistence, or a primary and two replicas that sync every write.
+    static func peer(_ program: String, isReplicated: Bool, in directory: String?) throws -> RedisServers {
+        try RedisServers(count: isReplicated ? 3 : 1, in: directory) { number, address, folder in
+            [program, "--dir", folder, "--bind", address.host, "--port", "\(address.port)", "--save", "", "--protected-mode", "no"]
+                + (isReplicated ? ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"] : [])
+                + (number > 0 ? ["--replicaof", address.host, "\(address.port - number)"] : [])
+        }
+    }
+
+    /// Starts a server that ends with this process. It writes to a file, because a full pipe would stop it.
+    private func start(_ number: Int) throws -> ChildProcess {
+        let script = #"mkdir -p "$0" && exec setpriv --pdeathsig KILL "$@" >>"$0.log" 2>&1"#
+        return try ChildProcess("/bin/sh", ["-c", script, "\(folder.path)/\(number)"] + commands[number])
+    }
+
+    func restart(_ number: Int) throws { processes[number] = try start(number) }
+
+    /// The most resident memory of any server.
+    var residentBytes: UInt64 { processes.map { ProcessMemory(process: "\($0.id)").residentBytes }.reduce(0, max) }
+}

@@ -1,0 +1,247 @@
+import Lockstep
+import LockstepRedis
+import LockstepStore
+import LockstepTesting
+import Testing
+
+@Suite("The store's server for Redis clients", .timeLimit(.minutes(2)))
+struct ServerTests {
+    @Test("Blocked clients of any node get the elements in the order in which they began to wait", arguments: [1, 4])
+    func blocking(shards: Int) async throws {
+        try await withStore(shards: shards, placement: .replicas(1)) { store in
+            let waiting = try (0..<3).map { _ in try RedisClient(store.servers[1]) }
+            for (count, client) in zip(1..., waiting) {
+                await client.send("BLPOP other jobs 0")
+                try await store.clients[1].wait(for: "blocked_clients:\(count)", in: "INFO clients")
+            }
+            await waiting[0].disconnect()
+            try await store.clients[1].wait(for: "blocked_clients:2", in: "INFO clients")
+            try await store.clients[0]("RPUSH jobs a")
+            #expect(try await waiting[1].reply() == "[jobs, a]")
+            #expect(try await store.clients[2].eval("return redis.call('rpush', KEYS[1], 'b', 'c')", keys: ["jobs"]) == "2")
+            #expect(try await waiting[2].reply() == "[jobs, b]")
+            #expect(try await waiting[2]("BLPOP jobs 0", "BLPOP jobs 0.01") == "nil")
+        }
+    }
+
+    @Test("A blocked XREAD with $ gets the first entry after it began")
+    func blockingRead() async throws {
+        try await withStore { store in
+            let reader = try RedisClient(store.servers[0])
+            await reader.send("XADD s 1-1 a 1", "XREAD BLOCK 0 COUNT 1 STREAMS s $")
+            try await store.clients[0].wait(for: "blocked_clients:1", in: "INFO clients")
+            try await store.clients[1]("XADD s 2-1 b 2", "XADD s 3-1 c 3")
+            #expect(try await [reader.reply(), reader.reply()] == ["1-1", "[[s, [[2-1, [b, 2]]]]]"])
+        }
+    }
+
+    @Test("A transaction fails if a watched key was changed, or was created and removed again", arguments: [1, 4])
+    func watching(shards: Int) async throws {
+        try await withStore(shards: shards) { store in
+            let (client, other) = (store.clients[0], store.clients[1])
+            for (change, result) in [("GET a", "[OK, OK]"), ("SET a 1", "nil"), ("DEL a", "nil"), ("FLUSHALL", "[OK, OK]")] {
+                try await client("WATCH a")
+                try await other(change)
+                #expect(try await client("MULTI", "SET b 1", "SET c 1", "EXEC") == result)
+            }
+            try await client("WATCH a")
+            try await other("SET a 1", "DEL a")
+            #expect(try await client("MULTI", "SET b 2", "EXEC") == "nil")
+            #expect(try await client("MULTI", "SELECT 1", "INCR b", "PUBLISH c m", "LPOP b", "EXEC").hasPrefix("[OK, 1, 0, -WRONGTYPE"))
+            #expect(try await client("MULTI", "INCR b", "NONSENSE", "EXEC").hasPrefix("-EXECABORT"))
+            #expect(try await client("GET b") == "1")
+        }
+    }
+
+    @Test("Subscribers hear the publishers of all nodes, also on a shard channel whose slot has moved")
+    func publishing() async throws {
+        try await withStore(shards: 2) { store in
+            let subscriber = try RedisClient(store.servers[0])
+            #expect(try await subscriber("SUBSCRIBE news", "PSUBSCRIBE n*", "SSUBSCRIBE news") == "[ssubscribe, news, 1]")
+            #expect(try await store.clients[1]("PUBLISH news a") == "2")
+            #expect(try await [subscriber.reply(), subscriber.reply()] == ["[message, news, a]", "[pmessage, n*, news, a]"])
+            try await store.namespaces[0].resize(toShards: 5)
+            #expect(try await store.clients[2]("SPUBLISH news b") == "1")
+            #expect(try await subscriber.reply() == "[smessage, news, b]")
+            _ = try await store.clients[2].eval("redis.call('publish', 'n', 'c')")
+            #expect(try await subscriber.reply() == "[pmessage, n*, n, c]")
+            await subscriber.disconnect()
+            try await store.clients[1].wait(for: "[news, 0]", in: "PUBSUB NUMSUB news")
+        }
+    }
+
+    @Test("A scan finds every key although it changes nodes and the keys move, and scripts are known in new shards")
+    func resizing() async throws {
+        try await withStore { store in
+            let names = (0..<1000).map { "key\($0)" }
+            let hash = try await store.clients[0].replies(to: [["MSET"] + names.flatMap { [$0, "1"] }, ["SCRIPT", "LOAD", "return KEYS[1]"]])[1]
+            var (cursor, found, step) = ("0", Set<String>(), 0)
+            repeat {
+                let words = try await store.clients[step % 3]("SCAN \(cursor) COUNT 100").split { "[], ".contains($0) }.map(String.init)
+                (cursor, step) = (words[0], step + 1)
+                found.formUnion(words.dropFirst())
+                if step == 3 { try await store.namespaces[0].resize(toShards: 4) }
+            } while cursor != "0"
+            #expect(found == Set(names))
+            #expect(try await store.clients[1]("DBSIZE") == "1000")
+            #expect(try await store.clients[1]("KEYS key99?").split(separator: ",").count == 10)
+            for name in names.prefix(12) { #expect(try await store.clients[2]("EVALSHA \(hash) 1 \(name)") == name) }
+            #expect(try await store.clients[1]("CLUSTER SLOTS").split(separator: "127.0.0.1").count == 5)
+            #expect(try await store.clients[2]("FLUSHALL", "DBSIZE") == "0")
+        }
+    }
+
+    @Test("The pending entries of a consumer group are the same on all replicas, and after a move")
+    func consumerGroups() async throws {
+        try await withStore { store in
+            try await store.clients[0](
+                "XADD s 1-1 a 1", "XADD s 2-1 a 2", "XGROUP CREATE s g 0", "XREADGROUP GROUP g ann STREAMS s >",
+                "XREADGROUP GROUP g ann STREAMS s 0", "XCLAIM s g bob 0 2-1", "XTRIM s MAXLEN 1")
+            let before = try await store.clients[0]("XINFO STREAM s FULL")
+            #expect(before.contains("[1-1, ann,") && before.contains(", 3]]"))
+            #expect(try await store.replicasAgree())
+            try await store.namespaces[0].resize(toShards: 8)
+            for client in store.clients { #expect(try await client("XINFO STREAM s FULL") == before) }
+        }
+    }
+
+    @Test("A field that has expired stays away on every node, although a client renews it")
+    func fieldExpiry() async throws {
+        try await withStore { store in
+            try await store.clients[0]("HSET h a 1 b 2", "HPEXPIRE h 30 FIELDS 1 a")
+            try await store.clients[1].wait(for: "nil", in: "HGET h a")
+            #expect(try await store.clients[2]("HEXPIRE h 100 FIELDS 1 a") == "[-2]")
+            for client in store.clients { #expect(try await client("HGETALL h") == "[b, 2]") }
+            #expect(try await store.replicasAgree())
+        }
+    }
+
+    @Test("Keys that expire leave the state although no client reads them")
+    func sweeping() async throws {
+        try await withStore(shards: 2) { store in
+            _ = try await store.clients[0].replies(to: (0..<100).map { ["SET", "k\($0)", "1", "PX", "20"] } + [["SET", "stays", "1"]])
+            while try await store.clients[1]("DBSIZE") != "1" { try await Task.sleep(for: .milliseconds(20)) }
+        }
+    }
+
+    @Test("At the memory limit writes are refused, and reads and deletions work")
+    func memoryLimit() async throws {
+        try await withCluster(of: 2, configure: { if $0.name == "b" { $0.memoryLimitBytes = 1 << 20 } }) { nodes in
+            try await TestStore.run(on: nodes) { store in
+                let full = store.clients[1]
+                try await store.clients[0]("SET a 1", "RPUSH list x y")
+                try await full.wait(for: "-OOM", in: "SET b 1")
+                #expect(try await full.replies(to: [["INCR", "a"], ["GET", "a"], ["LPOP", "list"]]).map { $0.prefix(4) } == ["-OOM", "1", "x"])
+                #expect(try await full("MULTI", "DEL a", "SET c 1", "EXEC").hasPrefix("-EXECABORT"))
+                #expect(try await full.eval("return redis.call('set', 'c', 1)").hasPrefix("-OOM"))
+                #expect(try await full("DEL a") == "1")
+                #expect(try await full("FLUSHALL") == "OK")
+                #expect(try await store.replicasAgree())
+            }
+        }
+    }
+
+    @Test("A server beyond loopback needs a password, and runs no command without it")
+    func passwords() async throws {
+        var configuration = RedisServer.Configuration(listen: "0.0.0.0:0")
+        #expect(throws: LockstepError.self) { try configuration.check() }
+        (configuration.listen, configuration.password) = ("127.0.0.1:0", "secret")
+        try await withCluster(of: 1) { nodes in
+            try await TestStore.run(on: nodes, configuration: configuration) { store in
+                let client = store.clients[0]
+                for command in ["SET a 1", "HELLO 3", "SUBSCRIBE a", "INFO"] { #expect(try await client(command).hasPrefix("-NOAUTH")) }
+                for guess in ["secre", "secretsecret", "admin secret"] { #expect(try await client("AUTH \(guess)").hasPrefix("-WRONGPASS")) }
+                #expect(try await client("HELLO 3 AUTH default secret", "SET a 1") == "OK")
+                #expect(try await client("RESET", "GET a").hasPrefix("-NOAUTH"))
+            }
+        }
+    }
+
+    @Test("Clients that send nonsense or read nothing lose their connections, and the other clients go on")
+    func badClients() async throws {
+        var configuration = RedisServer.Configuration(listen: "127.0.0.1:0")
+        configuration.bufferBytesMax = 8 << 20
+        try await withCluster(of: 1) { nodes in
+            try await TestStore.run(on: nodes, configuration: configuration) { store in
+                let (good, confused, deaf) = (store.clients[0], try RedisClient(store.servers[0]), try RedisClient(store.servers[0]))
+                await confused.send(bytes: Array("PING\r\n*1\r\n+a\r\n".utf8))
+                #expect(try await [confused.reply(), confused.reply()] == ["PONG", "-ERR Protocol error: expected '$', got '+'"])
+                await #expect(throws: RedisClient.Closed.self) { try await confused.reply() }
+                try await deaf("SETRANGE large 1000000 x")
+                await deaf.send(bytes: Array(repeatElement(RedisClient.bytes(of: ["GET", "large"]), count: 1000).joined()))
+                try await good.wait(for: "connected_clients:1\r", in: "INFO clients")
+                #expect(try await good("STRLEN large") == "1000001")
+            }
+        }
+    }
+
+    @Test("The commands of a client that closes its socket right after sending still run")
+    func fireAndForget() async throws {
+        try await withStore { store in
+            let client = try RedisClient(store.servers[0])
+            await client.send("INCR a", "PING", "INCR a")
+            await client.disconnect()
+            try await store.clients[1].wait(for: "2", in: "GET a")
+        }
+    }
+}
+
+@Suite("The store when nodes fail", .timeLimit(.minutes(3)))
+struct FailoverTests {
+    private func withDurableStore(_ body: (TestCluster, TestStore) async throws -> Void) async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            try await TestStore.run(on: cluster.names.map { try cluster[$0] }, options: GroupOptions(durability: .everyMember)) {
+                try await body(cluster, $0)
+            }
+        }
+    }
+
+    @Test("A watch, a blocked pop and a subscription outlast the death of another node, and WAIT stays true on any connection")
+    func failover() async throws {
+        try await withDurableStore { cluster, store in
+            let (watcher, popper, subscriber) = (store.clients[0], try RedisClient(store.servers[0]), try RedisClient(store.servers[0]))
+            let draw = "return math.random(1e9)"
+            let numbers = [try await store.clients[2].eval(draw), try await store.clients[2].eval(draw)]
+            #expect(try await store.clients[1].replies(to: [["WAIT", "2", "0"], ["WAITAOF", "1", "2", "0"]]) == ["2", "[1, 2]"])
+            try await watcher("WATCH a")
+            try await subscriber("SUBSCRIBE news")
+            await popper.send("BRPOP jobs 0")
+            try await cluster.crash(["c"])
+            #expect(try await store.clients[1]("INCR a", "LPUSH jobs x", "PUBLISH news hello", "WAIT 2 0") == "1")
+            #expect(try await watcher("MULTI", "INCR a", "EXEC") == "nil")
+            #expect(try await [popper.reply(), subscriber.reply()] == ["[jobs, x]", "[message, news, hello]"])
+            #expect(try await !numbers.contains(watcher.eval(draw)) && numbers[0] != numbers[1])
+        }
+    }
+
+    @Test("A write that is held is dropped when its client closes the connection, and runs once when its client waits")
+    func heldWrites() async throws {
+        try await withDurableStore { cluster, store in
+            let (impatient, patient) = (try RedisClient(store.servers[0]), try RedisClient(store.servers[0]))
+            try await cluster.partition(["a"])
+            try await store.clients[1]("SET other 1")
+            try await store.clients[0].wait(for: "lockstep_ready:0", in: "INFO lockstep")
+            await impatient.send("INCR dropped")
+            await patient.send("INCR held")
+            await impatient.disconnect()
+            try await store.clients[0].wait(for: "connected_clients:2\r", in: "INFO clients")
+            try await cluster.heal()
+            #expect(try await patient.reply() == "1")
+            #expect(try await store.clients[0]("MGET dropped held") == "[nil, 1]")
+        }
+    }
+
+    @Test("A shard without replicas gives no CLUSTERDOWN, and the other shards go on")
+    func lostShard() async throws {
+        try await withTestCluster(of: 3) { cluster in
+            try await TestStore.run(on: cluster.names.map { try cluster[$0] }, shards: 3, placement: .replicas(1)) { store in
+                let commands = (0..<30).map { ["SET", "key\($0)", "1"] }
+                #expect(try await store.clients[0].replies(to: commands).allSatisfy { $0 == "OK" })
+                try await cluster.crash(["c"])
+                _ = try await store.clients[0]("PUBLISH after failover")
+                let replies = try await store.clients[0].replies(to: commands)
+                #expect(replies.contains("OK") && replies.contains { $0.hasPrefix("-") } && !replies.contains { $0.contains("CLUSTERDOWN") })
+            }
+        }
+    }
+}
