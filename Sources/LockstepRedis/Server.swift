@@ -63,9 +63,9 @@ final class Server {
         connectionCount += 1
         let session = Session(id: connectionCount, connection, self)
         sessions[session.id] = session
-        RedisLoop.start {
+        Task {
             await session.run()
-            self.sessions[session.id] = nil
+            sessions[session.id] = nil
         }
     }
 

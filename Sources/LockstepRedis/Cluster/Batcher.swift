@@ -62,8 +62,8 @@ final class Batcher<Input: Sendable, Output: Sendable> {
         let continuation: UnsafeContinuation<Output, any Error>
     }
 
-    /// The size above which a batch takes no further input.
-    private static var batchBytes: Int { 24 << 10 }
+    /// The size above which a batch takes no further input. Small batches let this thread and the replica's work at the same time.
+    private static var batchBytes: Int { 12 << 10 }
 
     private let send: Send
     private var waiting: Deque<Entry> = []

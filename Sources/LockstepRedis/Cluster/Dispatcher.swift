@@ -20,7 +20,7 @@ final class Dispatcher {
 
     let runner: CommandRunner
     /// The shard of each slot; empty while shard 0 has all slots.
-    private var owners: [Int16] = []
+    @exclusivity(unchecked) private var owners: [Int16] = []
     /// The shards that have slots.
     private(set) var activeShards: Set<Int> = [0]
     private(set) var isTakingSnapshots = false

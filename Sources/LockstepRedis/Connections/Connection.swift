@@ -18,26 +18,26 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     private static let patience = TimeAmount.milliseconds(200)
 
     let channel: any Channel
-    var parser = CommandParser()
+    @exclusivity(unchecked) var parser = CommandParser()
     /// The replies that ``flush()`` sends.
-    var reply = Reply()
+    @exclusivity(unchecked) var reply = Reply()
     /// True while replies are dropped, after `CLIENT REPLY`.
-    var isMuted = false
+    @exclusivity(unchecked) var isMuted = false
     /// The bytes that the session holds for this client, such as the commands of a transaction.
     var heldBytes = 0 { didSet { account() } }
     /// True when the client will send nothing more.
     private(set) var hasEnded = false
     /// Called when ``hasEnded`` becomes true.
     var onEnd: (() -> Void)?
-    private(set) var unsentBytes = 0
-    private(set) var bufferedBytes = 0
+    @exclusivity(unchecked) private(set) var unsentBytes = 0
+    @exclusivity(unchecked) private(set) var bufferedBytes = 0
 
     private let noteBuffered: (_ change: Int) -> Void
     private let progress = Signal()
-    private var input = ByteBuffer()
+    @exclusivity(unchecked) private var input = ByteBuffer()
     /// Commands that were parsed, and have not run.
-    private var parsed: Deque<[ByteString]> = []
-    private var protocolError: CommandError?
+    @exclusivity(unchecked) private var parsed: Deque<[ByteString]> = []
+    @exclusivity(unchecked) private var protocolError: CommandError?
     private var (isClosed, needsInput) = (false, true)
     private var postponedRead: ChannelHandlerContext?
 

@@ -19,7 +19,7 @@ final class Session {
     let server: Server
     let subscriber: Subscribers.Subscriber
     let started = ContinuousClock.now
-    var table = Session.table
+    @exclusivity(unchecked) var table = Session.table
     var database = 0
     /// The values of `CLIENT SETNAME` and `CLIENT SETINFO`, by their names in `CLIENT LIST`.
     var labels: [String: String] = [:]

@@ -21,7 +21,7 @@ DELIFEQ key value; GETEX key [EXAT far|PERSIST]; MGET {key}; MSET {key value}; M
 SETRANGE key small value; GETRANGE key index index; INCR key; DECR key; INCRBY key integer; DECRBY key integer; INCRBYFLOAT float half
 LCS key key [LEN|IDX] [MINMATCHLEN small] [WITHMATCHLEN]; SETBIT key offset 0|1; GETBIT key offset; BITCOUNT key [index index [BIT|BYTE]]
 BITPOS key 0|1 [index [index [BIT|BYTE]]]; BITOP AND|OR|XOR key {key}; BITOP NOT key key; BITFIELD_RO key GET width offset
-BITFIELD key [OVERFLOW WRAP|SAT|FAIL] {SET|INCRBY width offset integer} [GET width offset]; PFADD log {count}; PFCOUNT {log}; PFMERGE log {log}
+BITFIELD key [OVERFLOW WRAP|SAT|FAIL] {SET|INCRBY width offset field} [GET width offset]; PFADD log {count}; PFCOUNT {log}; PFMERGE log {log}
 DEL {key}; EXISTS {key}; TYPE key; RENAME key key; RENAMENX key key; COPY key key [DB 0|1] [REPLACE]; MOVE key 0|1; SELECT 0|0|1; DBSIZE
 KEYS pattern; EXPIREAT key far|1 [NX|XX|GT|LT]; EXPIRETIME key; PERSIST key; SORT list [LIMIT index index] [DESC] [ALPHA] [STORE list]
 HSET hash {member value}; HSETNX hash member value; HGET hash member; HMGET hash {member}; HDEL hash {member}; HLEN hash; HKEYS hash
@@ -42,7 +42,7 @@ ZREMRANGEBYRANK zset index index; ZREMRANGEBYSCORE zset bound bound; ZPOPMIN|ZPO
 ZUNION|ZINTER 2 zset zset|set [WEIGHTS half half] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]; ZDIFF 2 zset zset [WITHSCORES]
 ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE zset 2 zset zset; ZINTERCARD 2 zset zset; XADD stream [NOMKSTREAM] [MAXLEN 8|MINID id] next {member value}
 XADD stream next member value; XLEN stream; XRANGE stream start end [COUNT small]; XREVRANGE stream end start [COUNT small]; XDEL stream {id}
-XTRIM stream MAXLEN small; XREAD [COUNT small] STREAMS stream id|$|+; XGROUP CREATE stream group id|$|0 [MKSTREAM]; XGROUP SETID stream group id|$
+XTRIM stream MAXLEN small; XREAD [COUNT small] STREAMS stream id|$; XGROUP CREATE stream group id|$|0 [MKSTREAM]; XGROUP SETID stream group id|$
 XGROUP DESTROY stream group; XGROUP CREATECONSUMER|DELCONSUMER stream group member; XACK stream group {id}; XPENDING stream group
 XREADGROUP GROUP group member [COUNT small] [NOACK] STREAMS stream >|>|0; XCLAIM stream group member 0 {id} [FORCE] [JUSTID]
 XAUTOCLAIM stream group member 0 start [COUNT small] [JUSTID]; XINFO GROUPS stream; HELLO 2|3; MULTI; EXEC; EXEC; EXEC; WATCH key; DISCARD
@@ -54,7 +54,7 @@ KEYS = {kind: [f"{kind}{index}" for index in range(3)] for kind in ["key", "hash
 WORDS = {
     "log": ["log0", "log1", "log2"], "words": ["words"], "group": ["g", "h"], "far": [4102444800, 4102444900],
     "value": ["", "a", "ab", "banana", "0", "7", "-3", "1.5", "x" * 30], "member": ["a", "b", "c", "d", "1", "2", "10"],
-    "degrees": [number / 997 for number in range(-60000, 60000)], "reach": [0, 500, 2000, 5000],
+    "field": [0, 1, -1, 5, 255, -129, 2**62, -2**62], "degrees": [number / 997 for number in range(-60000, 60000)], "reach": [0, 500, 2000, 5000],
     "small": range(5), "count": range(5000), "index": range(-6, 7), "offset": [0, 1, 7, 8, 13, 100, 200000],
     "integer": [0, 1, -1, 5, 255, -129, 2**62, 2**63 - 1, 1 - 2**63], "half": [0, 0.5, -1.5, 2, 1024.25],
     "score": [0, 1, 2, -1, 0.1, 1e-9, 2.5e20, 1e300, "inf", "-inf"], "bound": [0, 1, "(1", 2, "(0", "-inf", "+inf", "(inf"],

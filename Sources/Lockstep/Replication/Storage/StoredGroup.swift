@@ -71,7 +71,11 @@ package struct Vote: Sendable, Hashable, Codable {
 package struct StoredGroup: Sendable, Hashable, Codable {
     package var vote = Vote()
     /// The actor that hosted the group last.
-    package var schema: ActorSchema?
+    package var schema: ActorSchema? {
+        get { encodedSchema?.value }
+        set { encodedSchema = newValue.map(EncodedSchema.init) }
+    }
+    private var encodedSchema: EncodedSchema?
     /// The build ID of the program that hosted the group last.
     var build: UInt64 = 0
     /// True if an operator lets the next recovery go on without the missing holders.
@@ -83,12 +87,39 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     /// The promised term at the last change of ``skipped``.
     private(set) var skipTerm: UInt64 = 0
 
+    private enum CodingKeys: String, CodingKey {
+        case vote, build, acceptsLoss, betterBackups, skipped, skipTerm
+        case encodedSchema = "schema"
+    }
+
     fileprivate mutating func restore(as origin: UInt64, isComplete: Bool) {
         betterBackups = isComplete ? nil : vote.sets.last?.holders.values.sorted() ?? betterBackups
         (vote.origin, vote.sets, acceptsLoss) = (origin, [], false)
     }
 
     mutating func skip(only entries: Set<LogEntryID>) { (skipped, skipTerm) = (entries, vote.term) }
+}
+
+/// A schema that stays in its encoding. A failover changes the vote beside it three times, and decoding the schema each time would take
+/// longer than the writes.
+private struct EncodedSchema: Sendable, Hashable, Codable, WireCodable {
+    private let bytes: [UInt8]
+
+    init(_ schema: ActorSchema) { bytes = WireWriter.bytes(ofPlain: schema) }
+
+    var value: ActorSchema? { try? WireReader.value(in: bytes) }
+
+    init(wire reader: inout WireReader) throws {
+        let start = reader.offset
+        try reader.skip()
+        bytes = Array(reader.buffer[start..<reader.offset])
+    }
+
+    func write(to writer: inout WireWriter) { bytes.withUnsafeBytes { writer.writeRaw($0) } }
+
+    init(from decoder: any Decoder) throws { self.init(try ActorSchema(from: decoder)) }
+
+    func encode(to encoder: any Encoder) throws { try value?.encode(to: encoder) }
 }
 
 extension GroupHistory {

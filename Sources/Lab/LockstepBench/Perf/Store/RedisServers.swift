@@ -46,6 +46,6 @@ final class RedisServers {
 
     func restart(_ number: Int) throws { processes[number] = try start(number) }
 
-    /// The most resident memory of any server.
-    var residentBytes: UInt64 { processes.map { ProcessMemory(process: "\($0.id)").residentBytes }.reduce(0, max) }
+    /// The memory of each server.
+    var memory: [ProcessMemory] { processes.map { ProcessMemory(process: "\($0.id)") } }
 }

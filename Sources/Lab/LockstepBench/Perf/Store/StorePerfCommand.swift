@@ -127,12 +127,14 @@ struct StorePerfCommand: ParsableCommand {
 
     private func measureMemory(_ store: RedisServers, _ lone: RedisServers?, _ report: inout GoalReport) throws {
         try fill(store, upTo: values)
-        report.add("resident bytes of a node", store.residentBytes)
-        if let lone {
-            try fill(lone, upTo: values)
-            report.add("resident bytes, peer", lone.residentBytes)
-            report.goals.append(Goal("memory / peer", store.residentBytes, to: lone.residentBytes, atMost: 1.5))
+        try lone.map { try fill($0, upTo: values) }
+        let own = [("a node", store), ("the peer", lone)].compactMap { name, servers -> UInt64? in
+            guard let memory = servers?.memory.max(by: { $0.ownBytes < $1.ownBytes }) else { return nil }
+            report.add("bytes of \(name), without code", memory.ownBytes)
+            report.add("bytes of \(name), with code", memory.residentBytes)
+            return memory.ownBytes
         }
+        if own.count == 2 { report.goals.append(Goal("memory without code / peer", own[0], to: own[1], atMost: 1.5)) }
         let (saving, address, writes) = (DispatchGroup(), store.addresses[0], writes(of: 1))
         DispatchQueue.global().async(group: saving) { try? RedisLoad(address).run([RedisLoad.Batch([["SAVE"]])]) }
         let times = try RedisLoad(address).run(writes) { saving.wait(timeout: .now()) == .timedOut }
