@@ -193,7 +193,8 @@ final class Incarnation: Sendable {
         let channel = channels.first { $0.shard == step.shard }
         if channel != nil { registry.pollers.stalls.note(duration) }
         for channel in channels { channel.queue.expire(at: now(), Self.isBusy) }
-        guard duration >= limit else { return true }
+        // An update in the log has ended before. A node that left because of it could never start again.
+        guard duration >= limit, !step.isReplaying else { return true }
         let kind = channel?.method(step.method)?.kind
         let isUpdate = kind == .update || channel?.options.execution == .dedicatedThread
         let verdict = StallVerdict(

@@ -163,7 +163,9 @@ private struct Loader: Sendable {
             }
             guard loop.replaySlice?.isOver != true else { return replay(record, then: done) }
             loop.replaySlice = loop.replaySlice ?? ReplaySlice()
+            poller.progress.beginReplay()
             let last = runner.run(record, [], within: loop.replaySlice)
+            poller.progress.endShard()
             guard last < record.end.index else { return done(nil) }
             replay(record.split { $1.index <= last }.tail, then: done)
         }

@@ -11,7 +11,7 @@ final class PollerProgress: Sendable {
 
     /// The poller's activity at the time it was read.
     struct Snapshot: Sendable, Equatable {
-        fileprivate static let noShard = -1
+        fileprivate static let (noShard, replay) = (-1, -2)
 
         /// The step count, which differs at any later step.
         let steps: UInt64
@@ -19,6 +19,8 @@ final class PollerProgress: Sendable {
         let isParked: Bool
         /// The shard that the poller delivers to; nil if it is not delivering.
         let shard: Int?
+        /// True if the poller runs updates from the log again.
+        let isReplaying: Bool
         /// The number of the method that the poller runs or ran last, 0 if there was none in this shard.
         let method: UInt32
         /// The size of that call in bytes.
@@ -29,7 +31,8 @@ final class PollerProgress: Sendable {
         let shard = shard.load(ordering: .relaxed)
         return Snapshot(
             steps: steps.load(ordering: .relaxed), isParked: isParked.load(ordering: .relaxed),
-            shard: shard == Snapshot.noShard ? nil : shard, method: method.load(ordering: .relaxed),
+            shard: shard < 0 ? nil : shard, isReplaying: shard == Snapshot.replay,
+            method: method.load(ordering: .relaxed),
             size: size.load(ordering: .relaxed)
         )
     }
@@ -41,6 +44,9 @@ final class PollerProgress: Sendable {
         shard.store(number, ordering: .relaxed)
         step()
     }
+
+    /// Notes a replay, which lasts until ``endShard()``.
+    func beginReplay() { begin(shard: Snapshot.replay) }
 
     func endShard() { shard.store(Snapshot.noShard, ordering: .relaxed) }
 

@@ -100,6 +100,18 @@ struct WatchdogTests {
         }
     }
 
+    @Test("A cluster restarts although an update in its log takes longer than the stall timeout")
+    func replaysASlowUpdate() async throws {
+        try await withTestCluster(of: 1, durable: true, configure: { $0.stallTimeout = .milliseconds(400) }) {
+            cluster in
+            let slow = try await cluster.host("slow") { Slow(actorSystem: $0) }
+            try await slow["a"].rest(milliseconds: 1200)
+            _ = try await slow["a"].append(1)
+            try await cluster.restart()
+            #expect(try await slow["a"].numbers().last == 1)
+        }
+    }
+
     @Test("Two members stuck in queries leave only if a third is healthy")
     func twoMembersThatHangInQueriesLeaveIfAThirdIsWell() {
         func verdict(_ others: Duration...) -> StallVerdict {
