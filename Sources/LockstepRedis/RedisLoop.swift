@@ -19,7 +19,9 @@ actor RedisLoop {
 
     /// Starts a task on the loop's thread. Its calls of groups stay on that thread too, instead of passing through the global pool.
     @discardableResult
-    static func start<Value: Sendable>(_ body: @escaping @RedisLoop @Sendable () async throws -> Value) -> Task<Value, any Error> {
+    static func start<Value: Sendable>(_ body: @escaping @RedisLoop @Sendable () async throws -> Value) -> Task<
+        Value, any Error
+    > {
         Task(executorPreference: LoopTasks.shared) { try await body() }
     }
 

@@ -41,7 +41,9 @@ public final class RedisServer: Sendable {
         /// Throws `invalidConfiguration` if a server would refuse these settings. A program can call this before it joins its cluster.
         public func check() throws(LockstepError) {
             _ = try encryption()
-            guard password != "" else { throw LockstepError(.invalidConfiguration, "The password is empty. Choose a long one.") }
+            guard password != "" else {
+                throw LockstepError(.invalidConfiguration, "The password is empty. Choose a long one.")
+            }
             guard password != nil || isLoopback else {
                 throw LockstepError(
                     .invalidConfiguration,
@@ -68,12 +70,14 @@ public final class RedisServer: Sendable {
                 } catch {
                     throw LockstepError(
                         .invalidConfiguration,
-                        "\"\(certificateFile)\" and \"\(keyFile)\" must be readable PEM files with a certificate and its key: \(error).")
+                        "\"\(certificateFile)\" and \"\(keyFile)\" must be readable PEM files with a certificate and its key: \(error)."
+                    )
                 }
             #else
                 throw LockstepError(
                     .invalidConfiguration,
-                    "This build has no TLS, and cannot use \"\(certificateFile)\" and \"\(keyFile)\". Build it with `--traits TLS`.")
+                    "This build has no TLS, and cannot use \"\(certificateFile)\" and \"\(keyFile)\". Build it with `--traits TLS`."
+                )
             #endif
         }
     }
@@ -112,7 +116,8 @@ public final class RedisServer: Sendable {
             port = try await bootstrap.bindPatiently(to: configuration.listen)
         } catch let error where !(error is CancellationError) {
             throw LockstepError(
-                .invalidConfiguration, "The store cannot listen at \(configuration.listen): \(error). Choose another address or port.")
+                .invalidConfiguration,
+                "The store cannot listen at \(configuration.listen): \(error). Choose another address or port.")
         }
         self.server = server
         address = NodeAddress(configuration.listen.host, port: port.localAddress?.port ?? configuration.listen.port)

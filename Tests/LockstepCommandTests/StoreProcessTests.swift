@@ -9,16 +9,22 @@ struct StoreProcessTests {
 
     /// Starts three nodes, and returns the command with the IDs of the nodes' processes.
     private func start(in folder: TemporaryFolder) async throws -> (ChildProcess, [Int32]) {
-        let command = try CommandRun.start(["store", "--data", folder.path, "--nodes", "3", "--bind", host, "--port", "\(port)"])
+        let command = try CommandRun.start([
+            "store", "--data", folder.path, "--nodes", "3", "--bind", host, "--port", "\(port)",
+        ])
         var lines: [String] = []
-        for _ in 0..<3 { lines.append(try await command.line(within: patience) { $0.contains("accepts Redis clients") }) }
+        for _ in 0..<3 {
+            lines.append(try await command.line(within: patience) { $0.contains("accepts Redis clients") })
+        }
         return (command, lines.sorted().compactMap { Int32($0.split(separator: " ").last?.filter(\.isNumber) ?? "") })
     }
 
     /// Returns the first line of a node's reply to a typed command.
     private func ask(_ node: Int, _ command: String) async throws -> String {
         let script = #"exec 3<>"/dev/tcp/$0/$1"; echo "$2" >&3; head -n 1 <&3 | tr -d '\r'"#
-        return try await ChildProcess("/bin/bash", ["-c", script, host, "\(port + node)", command]).finish(within: patience).lines.joined()
+        return try await ChildProcess("/bin/bash", ["-c", script, host, "\(port + node)", command]).finish(
+            within: patience
+        ).lines.joined()
     }
 
     @Test("Three nodes keep every answered write when one is killed, and when all are")

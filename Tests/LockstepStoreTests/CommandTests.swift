@@ -8,7 +8,8 @@ import Testing
 @testable import LockstepStore
 
 private func text(of path: String) throws -> String {
-    try String(contentsOf: URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: path), encoding: .utf8)
+    try String(
+        contentsOf: URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: path), encoding: .utf8)
 }
 
 /// The commands of `commands.txt`, each with its reply.
@@ -44,7 +45,9 @@ struct CommandTests {
 
     @Test("The session of the tests has each command of the shards, and the documents have each command")
     func coverage() throws {
-        let (used, document) = (Set(try session().map { $0.words[0].lowercased() }), try text(of: "../../docs/store/commands.md"))
+        let (used, document) = (
+            Set(try session().map { $0.words[0].lowercased() }), try text(of: "../../docs/store/commands.md")
+        )
         #expect(Command.all.filter { !$0.flags.contains(.atNode) && !used.contains($0.name) }.map(\.name) == ["watch"])
         let names = (Command.all + NodeCommands.all).map(\.name) + NodeCommands.absent
         #expect(names.filter { !document.contains("`\($0.uppercased())`") } == [])
@@ -53,9 +56,14 @@ struct CommandTests {
     @Test("No argument ends a node, or makes the replicas differ", arguments: 0..<4 as Range<UInt64>)
     func hostileArguments(seed: UInt64) async throws {
         let extremes =
-            [Int.min, .min + 1, -(1 << 62), -(1 << 32), -2, -1, 0, 1, 2, 63, 64, 1 << 31, 1 << 53, 1 << 62, .max - 1, .max].map(String.init) + [
-                "", "-", "+", "(", "[", "*", "$", ">", "#", "nan", "inf", "-inf", "1e308", "-1e308", "5e-324", "-0", "0-0", "(0-0", "1-",
-                "\(UInt64.max)", "\(UInt64.max)-\(UInt64.max)", "\(UInt64.max)-*", "#\(Int.max)", "i64", "u63", "i1", "[a-", "\\", "a*->",
+            [
+                Int.min, .min + 1, -(1 << 62), -(1 << 32), -2, -1, 0, 1, 2, 63, 64, 1 << 31, 1 << 53, 1 << 62, .max - 1,
+                .max,
+            ].map(String.init) + [
+                "", "-", "+", "(", "[", "*", "$", ">", "#", "nan", "inf", "-inf", "1e308", "-1e308", "5e-324", "-0",
+                "0-0", "(0-0", "1-",
+                "\(UInt64.max)", "\(UInt64.max)-\(UInt64.max)", "\(UInt64.max)-*", "#\(Int.max)", "i64", "u63", "i1",
+                "[a-", "\\", "a*->",
                 "180", "-85.05112878",
             ]
         let valid = try session().map(\.words).filter { !$0[0].hasPrefix("FLUSH") }
@@ -67,8 +75,11 @@ struct CommandTests {
                     let commands = valid.map { words in
                         var words = words
                         for _ in 0..<Int.random(in: 0...2, using: &random) where words.count > 1 {
-                            let word = (Int.random(in: 0..<4, using: &random) == 0 ? pool : extremes).randomElement(using: &random) ?? ""
-                            let replacement = [[word], [word], [word], [word], [], [word, word]].randomElement(using: &random) ?? []
+                            let word =
+                                (Int.random(in: 0..<4, using: &random) == 0 ? pool : extremes).randomElement(
+                                    using: &random) ?? ""
+                            let replacement =
+                                [[word], [word], [word], [word], [], [word, word]].randomElement(using: &random) ?? []
                             let place = Int.random(in: 1..<words.count, using: &random)
                             words.replaceSubrange(place...place, with: replacement)
                         }
@@ -77,7 +88,9 @@ struct CommandTests {
                     // Inside a transaction no command blocks. A command that is refused at once would abort the transaction.
                     var table = CommandTable(Command.all)
                     let queued = commands.filter { (try? table.command(of: $0.map { ByteString($0) })) != nil }
-                    #expect(try await store.clients[0].replies(to: [["MULTI"]] + queued + [["EXEC"]]).last?.hasPrefix("[") == true)
+                    #expect(
+                        try await store.clients[0].replies(to: [["MULTI"]] + queued + [["EXEC"]]).last?.hasPrefix("[")
+                            == true)
                 }
                 #expect(try await store.replicasAgree())
             }
@@ -121,10 +134,16 @@ struct ParserTests {
             var bytes = (0..<3).flatMap { _ in samples.randomElement(using: &random) ?? [] }
             for _ in 0..<Int.random(in: 0...3, using: &random) {
                 let place = Int.random(in: bytes.indices, using: &random)
-                let byte = Array("*$-\r\n09\"'\\ \0".utf8 + [.random(in: 0...255, using: &random)]).randomElement(using: &random) ?? 0
-                bytes.replaceSubrange(place...place, with: repeatElement(byte, count: [0, 1, 1, 2, 20].randomElement(using: &random) ?? 0))
+                let byte =
+                    Array("*$-\r\n09\"'\\ \0".utf8 + [.random(in: 0...255, using: &random)]).randomElement(
+                        using: &random) ?? 0
+                bytes.replaceSubrange(
+                    place...place,
+                    with: repeatElement(byte, count: [0, 1, 1, 2, 20].randomElement(using: &random) ?? 0))
             }
-            #expect(parse(bytes, pieces: .random(in: 1...9, using: &random)) == parse(bytes, pieces: bytes.count), "\(bytes)")
+            #expect(
+                parse(bytes, pieces: .random(in: 1...9, using: &random)) == parse(bytes, pieces: bytes.count),
+                "\(bytes)")
         }
     }
 }

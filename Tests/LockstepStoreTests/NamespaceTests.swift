@@ -33,14 +33,22 @@ struct NamespaceTests {
         try await withStore(shards: shards) { store in
             let (one, other) = (store.namespaces[0], store.namespaces[1])
             let first = try await one.put(Profile(name: "Ann"), for: "user:1", if: .absent)
-            await #expect(throws: StoreError.conflict(present: first)) { try await other.put("x", for: "user:1", if: .absent) }
+            await #expect(throws: StoreError.conflict(present: first)) {
+                try await other.put("x", for: "user:1", if: .absent)
+            }
             let second = try await other.put(Profile(name: "Anna"), for: "user:1", if: .version(first))
-            await #expect(throws: StoreError.conflict(present: second)) { try await one.remove("user:1", if: .version(first)) }
+            await #expect(throws: StoreError.conflict(present: second)) {
+                try await one.remove("user:1", if: .version(first))
+            }
             let read = try #require(try await one.get("user:1", as: Profile.self))
             #expect(first < second && read.version == second && read.value.name == "Anna" && read.deadline == nil)
-            await #expect(throws: StoreError.undecodable(key: "user:1", type: "Int")) { try await one.get("user:1", as: Int.self) }
+            await #expect(throws: StoreError.undecodable(key: "user:1", type: "Int")) {
+                try await one.get("user:1", as: Int.self)
+            }
             #expect(try await one.remove("user:1", if: .version(second)))
-            await #expect(throws: StoreError.conflict(present: nil)) { try await one.put(1, for: "user:1", if: .version(second)) }
+            await #expect(throws: StoreError.conflict(present: nil)) {
+                try await one.put(1, for: "user:1", if: .version(second))
+            }
             await #expect(throws: StoreError.noSuchDatabase(16)) { try await one.database(16).put(1, for: "a") }
         }
     }
@@ -60,7 +68,9 @@ struct NamespaceTests {
             #expect(try await [watch.nextText(), watch.nextText()] == ["n stored 41", "n stored 42"])
             #expect(try await redis("RPUSH list a", "SELECT 2", "GET n") == #"{"name":"Ann"}"#)
             #expect(try await Int(redis("TTL n")) ?? 0 > 0)
-            await #expect(throws: StoreError.wrongKind(key: "list", .list)) { try await namespace.get("list", as: String.self) }
+            await #expect(throws: StoreError.wrongKind(key: "list", .list)) {
+                try await namespace.get("list", as: String.self)
+            }
             await client.close()
         }
     }
@@ -79,12 +89,16 @@ struct NamespaceTests {
             let between = try await namespace.put(1, for: "other")
             let third = try await namespace.put(3, for: "a")
             try await namespace.resize(toShards: 4)
-            for (version, value) in [(before, 1), (second, 2), (Version(second.time + .nanoseconds(1)), 2), (between, nil), (third, 3)] {
+            for (version, value) in [
+                (before, 1), (second, 2), (Version(second.time + .nanoseconds(1)), 2), (between, nil), (third, 3),
+            ] {
                 #expect(try await store.namespaces[2].get("a", asOf: version)?.value == value)
             }
             await #expect(throws: StoreError.self) { try await namespace.get("a", as: Int.self, asOf: kept) }
             let future = Version(third.time + .seconds(3600))
-            await #expect(throws: StoreError.versionInFuture(future)) { try await namespace.get("a", as: Int.self, asOf: future) }
+            await #expect(throws: StoreError.versionInFuture(future)) {
+                try await namespace.get("a", as: Int.self, asOf: future)
+            }
         }
     }
 
@@ -92,7 +106,9 @@ struct NamespaceTests {
     func lists() async throws {
         try await withStore(shards: 3) { store in
             let names = (0..<7000).map { "\($0 % 2 == 0 ? "even" : "odd"):\($0)" }
-            _ = try await store.clients[0].replies(to: [["MSET"] + names.flatMap { [$0, "7"] }, ["SADD", "even:set", "a"]])
+            _ = try await store.clients[0].replies(to: [
+                ["MSET"] + names.flatMap { [$0, "7"] }, ["SADD", "even:set", "a"],
+            ])
             let even = names.filter { $0.hasPrefix("even") }.sorted()
             #expect(try await store.namespaces[1].keys(withPrefix: "even:") == even + ["even:set"])
             let values = try await store.namespaces[1].values(withPrefix: "even:", as: Int.self)
@@ -104,7 +120,8 @@ struct NamespaceTests {
     func watches() async throws {
         try await withStore(nodes: 3, shards: 2, placement: .replicas(1)) { store in
             var watch = try await store.namespaces[2].watch(prefix: "job:").makeAsyncIterator()
-            try await store.clients[0]("SET other 1", "SET job:1 a", "DEL job:1", "SADD job:1 b", "FLUSHALL", "SET job:1 c PX 50")
+            try await store.clients[0](
+                "SET other 1", "SET job:1 a", "DEL job:1", "SADD job:1 b", "FLUSHALL", "SET job:1 c PX 50")
             for expected in ["stored a", "removed -", "stored -", "removed -", "stored c", "expired -"] {
                 #expect(try await watch.nextText() == "job:1 \(expected)")
             }
@@ -114,7 +131,10 @@ struct NamespaceTests {
     @Test("A watch that is not read says that it has missed changes")
     func slowWatch() async throws {
         try await withStore(nodes: 1) { store in
-            var (slow, quick) = (try await store.namespaces[0].watch().makeAsyncIterator(), try await store.namespaces[0].watch().makeAsyncIterator())
+            var (slow, quick) = (
+                try await store.namespaces[0].watch().makeAsyncIterator(),
+                try await store.namespaces[0].watch().makeAsyncIterator()
+            )
             for _ in 0..<20 {
                 try await store.namespaces[0].put([UInt8](repeating: 1, count: 1 << 20), for: "large")
                 _ = try await quick.next()
@@ -133,7 +153,8 @@ struct NamespaceTests {
             let keys = (0..<6).map { "k\($0)" }
             for value in stride(from: 0, to: 100, by: 2) {
                 let single = keys.map { ["SET", $0, "\(value + 1)"] }
-                _ = try await store.clients[value % 3].replies(to: [["MSET"] + keys.flatMap { [$0, "\(value)"] }] + single)
+                _ = try await store.clients[value % 3].replies(
+                    to: [["MSET"] + keys.flatMap { [$0, "\(value)"] }] + single)
             }
             try await resize.value
             try await store.namespaces[2].removeTrigger("log")

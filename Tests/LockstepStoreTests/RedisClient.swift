@@ -2,7 +2,6 @@ import Dispatch
 import Glibc
 import Lockstep
 import LockstepRedis
-
 import LockstepShards
 import LockstepTesting
 
@@ -23,7 +22,9 @@ actor RedisClient {
         address.sin_addr.s_addr = inet_addr("127.0.0.1")
         var limit = timeval(tv_sec: 90, tv_usec: 0)
         setsockopt(file, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
-        let result = withUnsafeBytes(of: address) { connect(file, $0.assumingMemoryBound(to: sockaddr.self).baseAddress, socklen_t($0.count)) }
+        let result = withUnsafeBytes(of: address) {
+            connect(file, $0.assumingMemoryBound(to: sockaddr.self).baseAddress, socklen_t($0.count))
+        }
         self.file = file
         guard result == 0 else { throw Closed() }
     }
@@ -32,7 +33,9 @@ actor RedisClient {
 
     func disconnect() { shutdown(file, Int32(SHUT_RDWR)) }
 
-    static func bytes(of words: [String]) -> [UInt8] { Array(words.reduce("*\(words.count)\r\n") { $0 + "$\($1.utf8.count)\r\n\($1)\r\n" }.utf8) }
+    static func bytes(of words: [String]) -> [UInt8] {
+        Array(words.reduce("*\(words.count)\r\n") { $0 + "$\($1.utf8.count)\r\n\($1)\r\n" }.utf8)
+    }
 
     func send(bytes: [UInt8]) async {
         await withCheckedContinuation { [file] done in
@@ -111,8 +114,10 @@ struct TestStore {
     let clients: [RedisClient]
 
     static func run(
-        on nodes: [Node], shards: Int = 1, placement: ReplicaPlacement = .everyone, options: GroupOptions = GroupOptions(),
-        configuration: RedisServer.Configuration = .init(listen: "127.0.0.1:0"), _ body: (TestStore) async throws -> Void
+        on nodes: [Node], shards: Int = 1, placement: ReplicaPlacement = .everyone,
+        options: GroupOptions = GroupOptions(),
+        configuration: RedisServer.Configuration = .init(listen: "127.0.0.1:0"),
+        _ body: (TestStore) async throws -> Void
     ) async throws {
         let tasks = nodes.map { node in
             Task {
@@ -124,7 +129,10 @@ struct TestStore {
         for task in tasks { started.append(try await task.value) }
         let servers = started.map(\.server)
         defer { Task { for server in servers { await server.close() } } }
-        try await body(TestStore(nodes: nodes, namespaces: started.map(\.namespace), servers: servers, clients: servers.map(RedisClient.init)))
+        try await body(
+            TestStore(
+                nodes: nodes, namespaces: started.map(\.namespace), servers: servers,
+                clients: servers.map(RedisClient.init)))
     }
 
     /// Returns true if all replicas of the first shards have the same state.
@@ -139,7 +147,9 @@ struct TestStore {
 }
 
 /// Runs a test with a namespace in memory.
-func withStore(nodes: Int = 3, shards: Int = 1, placement: ReplicaPlacement = .everyone, _ body: (TestStore) async throws -> Void) async throws {
+func withStore(
+    nodes: Int = 3, shards: Int = 1, placement: ReplicaPlacement = .everyone, _ body: (TestStore) async throws -> Void
+) async throws {
     try await withCluster(of: nodes) { try await TestStore.run(on: $0, shards: shards, placement: placement, body) }
 }
 

@@ -25,12 +25,16 @@ struct ScriptTests {
     func isolation() async throws {
         try await withStore(nodes: 1) { store in
             let client = store.clients[0]
-            for name in ["io", "os", "require", "dofile", "loadfile", "load", "loadstring", "debug", "package", "getfenv", "collectgarbage"] {
+            for name in [
+                "io", "os", "require", "dofile", "loadfile", "load", "loadstring", "debug", "package", "getfenv",
+                "collectgarbage",
+            ] {
                 #expect(try await client.eval("return \(name)").contains("nonexistent global variable '\(name)'"))
             }
             #expect(try await client.eval("\u{1B}text").contains("must be source text"))
             #expect(try await client.eval("x = 1").contains("readonly table"))
-            let script = "local before = {cjson.encode(1/3), string.left} cjson.encode_number_precision(2) string.left = 1 return before"
+            let script =
+                "local before = {cjson.encode(1/3), string.left} cjson.encode_number_precision(2) string.left = 1 return before"
             for _ in 0..<2 { #expect(try await client.eval(script) == "[0.33333333333333]") }
         }
     }
@@ -46,19 +50,26 @@ struct ScriptTests {
                 return redis.call('set', 'popped', redis.call('spop', 'set') .. redis.call('time')[2])
                 """
             // One replica has another history in its interpreter.
-            _ = try await store.clients[1].replies(to: [["SCRIPT", "LOAD", "return {}"], ["EVAL_RO", "return {}", "0"]])
+            _ = try await store.clients[1].replies(to: [
+                ["SCRIPT", "LOAD", "return {}"], ["EVAL_RO", "return {}", "0"],
+            ])
             #expect(try await store.clients[0].eval(script) == "OK")
             #expect(try await store.replicasAgree())
         }
     }
 
-    @Test("A script is atomic over declared keys of several shards, and is taken back at an undeclared key of another shard")
+    @Test(
+        "A script is atomic over declared keys of several shards, and is taken back at an undeclared key of another shard"
+    )
     func shards() async throws {
         try await withStore(shards: 4) { store in
             let client = store.clients[0]
-            #expect(try await client.eval("return redis.call('mset', KEYS[1], 1, KEYS[2], 2)", keys: ["a", "b"]) == "OK")
+            #expect(
+                try await client.eval("return redis.call('mset', KEYS[1], 1, KEYS[2], 2)", keys: ["a", "b"]) == "OK")
             #expect(try await client.eval("return redis.call('incr', '{a}.tagged')", keys: ["a"]) == "1")
-            #expect(try await client.eval("redis.call('incr', 'a') redis.pcall('incr', 'b')", keys: ["a"]).contains("'b' is in another shard"))
+            #expect(
+                try await client.eval("redis.call('incr', 'a') redis.pcall('incr', 'b')", keys: ["a"]).contains(
+                    "'b' is in another shard"))
             #expect(try await client("MGET a b") == "[1, 2]")
         }
     }
@@ -68,7 +79,10 @@ struct ScriptTests {
         arguments: [
             ("return redis.sha1hex('abc')", "a9993e364706816aba3e25717850c26c9cd0d89d"),
             ("return {cmsgpack.pack({1, -200, 0.5}):byte(1, -1)}", "[147, 1, 209, 255, 56, 202, 63, 0, 0, 0]"),
-            ("return cjson.encode({cmsgpack.unpack(cmsgpack.pack({a = {0.1, 2^40}}, 'b'))})", #"[{"a":[0.1,1099511627776]},"b"]"#),
+            (
+                "return cjson.encode({cmsgpack.unpack(cmsgpack.pack({a = {0.1, 2^40}}, 'b'))})",
+                #"[{"a":[0.1,1099511627776]},"b"]"#
+            ),
             ("return {('a=1, bc=22'):gsub('(%a+)=(%d+)', '%2:%1')}", "[1:a, 22:bc, 2]"),
             ("return {('f(a(b)) x'):match('(%b())%s*()')}", "[(a(b)), 9]"),
             ("return {1.9, true, false, nil, 2}", "[1, 1, nil]"),

@@ -18,7 +18,8 @@ struct ServerTests {
             try await store.clients[1].wait(for: "blocked_clients:2", in: "INFO clients")
             try await store.clients[0]("RPUSH jobs a")
             #expect(try await waiting[1].reply() == "[jobs, a]")
-            #expect(try await store.clients[2].eval("return redis.call('rpush', KEYS[1], 'b', 'c')", keys: ["jobs"]) == "2")
+            #expect(
+                try await store.clients[2].eval("return redis.call('rpush', KEYS[1], 'b', 'c')", keys: ["jobs"]) == "2")
             #expect(try await waiting[2].reply() == "[jobs, b]")
             #expect(try await waiting[2]("BLPOP jobs 0", "BLPOP jobs 0.01") == "nil")
         }
@@ -39,7 +40,9 @@ struct ServerTests {
     func watching(shards: Int) async throws {
         try await withStore(shards: shards) { store in
             let (client, other) = (store.clients[0], store.clients[1])
-            for (change, result) in [("GET a", "[OK, OK]"), ("SET a 1", "nil"), ("DEL a", "nil"), ("FLUSHALL", "[OK, OK]")] {
+            for (change, result) in [
+                ("GET a", "[OK, OK]"), ("SET a 1", "nil"), ("DEL a", "nil"), ("FLUSHALL", "[OK, OK]"),
+            ] {
                 try await client("WATCH a")
                 try await other(change)
                 #expect(try await client("MULTI", "SET b 1", "SET c 1", "EXEC") == result)
@@ -47,7 +50,9 @@ struct ServerTests {
             try await client("WATCH a")
             try await other("SET a 1", "DEL a")
             #expect(try await client("MULTI", "SET b 2", "EXEC") == "nil")
-            #expect(try await client("MULTI", "SELECT 1", "INCR b", "PUBLISH c m", "LPOP b", "EXEC").hasPrefix("[OK, 1, 0, -WRONGTYPE"))
+            #expect(
+                try await client("MULTI", "SELECT 1", "INCR b", "PUBLISH c m", "LPOP b", "EXEC").hasPrefix(
+                    "[OK, 1, 0, -WRONGTYPE"))
             #expect(try await client("MULTI", "INCR b", "NONSENSE", "EXEC").hasPrefix("-EXECABORT"))
             #expect(try await client("GET b") == "1")
         }
@@ -57,9 +62,11 @@ struct ServerTests {
     func publishing() async throws {
         try await withStore(shards: 2) { store in
             let subscriber = try RedisClient(store.servers[0])
-            #expect(try await subscriber("SUBSCRIBE news", "PSUBSCRIBE n*", "SSUBSCRIBE news") == "[ssubscribe, news, 1]")
+            #expect(
+                try await subscriber("SUBSCRIBE news", "PSUBSCRIBE n*", "SSUBSCRIBE news") == "[ssubscribe, news, 1]")
             #expect(try await store.clients[1]("PUBLISH news a") == "2")
-            #expect(try await [subscriber.reply(), subscriber.reply()] == ["[message, news, a]", "[pmessage, n*, news, a]"])
+            #expect(
+                try await [subscriber.reply(), subscriber.reply()] == ["[message, news, a]", "[pmessage, n*, news, a]"])
             try await store.namespaces[0].resize(toShards: 5)
             #expect(try await store.clients[2]("SPUBLISH news b") == "1")
             #expect(try await subscriber.reply() == "[smessage, news, b]")
@@ -74,10 +81,13 @@ struct ServerTests {
     func resizing() async throws {
         try await withStore { store in
             let names = (0..<1000).map { "key\($0)" }
-            let hash = try await store.clients[0].replies(to: [["MSET"] + names.flatMap { [$0, "1"] }, ["SCRIPT", "LOAD", "return KEYS[1]"]])[1]
+            let hash = try await store.clients[0].replies(to: [
+                ["MSET"] + names.flatMap { [$0, "1"] }, ["SCRIPT", "LOAD", "return KEYS[1]"],
+            ])[1]
             var (cursor, found, step) = ("0", Set<String>(), 0)
             repeat {
-                let words = try await store.clients[step % 3]("SCAN \(cursor) COUNT 100").split { "[], ".contains($0) }.map(String.init)
+                let words = try await store.clients[step % 3]("SCAN \(cursor) COUNT 100").split { "[], ".contains($0) }
+                    .map(String.init)
                 (cursor, step) = (words[0], step + 1)
                 found.formUnion(words.dropFirst())
                 if step == 3 { try await store.namespaces[0].resize(toShards: 4) }
@@ -119,7 +129,8 @@ struct ServerTests {
     @Test("Keys that expire leave the state although no client reads them")
     func sweeping() async throws {
         try await withStore(shards: 2) { store in
-            _ = try await store.clients[0].replies(to: (0..<100).map { ["SET", "k\($0)", "1", "PX", "20"] } + [["SET", "stays", "1"]])
+            _ = try await store.clients[0].replies(
+                to: (0..<100).map { ["SET", "k\($0)", "1", "PX", "20"] } + [["SET", "stays", "1"]])
             while try await store.clients[1]("DBSIZE") != "1" { try await Task.sleep(for: .milliseconds(20)) }
         }
     }
@@ -131,7 +142,9 @@ struct ServerTests {
                 let full = store.clients[1]
                 try await store.clients[0]("SET a 1", "RPUSH list x y")
                 try await full.wait(for: "-OOM", in: "SET b 1")
-                #expect(try await full.replies(to: [["INCR", "a"], ["GET", "a"], ["LPOP", "list"]]).map { $0.prefix(4) } == ["-OOM", "1", "x"])
+                #expect(
+                    try await full.replies(to: [["INCR", "a"], ["GET", "a"], ["LPOP", "list"]]).map { $0.prefix(4) }
+                        == ["-OOM", "1", "x"])
                 #expect(try await full("MULTI", "DEL a", "SET c 1", "EXEC").hasPrefix("-EXECABORT"))
                 #expect(try await full.eval("return redis.call('set', 'c', 1)").hasPrefix("-OOM"))
                 #expect(try await full("DEL a") == "1")
@@ -149,8 +162,12 @@ struct ServerTests {
         try await withCluster(of: 1) { nodes in
             try await TestStore.run(on: nodes, configuration: configuration) { store in
                 let client = store.clients[0]
-                for command in ["SET a 1", "HELLO 3", "SUBSCRIBE a", "INFO"] { #expect(try await client(command).hasPrefix("-NOAUTH")) }
-                for guess in ["secre", "secretsecret", "admin secret"] { #expect(try await client("AUTH \(guess)").hasPrefix("-WRONGPASS")) }
+                for command in ["SET a 1", "HELLO 3", "SUBSCRIBE a", "INFO"] {
+                    #expect(try await client(command).hasPrefix("-NOAUTH"))
+                }
+                for guess in ["secre", "secretsecret", "admin secret"] {
+                    #expect(try await client("AUTH \(guess)").hasPrefix("-WRONGPASS"))
+                }
                 #expect(try await client("HELLO 3 AUTH default secret", "SET a 1") == "OK")
                 #expect(try await client("RESET", "GET a").hasPrefix("-NOAUTH"))
             }
@@ -163,12 +180,18 @@ struct ServerTests {
         configuration.bufferBytesMax = 8 << 20
         try await withCluster(of: 1) { nodes in
             try await TestStore.run(on: nodes, configuration: configuration) { store in
-                let (good, confused, deaf) = (store.clients[0], try RedisClient(store.servers[0]), try RedisClient(store.servers[0]))
+                let (good, confused, deaf) = (
+                    store.clients[0], try RedisClient(store.servers[0]), try RedisClient(store.servers[0])
+                )
                 await confused.send(bytes: Array("PING\r\n*1\r\n+a\r\n".utf8))
-                #expect(try await [confused.reply(), confused.reply()] == ["PONG", "-ERR Protocol error: expected '$', got '+'"])
+                #expect(
+                    try await [confused.reply(), confused.reply()] == [
+                        "PONG", "-ERR Protocol error: expected '$', got '+'",
+                    ])
                 await #expect(throws: RedisClient.Closed.self) { try await confused.reply() }
                 try await deaf("SETRANGE large 1000000 x")
-                await deaf.send(bytes: Array(repeatElement(RedisClient.bytes(of: ["GET", "large"]), count: 1000).joined()))
+                await deaf.send(
+                    bytes: Array(repeatElement(RedisClient.bytes(of: ["GET", "large"]), count: 1000).joined()))
                 try await good.wait(for: "connected_clients:1\r", in: "INFO clients")
                 #expect(try await good("STRLEN large") == "1000001")
             }
@@ -190,19 +213,28 @@ struct ServerTests {
 struct FailoverTests {
     private func withDurableStore(_ body: (TestCluster, TestStore) async throws -> Void) async throws {
         try await withTestCluster(of: 3, durable: true) { cluster in
-            try await TestStore.run(on: cluster.names.map { try cluster[$0] }, options: GroupOptions(durability: .everyMember)) {
+            try await TestStore.run(
+                on: cluster.names.map { try cluster[$0] }, options: GroupOptions(durability: .everyMember)
+            ) {
                 try await body(cluster, $0)
             }
         }
     }
 
-    @Test("A watch, a blocked pop and a subscription outlast the death of another node, and WAIT stays true on any connection")
+    @Test(
+        "A watch, a blocked pop and a subscription outlast the death of another node, and WAIT stays true on any connection"
+    )
     func failover() async throws {
         try await withDurableStore { cluster, store in
-            let (watcher, popper, subscriber) = (store.clients[0], try RedisClient(store.servers[0]), try RedisClient(store.servers[0]))
+            let (watcher, popper, subscriber) = (
+                store.clients[0], try RedisClient(store.servers[0]), try RedisClient(store.servers[0])
+            )
             let draw = "return math.random(1e9)"
             let numbers = [try await store.clients[2].eval(draw), try await store.clients[2].eval(draw)]
-            #expect(try await store.clients[1].replies(to: [["WAIT", "2", "0"], ["WAITAOF", "1", "2", "0"]]) == ["2", "[1, 2]"])
+            #expect(
+                try await store.clients[1].replies(to: [["WAIT", "2", "0"], ["WAITAOF", "1", "2", "0"]]) == [
+                    "2", "[1, 2]",
+                ])
             try await watcher("WATCH a")
             try await subscriber("SUBSCRIBE news")
             await popper.send("BRPOP jobs 0")
@@ -234,13 +266,16 @@ struct FailoverTests {
     @Test("A shard without replicas gives no CLUSTERDOWN, and the other shards go on")
     func lostShard() async throws {
         try await withTestCluster(of: 3) { cluster in
-            try await TestStore.run(on: cluster.names.map { try cluster[$0] }, shards: 3, placement: .replicas(1)) { store in
+            try await TestStore.run(on: cluster.names.map { try cluster[$0] }, shards: 3, placement: .replicas(1)) {
+                store in
                 let commands = (0..<30).map { ["SET", "key\($0)", "1"] }
                 #expect(try await store.clients[0].replies(to: commands).allSatisfy { $0 == "OK" })
                 try await cluster.crash(["c"])
                 _ = try await store.clients[0]("PUBLISH after failover")
                 let replies = try await store.clients[0].replies(to: commands)
-                #expect(replies.contains("OK") && replies.contains { $0.hasPrefix("-") } && !replies.contains { $0.contains("CLUSTERDOWN") })
+                #expect(
+                    replies.contains("OK") && replies.contains { $0.hasPrefix("-") }
+                        && !replies.contains { $0.contains("CLUSTERDOWN") })
             }
         }
     }

@@ -23,10 +23,13 @@ struct LocalStore {
 
     init(_ command: StoreCommand, nodes count: Int) throws {
         guard case let present = Self.nodeCount(in: command.directory), present <= count else {
-            throw ProgramFailure("\"\(command.directory)\" has the data of \(Self.nodeCount(in: command.directory)) nodes. Start them all.")
+            throw ProgramFailure(
+                "\"\(command.directory)\" has the data of \(Self.nodeCount(in: command.directory)) nodes. Start them all."
+            )
         }
         guard StoreCommand.owner(of: command.directory) == nil else {
-            throw ProgramFailure("\"\(command.directory)\" has the data of a single node. Leave out --nodes, or name another directory.")
+            throw ProgramFailure(
+                "\"\(command.directory)\" has the data of a single node. Leave out --nodes, or name another directory.")
         }
         (self.command, self.count) = (command, count)
         cluster = command.cluster(ofAny: (0..<count).map { Self.directory(ofNode: $0, in: command.directory) })
@@ -72,13 +75,18 @@ struct LocalStore {
 
     private func start(_ index: Int) throws -> ChildProcess {
         let options: KeyValuePairs<String, String?> = [
-            "data": Self.directory(ofNode: index, in: command.directory), "port": "\(command.port + index)", "bind": command.bind,
+            "data": Self.directory(ofNode: index, in: command.directory), "port": "\(command.port + index)",
+            "bind": command.bind,
             "announce": command.announce, "shards": "\(command.shards)", "replicas": command.replicas.map(String.init),
             "password-file": command.passwordFile, "tls-certificate": command.tlsCertificate, "tls-key": command.tlsKey,
             "monitoring": command.monitoringAddress.map { NodeAddress($0.host, port: $0.port + index).description },
             "parent": "\(getpid())",
         ]
-        let settings = ["LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=\(Self.name(ofNode: index))", "LOCKSTEP_EXPECTING=\(count)"]
-        return try ChildProcess("/usr/bin/env", settings + [program, "store"] + options.compactMap { name, value in value.map { "--\(name)=\($0)" } })
+        let settings = [
+            "LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=\(Self.name(ofNode: index))", "LOCKSTEP_EXPECTING=\(count)",
+        ]
+        return try ChildProcess(
+            "/usr/bin/env",
+            settings + [program, "store"] + options.compactMap { name, value in value.map { "--\(name)=\($0)" } })
     }
 }

@@ -21,7 +21,9 @@ struct StoreCommand: AsyncParsableCommand {
             The password is the first line of --password-file, or the value of LOCKSTEP_STORE_PASSWORD.
             """)
 
-    @Option(help: ArgumentHelp("The directory for the data. The default is LOCKSTEP_DATA_DIRECTORY.", valueName: "directory"))
+    @Option(
+        help: ArgumentHelp(
+            "The directory for the data. The default is LOCKSTEP_DATA_DIRECTORY.", valueName: "directory"))
     var data: String?
 
     @Option(help: "The number of nodes to start on this machine.")
@@ -30,10 +32,14 @@ struct StoreCommand: AsyncParsableCommand {
     @Option(help: "The port for Redis clients. Further nodes take the following ports.")
     var port = 6379
 
-    @Option(help: ArgumentHelp("The address at which clients connect. Beyond loopback, a password is required.", valueName: "host"))
+    @Option(
+        help: ArgumentHelp(
+            "The address at which clients connect. Beyond loopback, a password is required.", valueName: "host"))
     var bind = "127.0.0.1"
 
-    @Option(help: ArgumentHelp("The host name that cluster clients get for this node, if it is not that of --bind.", valueName: "host"))
+    @Option(
+        help: ArgumentHelp(
+            "The host name that cluster clients get for this node, if it is not that of --bind.", valueName: "host"))
     var announce: String?
 
     @Option(help: "The number of shards of a new store. 'lockstep shards resize store --to N' changes it later.")
@@ -53,7 +59,8 @@ struct StoreCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The address for metrics, health checks and the live page. Further nodes take the following ports.", valueName: "host:port"))
+            "The address for metrics, health checks and the live page. Further nodes take the following ports.",
+            valueName: "host:port"))
     var monitoring: String?
 
     /// The process with which this one ends.
@@ -64,7 +71,9 @@ struct StoreCommand: AsyncParsableCommand {
 
     var directory: String { data ?? Self.variable("LOCKSTEP_DATA_DIRECTORY") ?? "" }
 
-    var monitoringAddress: NodeAddress? { (monitoring ?? Self.variable("LOCKSTEP_MONITORING")).flatMap(NodeAddress.init) }
+    var monitoringAddress: NodeAddress? {
+        (monitoring ?? Self.variable("LOCKSTEP_MONITORING")).flatMap(NodeAddress.init)
+    }
 
     func validate() throws {
         guard !directory.isEmpty else { throw ValidationError("Name a directory for the data with --data.") }
@@ -72,7 +81,9 @@ struct StoreCommand: AsyncParsableCommand {
         try ValidationError.check(port, in: (nodes == nil ? 0 : 1)...65536 - (nodes ?? 1), named: "--port")
         try ValidationError.check(shards, in: 1...1024, named: "--shards")
         try ValidationError.check(replicas ?? 1, in: 1...64, named: "--replicas")
-        guard (tlsCertificate == nil) == (tlsKey == nil) else { throw ValidationError("Give both --tls-certificate and --tls-key.") }
+        guard (tlsCertificate == nil) == (tlsKey == nil) else {
+            throw ValidationError("Give both --tls-certificate and --tls-key.")
+        }
         if let monitoring, monitoringAddress == nil {
             throw ValidationError("--monitoring is '\(monitoring)'; it must be a host and a port.")
         }
@@ -112,14 +123,17 @@ struct StoreCommand: AsyncParsableCommand {
     }
 
     /// Returns the node to which a data directory belongs; nil if the directory is new.
-    static func owner(of directory: String) -> LogOwner? { (try? LogStore.open(LocalDisk(directory), .read))?.manifest.owner }
+    static func owner(of directory: String) -> LogOwner? {
+        (try? LogStore.open(LocalDisk(directory), .read))?.manifest.owner
+    }
 
     // MARK: - One node
 
     private func runNode(_ server: RedisServer.Configuration) async throws {
         if let parent, lockstep_die_with_parent(parent) != 0 { throw ProgramExit.failure }
         guard LocalStore.nodeCount(in: directory) == 0 else {
-            throw ProgramFailure("\"\(directory)\" has the data of several nodes. Add --nodes \(LocalStore.nodeCount(in: directory)).")
+            throw ProgramFailure(
+                "\"\(directory)\" has the data of several nodes. Add --nodes \(LocalStore.nodeCount(in: directory)).")
         }
         var limit = rlimit()
         if getrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit) == 0 {
@@ -131,7 +145,8 @@ struct StoreCommand: AsyncParsableCommand {
         logger.logLevel = .notice
         let node = try await Node.join(configuration, logger: logger)
         guard configuration.role != .witness else { return try await node.run() }
-        let namespace = try await node.namespace(shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone)
+        let namespace = try await node.namespace(
+            shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone)
         var settings = server
         settings.connectionsMax = min(server.connectionsMax, Int(clamping: limit.rlim_max / 4 * 3))
         let server = try await RedisServer(serving: namespace, on: node, settings)
@@ -143,14 +158,17 @@ struct StoreCommand: AsyncParsableCommand {
     private func nodeConfiguration() throws -> NodeConfiguration {
         var settings = NodeSettings()
         // A node that is given a name is meant to join others, and must not found a store of its own by mistake.
-        if !settings.isSet("LOCKSTEP_NAME"), !settings.isSet("LOCKSTEP_SEEDS") { settings.fallBack("LOCKSTEP_EXPECTING", to: "1") }
+        if !settings.isSet("LOCKSTEP_NAME"), !settings.isSet("LOCKSTEP_SEEDS") {
+            settings.fallBack("LOCKSTEP_EXPECTING", to: "1")
+        }
         settings.fallBack("LOCKSTEP_CLUSTER", to: cluster(ofAny: [directory]))
         settings.fallBack("LOCKSTEP_NAME", to: Self.owner(of: directory)?.node ?? LocalStore.name(ofNode: 0))
         settings.fallBack("LOCKSTEP_DATA_DIRECTORY", to: directory)
         var configuration = try settings.configuration()
         if let data { configuration.dataDirectory = data }
         if let address = monitoringAddress {
-            configuration.monitoring = Monitoring(listen: address, allowsRemoteAccess: configuration.monitoring?.allowsRemoteAccess ?? false)
+            configuration.monitoring = Monitoring(
+                listen: address, allowsRemoteAccess: configuration.monitoring?.allowsRemoteAccess ?? false)
         }
         return configuration
     }

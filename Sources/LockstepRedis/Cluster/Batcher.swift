@@ -36,12 +36,16 @@ struct Caller: Sendable {
 
 extension LockstepError {
     /// True if the call has not run, and may succeed when the cluster has a quorum again.
-    var isTemporaryRefusal: Bool { [.notExecuted, .excluded, .groupNotActive, .groupSuspended, .notReplica].contains(code) }
+    var isTemporaryRefusal: Bool {
+        [.notExecuted, .excluded, .groupNotActive, .groupSuspended, .notReplica].contains(code)
+    }
 }
 
 /// Runs a call in a task that is cancelled if one of its callers gives up. A cancelled call that has not been sent never runs.
 @RedisLoop
-func withdrawing<Result: Sendable>(for callers: [Caller], _ call: @escaping @RedisLoop @Sendable () async throws -> Result) async throws -> Result {
+func withdrawing<Result: Sendable>(
+    for callers: [Caller], _ call: @escaping @RedisLoop @Sendable () async throws -> Result
+) async throws -> Result {
     let task = RedisLoop.start(call)
     for caller in callers { caller.connection?.whenGivingUp(since: caller.start) { task.cancel() } }
     defer { for caller in callers { caller.connection?.onEnd = nil } }
@@ -62,18 +66,19 @@ final class Batcher<Input: Sendable, Output: Sendable> {
         let continuation: UnsafeContinuation<Output, any Error>
     }
 
-    /// The size above which a batch takes no further input. Small batches let this thread and the replica's work at the same time.
-    private static var batchBytes: Int { 12 << 10 }
-
     private let send: Send
     private var waiting: Deque<Entry> = []
-    private let sendersMax: Int
+    private let (sendersMax, batchBytes): (Int, Int)
     private var senders = 0
     /// True while a sender has been started, and has not taken its first batch.
     private var isStarting = false
 
-    /// - Parameter callsMax: The most calls on their way. With more than one, the calls may overtake each other.
-    init(callsMax: Int = 1, _ send: @escaping Send) { (sendersMax, self.send) = (callsMax, send) }
+    /// - Parameters:
+    ///   - callsMax: The most calls on their way. With more than one, the calls may overtake each other.
+    ///   - batchBytes: The size above which a batch takes no further input.
+    init(callsMax: Int, batchBytes: Int, _ send: @escaping Send) {
+        (sendersMax, self.batchBytes, self.send) = (callsMax, batchBytes, send)
+    }
 
     /// Returns the output for an input. Throws `CancellationError` if the input was not sent because a caller has given up.
     func submit(_ input: Input, bytes: Int, for caller: Caller) async throws -> Output {
@@ -105,7 +110,7 @@ final class Batcher<Input: Sendable, Output: Sendable> {
 
     private func takeBatch() -> [Entry] {
         var (batch, bytes) = ([Entry](), 0)
-        while let entry = waiting.first, batch.isEmpty || bytes + entry.bytes <= Self.batchBytes {
+        while let entry = waiting.first, batch.isEmpty || bytes + entry.bytes <= batchBytes {
             waiting.removeFirst()
             guard !entry.caller.hasGivenUp else {
                 entry.continuation.resume(throwing: CancellationError())

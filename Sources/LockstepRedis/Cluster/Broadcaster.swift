@@ -12,12 +12,15 @@ final class Broadcaster {
         let subscribers: Subscribers
         var onRejoin: (() -> Void)?
 
-        init(_ waiters: Waiters, _ subscribers: Subscribers) { (self.waiters, self.subscribers) = (waiters, subscribers) }
+        init(_ waiters: Waiters, _ subscribers: Subscribers) {
+            (self.waiters, self.subscribers) = (waiters, subscribers)
+        }
 
         func receive(_ posts: [Broadcasts.Post]) {
             for post in posts {
                 switch post {
-                case .notice(.changed(let key, let kind, let count)): waiters.wake(for: key, holding: kind, count: count)
+                case .notice(.changed(let key, let kind, let count)):
+                    waiters.wake(for: key, holding: kind, count: count)
                 case .notice(.message(let message, let channel, let isSharded)):
                     subscribers.deliver(message, on: channel, isSharded: isSharded)
                 case .wakeAll: waiters.wakeAll()
@@ -50,7 +53,7 @@ final class Broadcaster {
             }
         }
         (self.group, self.listener) = (group, listener)
-        batcher = Batcher { posts, _ in try await group.post(posts) }
+        batcher = Batcher(callsMax: 1, batchBytes: 128 << 10) { posts, _ in try await group.post(posts) }
     }
 
     /// Tells the other nodes the address of this node's server, now and after each exclusion.

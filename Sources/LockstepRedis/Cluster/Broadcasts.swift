@@ -15,7 +15,9 @@ struct Topic: Codable, Sendable, Hashable, Comparable {
     let kind: Kind
     let name: ByteString
 
-    static func < (one: Topic, other: Topic) -> Bool { (one.kind.rawValue, one.name) < (other.kind.rawValue, other.name) }
+    static func < (one: Topic, other: Topic) -> Bool {
+        (one.kind.rawValue, one.name) < (other.kind.rawValue, other.name)
+    }
 }
 
 /// The group of a namespace's servers. It takes messages and wake-ups to all nodes in one order, and knows their subscriptions and
@@ -52,7 +54,9 @@ distributed actor Broadcasts: ViewAware {
         switch post {
         case .notice(.message(_, let channel, let isSharded)):
             let patterns = isSharded ? [] : topics(of: .pattern).filter { Glob($0.name).matches(channel) }
-            return (patterns + [Topic(kind: isSharded ? .shardChannel : .channel, name: channel)]).reduce(0) { $0 + count(of: $1) }
+            return (patterns + [Topic(kind: isSharded ? .shardChannel : .channel, name: channel)]).reduce(0) {
+                $0 + count(of: $1)
+            }
         case .subscribers(let topic, let count): setCount(count, of: topic, at: context.caller.incarnation)
         case .address(let address): addressesByIncarnation[context.caller.incarnation] = address
         case .notice, .wakeAll: break
@@ -81,7 +85,9 @@ distributed actor Broadcasts: ViewAware {
     func viewChanged(_ view: GroupView) {
         for member in view.gone {
             addressesByIncarnation[member.incarnation] = nil
-            for (topic, counts) in subscribers where counts[member.incarnation] != nil { setCount(0, of: topic, at: member.incarnation) }
+            for (topic, counts) in subscribers where counts[member.incarnation] != nil {
+                setCount(0, of: topic, at: member.incarnation)
+            }
         }
         // A node that has died may have pushed an element without announcing it.
         if !view.gone.isEmpty { listener([.wakeAll]) }

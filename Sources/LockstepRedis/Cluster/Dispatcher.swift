@@ -83,9 +83,12 @@ final class Dispatcher {
                 return try await (asUpdate ? lanes.updates : lanes.queries).submit(request, bytes: bytes, for: caller)
             case .keys(let keys) where asUpdate:
                 return try await update { [runner] isAtLimit in
-                    try await withdrawing(for: [caller]) { try await runner.run(request, with: keys, isAtMemoryLimit: isAtLimit) }
+                    try await withdrawing(for: [caller]) {
+                        try await runner.run(request, with: keys, isAtMemoryLimit: isAtLimit)
+                    }
                 }[0]
-            case .keys(let keys): return try await runner.withPreparedShards { try await runner.read(request, with: keys) }[0]
+            case .keys(let keys):
+                return try await runner.withPreparedShards { try await runner.read(request, with: keys) }[0]
             }
         }
     }
@@ -93,13 +96,16 @@ final class Dispatcher {
     private func openLanes(to index: Int) async throws -> Lanes {
         let shard = try await shard(index)
         // One batch is written to the disks while another runs, and a third is being collected.
-        let updates = Batcher<Request, Response>(callsMax: 3) { [unowned self] requests, callers in
+        let updates = Batcher<Request, Response>(callsMax: 4, batchBytes: 24 << 10) {
+            [unowned self] requests, callers in
             try await update { isAtLimit in
                 // The wait for the result must outlast a cancellation, because the other callers need it.
-                try await withdrawing(for: callers) { try await shard.begin(requests, isAtMemoryLimit: isAtLimit) }.value
+                try await withdrawing(for: callers) { try await shard.begin(requests, isAtMemoryLimit: isAtLimit) }
+                    .value
             }
         }
-        let queries = Batcher<Request, Response>(callsMax: 2) { [runner] requests, _ in
+        // Small batches let this thread and the replica's thread work at the same time.
+        let queries = Batcher<Request, Response>(callsMax: 4, batchBytes: 6 << 10) { [runner] requests, _ in
             try await runner.withPreparedShards { try await shard.read(requests) }
         }
         let opened = lanes[index] ?? Lanes(updates: updates, queries: queries)
@@ -108,7 +114,9 @@ final class Dispatcher {
     }
 
     /// Makes an update. If the node is at its memory limit, makes the update again in the form that refuses only growth.
-    private func update(_ call: @RedisLoop (_ isAtMemoryLimit: Bool) async throws -> [Response]) async throws -> [Response] {
+    private func update(_ call: @RedisLoop (_ isAtMemoryLimit: Bool) async throws -> [Response]) async throws
+        -> [Response]
+    {
         try await runner.withPreparedShards {
             do {
                 return try await call(false)

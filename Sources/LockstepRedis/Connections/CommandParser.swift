@@ -50,15 +50,21 @@ struct CommandParser {
         guard input.readableBytes >= start + count + 2 else { return nil }
         defer { input.moveReaderIndex(forwardBy: start + count + 2) }
         partialBytes += count + 32
-        return input.withUnsafeReadableBytes { ByteString(copying: UnsafeRawBufferPointer(rebasing: $0[start..<start + count])) }
+        return input.withUnsafeReadableBytes {
+            ByteString(copying: UnsafeRawBufferPointer(rebasing: $0[start..<start + count]))
+        }
     }
 
     /// Returns the number in a line such as `$5`, and the length of that line; nil if the line has not arrived.
-    private static func header(of input: ByteBuffer, named name: StaticString) throws(CommandError) -> (number: Int, length: Int)? {
+    private static func header(of input: ByteBuffer, named name: StaticString) throws(CommandError) -> (
+        number: Int, length: Int
+    )? {
         let (number, end) = input.withUnsafeReadableBytes { bytes -> (Int?, Int) in
             let isNegative = bytes.count > 1 && bytes[1] == UInt8(ascii: "-")
             var (number, end) = (0, isNegative ? 2 : 1)
-            while end < min(bytes.count, 18), bytes[end] &- 48 < 10 { (number, end) = (number * 10 + Int(bytes[end] - 48), end + 1) }
+            while end < min(bytes.count, 18), bytes[end] &- 48 < 10 {
+                (number, end) = (number * 10 + Int(bytes[end] - 48), end + 1)
+            }
             let isComplete = end > (isNegative ? 2 : 1) && end < bytes.count && bytes[end] == 13
             return (isComplete ? isNegative ? -number : number : nil, end)
         }
@@ -105,7 +111,9 @@ struct CommandParser {
 
     private static func escapedByte(from line: inout ArraySlice<UInt8>) -> UInt8 {
         let first = line.removeFirst()
-        if first == UInt8(ascii: "x"), line.count >= 2, let byte = UInt8(String(decoding: line.prefix(2), as: UTF8.self), radix: 16) {
+        if first == UInt8(ascii: "x"), line.count >= 2,
+            let byte = UInt8(String(decoding: line.prefix(2), as: UTF8.self), radix: 16)
+        {
             line.removeFirst(2)
             return byte
         }

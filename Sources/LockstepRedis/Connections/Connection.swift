@@ -146,7 +146,9 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     // MARK: - The socket
 
     private var wantsInput: Bool {
-        !hasEnded && (needsInput || input.readableBytes < (unsentBytes < Self.outputBytesMax ? Self.inputBytesMax : Self.outputBytesMax))
+        !hasEnded
+            && (needsInput
+                || input.readableBytes < (unsentBytes < Self.outputBytesMax ? Self.inputBytesMax : Self.outputBytesMax))
     }
 
     private func resumeReading() { if wantsInput { postponedRead.take()?.read() } }

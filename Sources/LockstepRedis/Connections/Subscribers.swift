@@ -52,7 +52,9 @@ final class Subscribers {
     }
 
     func deliver(_ message: ByteString, on channel: ByteString, isSharded: Bool) {
-        send([isSharded ? "smessage" : "message", channel, message], to: Topic(kind: isSharded ? .shardChannel : .channel, name: channel))
+        send(
+            [isSharded ? "smessage" : "message", channel, message],
+            to: Topic(kind: isSharded ? .shardChannel : .channel, name: channel))
         for (name, pattern) in patterns where !isSharded && pattern.matches(channel) {
             send(["pmessage", name, channel, message], to: Topic(kind: .pattern, name: name))
         }

@@ -5,28 +5,41 @@ import LockstepStore
 /// The commands that concern a connection or a node, and no key.
 enum NodeCommands {
     /// The commands that no shard knows. ``Command/all`` has further commands of the node, which scripts may use too.
-    static let all = [
-        ("auth", -2), ("hello", -1), ("quit", -1), ("reset", 1), ("multi", 1), ("exec", 1), ("discard", 1), ("unwatch", 1), ("wait", 3),
-        ("waitaof", 4), ("role", 1), ("save", 1), ("bgsave", -1), ("lastsave", 1), ("readonly", 1), ("readwrite", 1), ("asking", 1),
-        ("subscribe", -2), ("psubscribe", -2), ("ssubscribe", -2), ("unsubscribe", -1), ("punsubscribe", -1), ("sunsubscribe", -1),
-    ].map { Command(atNode: $0, $1) } + containers
+    static let all =
+        [
+            ("auth", -2), ("hello", -1), ("quit", -1), ("reset", 1), ("multi", 1), ("exec", 1), ("discard", 1),
+            ("unwatch", 1), ("wait", 3),
+            ("waitaof", 4), ("role", 1), ("save", 1), ("bgsave", -1), ("lastsave", 1), ("readonly", 1),
+            ("readwrite", 1), ("asking", 1),
+            ("subscribe", -2), ("psubscribe", -2), ("ssubscribe", -2), ("unsubscribe", -1), ("punsubscribe", -1),
+            ("sunsubscribe", -1),
+        ].map { Command(atNode: $0, $1) } + containers
 
     private static let containers = [
         Command(atNode: "acl", -2, subcommands: ["WHOAMI": 2, "USERS": 2]),
-        Command(atNode: "client", -2, subcommands: ["ID": 2, "GETNAME": 2, "SETNAME": 3, "SETINFO": 4, "INFO": 2, "LIST": -2, "KILL": -3, "UNBLOCK": -3, "REPLY": 3, "NO-EVICT": 3, "NO-TOUCH": 3, "PAUSE": -3, "UNPAUSE": 2, "GETREDIR": 2, "TRACKINGINFO": 2]),
+        Command(
+            atNode: "client", -2,
+            subcommands: [
+                "ID": 2, "GETNAME": 2, "SETNAME": 3, "SETINFO": 4, "INFO": 2, "LIST": -2, "KILL": -3, "UNBLOCK": -3,
+                "REPLY": 3, "NO-EVICT": 3, "NO-TOUCH": 3, "PAUSE": -3, "UNPAUSE": 2, "GETREDIR": 2, "TRACKINGINFO": 2,
+            ]),
         Command(atNode: "cluster", -2, subcommands: ["SLOTS": 2, "NODES": 2, "INFO": 2, "MYID": 2, "KEYSLOT": 3]),
         Command(atNode: "command", -1, subcommands: ["INFO": -2, "COUNT": 2, "LIST": 2, "GETKEYS": -3]),
         Command(atNode: "config", -2, subcommands: ["GET": -3, "SET": -4, "RESETSTAT": 2]),
         Command(atNode: "function", -2, subcommands: ["LIST": -2, "FLUSH": -2]),
         Command(atNode: "latency", -2, subcommands: ["LATEST": 2, "HISTORY": 3, "RESET": -2]),
-        Command(atNode: "pubsub", -2, subcommands: ["CHANNELS": -2, "SHARDCHANNELS": -2, "NUMSUB": -2, "SHARDNUMSUB": -2, "NUMPAT": 2]),
+        Command(
+            atNode: "pubsub", -2,
+            subcommands: ["CHANNELS": -2, "SHARDCHANNELS": -2, "NUMSUB": -2, "SHARDNUMSUB": -2, "NUMPAT": 2]),
         Command(atNode: "slowlog", -2, subcommands: ["GET": -2, "LEN": 2, "RESET": 2]),
     ]
 
     /// The commands of Valkey 9 that the store does not have.
     static let absent: Set<String> = [
-        "bgrewriteaof", "commandlog", "debug", "dump", "failover", "fcall", "fcall_ro", "lolwut", "migrate", "module", "monitor",
-        "object", "pfdebug", "pfselftest", "psync", "replconf", "replicaof", "restore", "restore-asking", "shutdown", "slaveof",
+        "bgrewriteaof", "commandlog", "debug", "dump", "failover", "fcall", "fcall_ro", "lolwut", "migrate", "module",
+        "monitor",
+        "object", "pfdebug", "pfselftest", "psync", "replconf", "replicaof", "restore", "restore-asking", "shutdown",
+        "slaveof",
         "swapdb", "sync",
     ]
 }
@@ -88,7 +101,8 @@ extension Session {
         case "readonly", "readwrite", "asking": reply.ok()
         default:
             let adds = !command.name.hasSuffix("unsubscribe")
-            let kind = Topic.Kind.allCases.first { command.name == "\($0.prefix)\(adds ? "" : "un")subscribe" } ?? .channel
+            let kind =
+                Topic.Kind.allCases.first { command.name == "\($0.prefix)\(adds ? "" : "un")subscribe" } ?? .channel
             await changeSubscriptions(of: kind, named: arguments.rest(), adding: adds)
         }
     }
@@ -96,7 +110,13 @@ extension Session {
     private func ping(_ arguments: inout Arguments) throws {
         guard arguments.count <= 1 else { throw CommandError.arity(of: "ping") }
         let text = arguments.rest().first
-        if isInSubscribedMode { reply.strings(["pong", text ?? ""]) } else if text == nil { reply.status("PONG") } else { reply.string(text) }
+        if isInSubscribedMode {
+            reply.strings(["pong", text ?? ""])
+        } else if text == nil {
+            reply.status("PONG")
+        } else {
+            reply.string(text)
+        }
     }
 
     private func authenticate(_ arguments: inout Arguments) throws(CommandError) {
@@ -108,12 +128,15 @@ extension Session {
     private func authenticate(user: ByteString?, password: ByteString) throws(CommandError) {
         guard user != nil || server.configuration.password != nil else {
             throw CommandError(
-                "AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+                "AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
+            )
         }
         let expected = server.configuration.password.map { Array($0.utf8) }
         // The time of the comparison depends on the length of the guess alone.
         let difference = expected.map { expected in
-            password.enumerated().reduce(password.count ^ expected.count) { $0 | Int($1.element ^ expected[$1.offset % expected.count]) }
+            password.enumerated().reduce(password.count ^ expected.count) {
+                $0 | Int($1.element ^ expected[$1.offset % expected.count])
+            }
         }
         guard difference ?? 0 == 0, user ?? "default" == "default" else {
             throw CommandError(code: "WRONGPASS", "invalid username-password pair or user is disabled.")
@@ -156,7 +179,9 @@ extension Session {
         endTransaction()
         await unsubscribeFromAll()
         mute(false)
-        (database, reply.usesRESP3, labels["name"], isAuthenticated) = (0, false, nil, server.configuration.password == nil)
+        (database, reply.usesRESP3, labels["name"], isAuthenticated) = (
+            0, false, nil, server.configuration.password == nil
+        )
         reply.status("RESET")
     }
 

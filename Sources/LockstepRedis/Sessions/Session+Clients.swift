@@ -13,7 +13,9 @@ extension Session {
             reply.ok()
         case "SETINFO":
             let attribute = try arguments.next().excerpt
-            guard ["lib-name", "lib-ver"].contains(attribute.lowercased()) else { throw CommandError("Unrecognized option '\(attribute)'") }
+            guard ["lib-name", "lib-ver"].contains(attribute.lowercased()) else {
+                throw CommandError("Unrecognized option '\(attribute)'")
+            }
             try setLabel(attribute.lowercased(), to: arguments.next())
             reply.ok()
         case "INFO": reply.text(summary)
@@ -21,7 +23,8 @@ extension Session {
         case "KILL": try kill(&arguments)
         case "UNBLOCK": try unblock(&arguments)
         case "PAUSE":
-            let milliseconds = try arguments.integer(atLeast: 0, or: CommandError("timeout is not an integer or out of range"))
+            let milliseconds = try arguments.integer(
+                atLeast: 0, or: CommandError("timeout is not an integer or out of range"))
             let holdsReads = try arguments.isEmpty || arguments.choice("ALL", "WRITE")
             server.pause = (.now() + .milliseconds(Int64(min(milliseconds, 1 << 40))), holdsReads)
             reply.ok()
@@ -51,19 +54,26 @@ extension Session {
 
     func setLabel(_ label: String, to value: ByteString) throws(CommandError) {
         guard value.count <= 1024, value.allSatisfy({ (33...126).contains($0) }) else {
-            throw CommandError("\(label == "name" ? "Client names" : label) cannot contain spaces, newlines or special characters.")
+            throw CommandError(
+                "\(label == "name" ? "Client names" : label) cannot contain spaces, newlines or special characters.")
         }
         labels[label] = value.isEmpty ? nil : value.description
     }
 
-    private static func text(of address: SocketAddress?) -> String { "\(address?.ipAddress ?? ""):\(address?.port ?? 0)" }
+    private static func text(of address: SocketAddress?) -> String {
+        "\(address?.ipAddress ?? ""):\(address?.port ?? 0)"
+    }
 
     private var age: Int { Int((ContinuousClock.now - started) / .seconds(1)) }
 
     /// The client's line in `CLIENT LIST`.
     private var summary: String {
-        let flags = (subscriber.topics.isEmpty ? "" : "P") + (transaction == nil ? "" : "x") + (waiter?.isBlocked == true ? "b" : "")
-        let counts = Topic.Kind.allCases.map { kind in "\(kind.prefix)sub=\(subscriber.topics.count { $0.kind == kind })" }
+        let flags =
+            (subscriber.topics.isEmpty ? "" : "P") + (transaction == nil ? "" : "x")
+            + (waiter?.isBlocked == true ? "b" : "")
+        let counts = Topic.Kind.allCases.map { kind in
+            "\(kind.prefix)sub=\(subscriber.topics.count { $0.kind == kind })"
+        }
         return """
             id=\(id) addr=\(Self.text(of: connection.channel.remoteAddress)) laddr=\(Self.text(of: connection.channel.localAddress)) \
             name=\(labels["name"] ?? "") age=\(age) idle=\((NIODeadline.now() - lastActive).nanoseconds / 1_000_000_000) \
@@ -83,7 +93,9 @@ extension Session {
             switch filter {
             case "ID":
                 var ids = [try value.integer ?? CommandError("Invalid client ID").thrown()]
-                while !arguments.isEmpty, arguments.all[arguments.index].integer != nil { ids.append(try arguments.integer()) }
+                while !arguments.isEmpty, arguments.all[arguments.index].integer != nil {
+                    ids.append(try arguments.integer())
+                }
                 chosen.removeAll { !ids.contains($0.id) }
             case "ADDR": chosen.removeAll { Self.text(of: $0.connection.channel.remoteAddress) != value.description }
             case "LADDR": chosen.removeAll { Self.text(of: $0.connection.channel.localAddress) != value.description }
@@ -114,7 +126,8 @@ extension Session {
     private func unblock(_ arguments: inout Arguments) throws {
         let (id, isError) = (try arguments.integer(), try !arguments.isEmpty && arguments.choice("ERROR", "TIMEOUT"))
         guard let waiter = server.sessions[id]?.waiter, waiter.isBlocked else { return reply.flag(false) }
-        waiter.interruption = .some(isError ? CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK") : nil)
+        waiter.interruption = .some(
+            isError ? CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK") : nil)
         waiter.signal.send()
         reply.flag(true)
     }

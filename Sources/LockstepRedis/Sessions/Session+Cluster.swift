@@ -37,7 +37,8 @@ extension Session {
         default:
             let endpoints = try await endpoints()
             let fields = [
-                "state:ok", "slots_assigned:\(KeyPosition.slotCount)", "slots_ok:\(KeyPosition.slotCount)", "slots_pfail:0", "slots_fail:0",
+                "state:ok", "slots_assigned:\(KeyPosition.slotCount)", "slots_ok:\(KeyPosition.slotCount)",
+                "slots_pfail:0", "slots_fail:0",
                 "known_nodes:\(endpoints.count)", "size:\(endpoints.count { !$0.slots.isEmpty })",
             ]
             reply.text(fields.map { "cluster_\($0)\r\n" }.joined())
@@ -50,8 +51,12 @@ extension Session {
     /// Returns the servers of all nodes. Each shard's slots go to one of its replicas, and all nodes choose the same one.
     private func endpoints() async throws -> [Endpoint] {
         let addresses = try await server.broadcaster.group.addresses()
-        let members = server.broadcaster.group.group.members.filter { addresses[$0.incarnation] != nil }.sorted { $0.name < $1.name }
-        var endpoints = members.compactMap { member in addresses[member.incarnation].map { Endpoint(id: Self.id(ofNode: member.name), address: $0) } }
+        let members = server.broadcaster.group.group.members.filter { addresses[$0.incarnation] != nil }.sorted {
+            $0.name < $1.name
+        }
+        var endpoints = members.compactMap { member in
+            addresses[member.incarnation].map { Endpoint(id: Self.id(ofNode: member.name), address: $0) }
+        }
         for (slots, shard) in try await server.dispatcher.runner.layout where !members.isEmpty {
             let replicas = try await server.dispatcher.shard(shard).replicas.map(\.incarnation)
             let candidates = members.indices.filter { replicas.contains(members[$0].incarnation) }

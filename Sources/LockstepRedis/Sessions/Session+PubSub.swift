@@ -12,7 +12,9 @@ extension Session {
             }
             commands.append(next)
         }
-        let posts = commands.map { Broadcasts.Post.notice(.message($0[2], channel: $0[1], isSharded: command.name == "spublish")) }
+        let posts = commands.map {
+            Broadcasts.Post.notice(.message($0[2], channel: $0[1], isSharded: command.name == "spublish"))
+        }
         let former = exchange(&subscriber.holdsMessages, with: true)
         await answering(posts.count) {
             for count in try await server.broadcaster.post(posts, for: connection) { reply.integer(count) }
@@ -22,13 +24,19 @@ extension Session {
 
     /// Subscribes or unsubscribes, and confirms that when all nodes know it. Without names, it unsubscribes from all topics of the kind.
     func changeSubscriptions(of kind: Topic.Kind, named names: ArraySlice<ByteString>, adding: Bool) async {
-        let topics = names.isEmpty ? subscriber.topics.filter { $0.kind == kind }.sorted() : names.map { Topic(kind: kind, name: $0) }
+        let topics =
+            names.isEmpty
+            ? subscriber.topics.filter { $0.kind == kind }.sorted() : names.map { Topic(kind: kind, name: $0) }
         // Redis counts shard channels apart from channels and patterns.
         var count = subscriber.topics.count { ($0.kind == .shardChannel) == (kind == .shardChannel) }
         var confirmations = Reply(usesRESP3: reply.usesRESP3)
         for topic in topics.isEmpty ? [nil] : topics as [Topic?] {
             if let topic, subscriber.topics.contains(topic) != adding {
-                if adding { server.subscribers.add(subscriber, to: topic) } else { server.subscribers.remove(subscriber, from: topic) }
+                if adding {
+                    server.subscribers.add(subscriber, to: topic)
+                } else {
+                    server.subscribers.remove(subscriber, from: topic)
+                }
                 count += adding ? 1 : -1
             }
             confirmations.push(3)
@@ -61,7 +69,9 @@ extension Session {
 
     func describeSubscriptions(_ arguments: inout Arguments) async throws {
         let action = try arguments.next().uppercased
-        let (kind, group) = (action.starts(with: "SHARD".utf8) ? Topic.Kind.shardChannel : .channel, server.broadcaster.group)
+        let (kind, group) = (
+            action.starts(with: "SHARD".utf8) ? Topic.Kind.shardChannel : .channel, server.broadcaster.group
+        )
         switch action {
         case "NUMPAT": reply.integer(try await group.names(of: .pattern).count)
         case "NUMSUB", "SHARDNUMSUB":

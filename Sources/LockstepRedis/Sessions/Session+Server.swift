@@ -12,9 +12,16 @@ extension Session {
     func describeServer(_ arguments: inout Arguments, as command: Command) async throws {
         let names = arguments.rest().map { $0.excerpt.lowercased() }
         var text = ""
-        for section in ["Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU", "Cluster", "Lockstep", "Keyspace"] {
-            guard names.isEmpty || names.contains(where: ["all", "default", "everything", section.lowercased()].contains) else { continue }
-            let lines = section == "Keyspace" ? try await databaseLines(command) : await fields(of: section).map { "\($0):\($1)" }
+        for section in [
+            "Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU", "Cluster", "Lockstep",
+            "Keyspace",
+        ] {
+            guard
+                names.isEmpty || names.contains(where: ["all", "default", "everything", section.lowercased()].contains)
+            else { continue }
+            let lines =
+                section == "Keyspace"
+                ? try await databaseLines(command) : await fields(of: section).map { "\($0):\($1)" }
             text += (text.isEmpty ? "" : "\r\n") + (["# \(section)"] + lines).map { $0 + "\r\n" }.joined()
         }
         reply.text(text)
@@ -26,8 +33,10 @@ extension Session {
         case "Server":
             let seconds = Int((ContinuousClock.now - server.started) / .seconds(1))
             return [
-                "redis_version": Self.redisVersion, "server_name": "lockstep", "redis_mode": hasShards ? "cluster" : "standalone",
-                "os": "Linux", "arch_bits": Int.bitWidth, "process_id": getpid(), "tcp_port": server.port, "uptime_in_seconds": seconds,
+                "redis_version": Self.redisVersion, "server_name": "lockstep",
+                "redis_mode": hasShards ? "cluster" : "standalone",
+                "os": "Linux", "arch_bits": Int.bitWidth, "process_id": getpid(), "tcp_port": server.port,
+                "uptime_in_seconds": seconds,
                 "uptime_in_days": seconds / 86400,
             ]
         case "Clients":
@@ -35,21 +44,33 @@ extension Session {
                 "connected_clients": sessions.count, "maxclients": server.configuration.connectionsMax,
                 "blocked_clients": sessions.count { $0.waiter?.isBlocked == true },
                 "pubsub_clients": sessions.count { !$0.subscriber.topics.isEmpty },
-                "watching_clients": sessions.count { !$0.watched.isEmpty }, "total_blocking_keys": server.waiters.keyCount,
-                "total_blocking_keys_on_nokey": Set(sessions.filter { $0.lastCommand?.name == "xreadgroup" }.flatMap { $0.waiter?.keys ?? [] }).count,
+                "watching_clients": sessions.count { !$0.watched.isEmpty },
+                "total_blocking_keys": server.waiters.keyCount,
+                "total_blocking_keys_on_nokey": Set(
+                    sessions.filter { $0.lastCommand?.name == "xreadgroup" }.flatMap { $0.waiter?.keys ?? [] }
+                ).count,
             ]
         case "Memory":
             var usage = rusage()
             getrusage(RUSAGE_SELF.rawValue, &usage)
             let ((used, limit), peak) = (await server.node.memory, 1024 * usage.ru_maxrss)
             return [
-                "used_memory": used, "used_memory_human": "\(used >> 20)M", "used_memory_rss": used, "used_memory_peak": max(used, peak),
-                "used_memory_peak_human": "\(max(used, peak) >> 20)M", "maxmemory": limit ?? 0, "maxmemory_policy": "noeviction",
+                "used_memory": used, "used_memory_human": "\(used >> 20)M", "used_memory_rss": used,
+                "used_memory_peak": max(used, peak),
+                "used_memory_peak_human": "\(max(used, peak) >> 20)M", "maxmemory": limit ?? 0,
+                "maxmemory_policy": "noeviction",
                 "mem_allocator": "libc",
             ]
-        case "Persistence": return ["loading": 0, "rdb_bgsave_in_progress": server.dispatcher.isTakingSnapshots ? 1 : 0, "aof_enabled": server.dispatcher.runner.isDurable ? 1 : 0]
+        case "Persistence":
+            return [
+                "loading": 0, "rdb_bgsave_in_progress": server.dispatcher.isTakingSnapshots ? 1 : 0,
+                "aof_enabled": server.dispatcher.runner.isDurable ? 1 : 0,
+            ]
         case "Stats":
-            return ["total_connections_received": server.connectionCount, "total_commands_processed": server.commandCount, "evicted_keys": 0]
+            return [
+                "total_connections_received": server.connectionCount, "total_commands_processed": server.commandCount,
+                "evicted_keys": 0,
+            ]
         case "Replication": return ["role": "master", "connected_slaves": 0]
         case "CPU":
             var usage = rusage()
@@ -70,10 +91,14 @@ extension Session {
     /// Returns a line for each database that has keys. A node without a quorum has no lines, so that it still answers `INFO`.
     private func databaseLines(_ command: Command) async throws -> [String] {
         guard server.node.timeSinceLeaseExpired < .milliseconds(500) else { return [] }
-        let shards = try await runOnAllSlots(command, ["info"]).map { Self.split($0).rest.split(separator: 10).map { Self.split($0).number } }
+        let shards = try await runOnAllSlots(command, ["info"]).map {
+            Self.split($0).rest.split(separator: 10).map { Self.split($0).number }
+        }
         return (0..<Key.databaseCount).compactMap { database in
-            let sums = (0..<3).map { field in shards.reduce(0) { $0 &+ ($1.dropFirst(3 * database + field).first ?? 0) } }
-            return sums[0] == 0 ? nil : "db\(database):keys=\(sums[0]),expires=\(sums[1]),avg_ttl=\(sums[2] / max(1, sums[1]))"
+            let sums = (0..<3).map { field in shards.reduce(0) { $0 &+ ($1.dropFirst(3 * database + field).first ?? 0) }
+            }
+            return sums[0] == 0
+                ? nil : "db\(database):keys=\(sums[0]),expires=\(sums[1]),avg_ttl=\(sums[2] / max(1, sums[1]))"
         }
     }
 
@@ -88,8 +113,10 @@ extension Session {
             "zset-max-listpack-value": "64",
         ]
         let others = [
-            "set-max-intset-entries": "512", "list-compress-depth": "0", "stream-node-max-entries": "100", "stream-node-max-bytes": "4096",
-            "hll-sparse-max-bytes": "3000", "lua-time-limit": "5000", "busy-reply-threshold": "5000", "lazyfree-lazy-server-del": "yes",
+            "set-max-intset-entries": "512", "list-compress-depth": "0", "stream-node-max-entries": "100",
+            "stream-node-max-bytes": "4096",
+            "hll-sparse-max-bytes": "3000", "lua-time-limit": "5000", "busy-reply-threshold": "5000",
+            "lazyfree-lazy-server-del": "yes",
             "lazyfree-lazy-user-del": "yes", "lazyfree-lazy-expire": "yes", "hz": "10",
         ]
         let formerNames = encodings.map { ($0.replacing("listpack", with: "ziplist"), $1) }
@@ -100,9 +127,12 @@ extension Session {
     private var fixedParameters: [String: String] {
         get async {
             [
-                "maxmemory": "\(await server.node.memory.limit ?? 0)", "maxmemory-policy": "noeviction", "databases": "\(Key.databaseCount)",
-                "appendonly": server.dispatcher.runner.isDurable ? "yes" : "no", "appendfsync": "always", "save": "", "timeout": "0",
-                "notify-keyspace-events": "", "slowlog-log-slower-than": "-1", "latency-monitor-threshold": "0", "port": "\(server.port)", "maxclients": "\(server.configuration.connectionsMax)",
+                "maxmemory": "\(await server.node.memory.limit ?? 0)", "maxmemory-policy": "noeviction",
+                "databases": "\(Key.databaseCount)",
+                "appendonly": server.dispatcher.runner.isDurable ? "yes" : "no", "appendfsync": "always", "save": "",
+                "timeout": "0",
+                "notify-keyspace-events": "", "slowlog-log-slower-than": "-1", "latency-monitor-threshold": "0",
+                "port": "\(server.port)", "maxclients": "\(server.configuration.connectionsMax)",
                 "proto-max-bulk-len": "\(CommandRunner.argumentBytesMax)",
                 "cluster-enabled": server.dispatcher.hasSeveralShards ? "yes" : "no",
             ]
@@ -124,7 +154,8 @@ extension Session {
                 let (name, value) = (try arguments.next().excerpt.lowercased(), try arguments.next().excerpt)
                 guard Self.tuning[name] != nil || fixed[name] == value else {
                     throw CommandError(
-                        "CONFIG SET failed (possibly related to argument '\(name)') - Lockstep's store cannot change it: see docs/store/commands.md.")
+                        "CONFIG SET failed (possibly related to argument '\(name)') - Lockstep's store cannot change it: see docs/store/commands.md."
+                    )
                 }
                 changed[name] = value
             }
@@ -147,7 +178,9 @@ extension Session {
         case "GETKEYS":
             let words = Array(arguments.rest())
             guard let command = table.command(named: words[0]) else { throw CommandError("Invalid command specified") }
-            guard (try? command.checkArity(of: words)) != nil else { throw CommandError("Invalid number of arguments specified for command") }
+            guard (try? command.checkArity(of: words)) != nil else {
+                throw CommandError("Invalid number of arguments specified for command")
+            }
             let keys = command.keys(in: words)
             guard !keys.isEmpty else { throw CommandError("The command has no key arguments") }
             reply.strings(keys)
@@ -167,9 +200,12 @@ extension Session {
             case .counted, .found: ([0, 0, 0], true)
             }
         let flags = [
-            ("write", command.flags.contains(.write)), ("readonly", !command.flags.contains(.write) && !command.flags.contains(.atNode)),
-            ("denyoom", command.flags.contains(.grow)), ("noscript", command.flags.contains(.noScript)), ("movablekeys", isMovable),
-            ("pubsub", ["subscribe", "publish", "pubsub"].contains(where: command.name.hasSuffix)), ("blocking", command.awaits != nil),
+            ("write", command.flags.contains(.write)),
+            ("readonly", !command.flags.contains(.write) && !command.flags.contains(.atNode)),
+            ("denyoom", command.flags.contains(.grow)), ("noscript", command.flags.contains(.noScript)),
+            ("movablekeys", isMovable),
+            ("pubsub", ["subscribe", "publish", "pubsub"].contains(where: command.name.hasSuffix)),
+            ("blocking", command.awaits != nil),
         ].filter(\.1)
         reply.array(10)
         reply.field(ByteString(command.name), number: command.arity)

@@ -8,7 +8,9 @@ extension Session {
     /// The most commands and bytes of a pipeline that travel as one request.
     private static let (pipelineCommands, pipelineBytes) = (512, 128 << 10)
 
-    func request(_ commands: [[ByteString]]) -> Request { Request(commands, database: database, usesRESP3: reply.usesRESP3) }
+    func request(_ commands: [[ByteString]]) -> Request {
+        Request(commands, database: database, usesRESP3: reply.usesRESP3)
+    }
 
     func runInShards(_ command: Command, _ words: [ByteString]) async throws {
         if let kind = command.awaits { return try await runBlocking(command, words, awaiting: kind) }
@@ -30,7 +32,9 @@ extension Session {
     }
 
     /// Returns a command with those that have arrived after it and can run in the same call, and whether any of them writes.
-    private func pipeline(beginningWith first: Command, _ words: [ByteString], _ route: Dispatcher.Route) -> ([[ByteString]], Bool) {
+    private func pipeline(beginningWith first: Command, _ words: [ByteString], _ route: Dispatcher.Route) -> (
+        [[ByteString]], Bool
+    ) {
         var (commands, writes, bytes) = ([words], first.flags.contains(.write), words.byteCount)
         guard case .shard(let shard) = route, !connection.isMuted else { return (commands, writes) }
         while commands.count < Self.pipelineCommands, let next = connection.availableCommand() {
@@ -72,7 +76,9 @@ extension Session {
         }
     }
 
-    private func send(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool, for caller: Caller) async throws -> Response {
+    private func send(_ request: Request, by route: Dispatcher.Route, asUpdate: Bool, for caller: Caller) async throws
+        -> Response
+    {
         let response: Response
         do {
             response = try await server.dispatcher.send(request, by: route, asUpdate: asUpdate, for: caller)
@@ -81,11 +87,14 @@ extension Session {
             throw error
         }
         // The commands have run, so no failure from here on may take their replies.
-        if let notices = response.notices { _ = try? await server.broadcaster.post(notices.map(Broadcasts.Post.notice)) }
+        if let notices = response.notices {
+            _ = try? await server.broadcaster.post(notices.map(Broadcasts.Post.notice))
+        }
         if let sources = response.scripts {
             var registration = Request([])
             registration.scripts = sources
-            _ = try? await server.dispatcher.send(registration, by: .shard(0), asUpdate: true, for: Caller(connection: nil))
+            _ = try? await server.dispatcher.send(
+                registration, by: .shard(0), asUpdate: true, for: Caller(connection: nil))
         }
         return response
     }
@@ -101,7 +110,9 @@ extension Session {
         var sources: [ByteString] = []
         for hash in Set(hashes) {
             let reply = try await perform(Request([["script", "show", hash]]), by: .shard(0), asUpdate: true).replies
-            if reply.first == UInt8(ascii: "$") { sources.append(ByteString(Array(Self.split(reply).rest.dropLast(2)))) }
+            if reply.first == UInt8(ascii: "$") {
+                sources.append(ByteString(Array(Self.split(reply).rest.dropLast(2))))
+            }
         }
         return sources
     }
@@ -129,7 +140,9 @@ extension Session {
 
     /// Writes one reply for the replies of all shards: the sum of numbers, the elements of arrays, or any one string.
     private func merge(_ replies: [[UInt8]]) {
-        if let only = replies.count == 1 ? replies[0] : replies.first(where: { $0.first == UInt8(ascii: "-") }) { return reply.bytes += only }
+        if let only = replies.count == 1 ? replies[0] : replies.first(where: { $0.first == UInt8(ascii: "-") }) {
+            return reply.bytes += only
+        }
         let parts = replies.map(Self.split)
         let sum = parts.reduce(0) { $0 + $1.number }
         switch replies[0].first {
@@ -144,15 +157,19 @@ extension Session {
     // MARK: - Blocking
 
     private func runBlocking(_ command: Command, _ words: [ByteString], awaiting kind: ValueKind) async throws {
-        let waiter = server.waiters.add(for: Set(command.awaitedKeys(in: words).map { Key($0, in: database) }), holding: kind)
+        let waiter = server.waiters.add(
+            for: Set(command.awaitedKeys(in: words).map { Key($0, in: database) }), holding: kind)
         self.waiter = waiter
         defer { server.waiters.remove(self.waiter.take() ?? waiter) }
         var (request, start) = (request([words]), NIODeadline.now())
         while true {
             waiter.isWoken = false
             let route = server.dispatcher.route(for: command.positions(in: words))
-            let response = try await perform(request, by: route, asUpdate: waiter.isBlocked || command.flags.contains(.write))
-            guard case .blocked(let arguments, let timeout) = response.stop else { return reply.bytes += response.replies }
+            let response = try await perform(
+                request, by: route, asUpdate: waiter.isBlocked || command.flags.contains(.write))
+            guard case .blocked(let arguments, let timeout) = response.stop else {
+                return reply.bytes += response.replies
+            }
             (request.commands, request.hasBlocked, waiter.isBlocked) = (CommandList([arguments]), true, true)
             let end = timeout.map { start + .milliseconds(Int64(min($0, 1 << 40))) } ?? .distantFuture
             await wait(for: waiter, until: min(end, .now() + .milliseconds(Int64(Response.Stop.renewalMilliseconds))))

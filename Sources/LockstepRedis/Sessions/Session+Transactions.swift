@@ -35,8 +35,11 @@ extension Session {
         var request = request(transaction.commands.filter { runsInShard($0.command) }.map(\.words))
         request.watched = watched
         endTransaction()
-        guard !transaction.isAborted else { throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.") }
-        let response = try await perform(request, by: server.dispatcher.route(for: positions(of: request)), asUpdate: true)
+        guard !transaction.isAborted else {
+            throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
+        }
+        let response = try await perform(
+            request, by: server.dispatcher.route(for: positions(of: request)), asUpdate: true)
         guard let ends = response.ends else { return reply.bytes += response.replies }
         var ranges = zip([0] + ends, ends).map { $0..<$1 }.makeIterator()
         subscriber.holdsMessages = true

@@ -34,7 +34,9 @@ final class Session {
     var skipsNextReply = false
 
     init(id: Int, _ connection: Connection, _ server: Server) {
-        (self.id, self.connection, self.server, subscriber) = (id, connection, server, Subscribers.Subscriber(connection))
+        (self.id, self.connection, self.server, subscriber) = (
+            id, connection, server, Subscribers.Subscriber(connection)
+        )
         isAuthenticated = server.configuration.password == nil
     }
 
@@ -89,7 +91,8 @@ final class Session {
             transaction?.isAborted = true
             guard words[0].uppercased == "EXEC" else { throw error }
             endTransaction()
-            throw CommandError(code: "EXECABORT", "Transaction discarded because of: \(error.text.drop { $0 != " " }.dropFirst())")
+            throw CommandError(
+                code: "EXECABORT", "Transaction discarded because of: \(error.text.drop { $0 != " " }.dropFirst())")
         }
         lastCommand = command
         if transaction != nil, !["exec", "discard", "quit", "reset"].contains(command.name) {
@@ -111,9 +114,13 @@ final class Session {
         guard isAuthenticated || ["auth", "hello", "quit", "reset"].contains(command.name) else {
             throw CommandError(code: "NOAUTH", "Authentication required.")
         }
-        guard !isInSubscribedMode || command.name.hasSuffix("subscribe") || ["ping", "quit", "reset"].contains(command.name) else {
+        guard
+            !isInSubscribedMode || command.name.hasSuffix("subscribe")
+                || ["ping", "quit", "reset"].contains(command.name)
+        else {
             throw CommandError(
-                "Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+                "Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+            )
         }
         return command
     }
@@ -127,15 +134,18 @@ extension CommandError {
     fileprivate init?(_ error: LockstepError) {
         switch error.code {
         case .notMember: return nil
-        case .outcomeUnknown: self.init(code: "UNKNOWN", "The command may have run, or may still run, at most once. \(error.message)")
+        case .outcomeUnknown:
+            self.init(code: "UNKNOWN", "The command may have run, or may still run, at most once. \(error.message)")
         // Not CLUSTERDOWN, at which cluster clients repeat the commands that other shards have run.
-        case _ where error.isTemporaryRefusal: self.init(code: "UNAVAILABLE", "The command has not run. \(error.message)")
+        case _ where error.isTemporaryRefusal:
+            self.init(code: "UNAVAILABLE", "The command has not run. \(error.message)")
         default: self.init(error.description)
         }
     }
 
     /// Returns the error for a command of Valkey that the store does not have.
     static func absent(_ name: String) -> CommandError {
-        CommandError("unknown command '\(name)'. Lockstep's store does not have this command: see docs/store/commands.md.")
+        CommandError(
+            "unknown command '\(name)'. Lockstep's store does not have this command: see docs/store/commands.md.")
     }
 }

@@ -129,7 +129,9 @@ public final class Shard {
     ///
     /// - Throws: `keyNotNamed` if the method has used another key; otherwise the method's error.
     @inlinable
-    public func run<Value>(_ keys: NamedKeys, _ method: () throws -> Value) throws -> Value { try scope.run(keys, method) }
+    public func run<Value>(_ keys: NamedKeys, _ method: () throws -> Value) throws -> Value {
+        try scope.run(keys, method)
+    }
 
     /// Runs a call of a method that the actor itself does not have.
     public func deliver<Actor: ReplicatedActor>(_ call: inout Delivery, in actor: isolated Actor)

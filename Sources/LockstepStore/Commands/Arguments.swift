@@ -43,7 +43,9 @@ package struct Arguments: Sendable {
     }
 
     /// Returns the next integer, and throws `error` for a smaller one and for any other argument.
-    package mutating func integer(atLeast least: Int, or error: @autoclosure () -> CommandError) throws(CommandError) -> Int {
+    package mutating func integer(atLeast least: Int, or error: @autoclosure () -> CommandError) throws(CommandError)
+        -> Int
+    {
         guard let number = try next().integer, number >= least else { throw error() }
         return number
     }
@@ -103,7 +105,9 @@ extension ArraySlice {
 extension Range<Int> {
     /// Creates the indices from `first` through `last` that a collection of `count` elements has. -1 is the last element.
     init(_ first: Int, through last: Int, of count: Int) {
-        let (start, end) = (first < 0 ? Swift.max(first + count, 0) : first, last < 0 ? last + count : Swift.min(last, count - 1))
+        let (start, end) = (
+            first < 0 ? Swift.max(first + count, 0) : first, last < 0 ? last + count : Swift.min(last, count - 1)
+        )
         self = start <= end ? start..<end + 1 : 0..<0
     }
 

@@ -62,11 +62,15 @@ package final class Command: Sendable {
     }
 
     /// The commands that a shard runs.
-    package static let all = [strings, bitmaps, generic, hashes, lists, sets, sortedSets, locations, streams, consumerGroups, scripting]
-        .flatMap(\.self)
+    package static let all = [
+        strings, bitmaps, generic, hashes, lists, sets, sortedSets, locations, streams, consumerGroups, scripting,
+    ]
+    .flatMap(\.self)
 
     /// True if the command can travel to a shard together with the commands around it.
-    package var joinsPipelines: Bool { awaits == nil && subcommands.isEmpty && !flags.contains(.atNode) && !flags.contains(.allKeys) }
+    package var joinsPipelines: Bool {
+        awaits == nil && subcommands.isEmpty && !flags.contains(.atNode) && !flags.contains(.allKeys)
+    }
 
     /// Throws unless the command has a number of words that it can have, and a subcommand that it knows.
     package func checkArity(of words: [ByteString]) throws(CommandError) {

@@ -13,7 +13,9 @@ package struct CommandRunner: Sendable {
         package func takeSnapshot() async throws { try await handle.group.takeSnapshot(whole: true) }
 
         /// Sends requests as one update, and returns as soon as the update has its place. Until then, cancelling the task withdraws it.
-        package nonisolated(nonsending) func begin(_ requests: [Request], isAtMemoryLimit: Bool) async throws -> Call<[Response]> {
+        package nonisolated(nonsending) func begin(_ requests: [Request], isAtMemoryLimit: Bool) async throws -> Call<
+            [Response]
+        > {
             try await isAtMemoryLimit ? handle.pipeline.free(requests) : handle.pipeline.run(requests)
         }
 
@@ -33,16 +35,23 @@ package struct CommandRunner: Sendable {
     package var isDurable: Bool { namespace.isDurable }
 
     /// The shard of each slot, as runs of consecutive slots. During a resize some slots may have moved on already.
-    package var layout: [(slots: Range<Int>, shard: Int)] { get async throws { try await namespace.shards.shards.layout } }
+    package var layout: [(slots: Range<Int>, shard: Int)] {
+        get async throws { try await namespace.shards.shards.layout }
+    }
 
     /// The number of shards, with those that a resize has emptied.
     package var shardCount: Int { get async throws { try await namespace.shards.shards.groupCount } }
 
-    package func shard(_ index: Int) async throws -> Shard { Shard(handle: try await namespace.shards.shards.shard(index)) }
+    package func shard(_ index: Int) async throws -> Shard {
+        Shard(handle: try await namespace.shards.shards.shard(index))
+    }
 
     /// Runs a request in one shard that has, or borrows, the keys at all positions.
-    package nonisolated(nonsending) func run(_ request: Request, with keys: [KeyPosition], isAtMemoryLimit: Bool) async throws -> [Response] {
-        try await isAtMemoryLimit ? namespace.shards.free([request], with: keys) : namespace.shards.run([request], with: keys)
+    package nonisolated(nonsending) func run(_ request: Request, with keys: [KeyPosition], isAtMemoryLimit: Bool)
+        async throws -> [Response]
+    {
+        try await isAtMemoryLimit
+            ? namespace.shards.free([request], with: keys) : namespace.shards.run([request], with: keys)
     }
 
     /// Runs a request as ``run(_:with:isAtMemoryLimit:)`` does, but as a query.
@@ -51,7 +60,9 @@ package struct CommandRunner: Sendable {
     }
 
     /// Runs a call, and runs it again after preparing a shard that is new.
-    package nonisolated(nonsending) func withPreparedShards(_ call: nonisolated(nonsending) () async throws -> [Response]) async throws -> [Response] {
+    package nonisolated(nonsending) func withPreparedShards(
+        _ call: nonisolated(nonsending) () async throws -> [Response]
+    ) async throws -> [Response] {
         try await namespace.withSettings(call)
     }
 }

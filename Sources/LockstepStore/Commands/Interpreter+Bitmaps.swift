@@ -24,7 +24,9 @@ private struct BitField {
 
     private var bytes: Range<Int> { offset / 8..<(offset + width + 7) / 8 }
     private var shift: Int { bytes.upperBound * 8 - offset - width }
-    private var values: ClosedRange<Int128> { isSigned ? -1 << (width - 1)...(1 << (width - 1)) - 1 : 0...(1 << width) - 1 }
+    private var values: ClosedRange<Int128> {
+        isSigned ? -1 << (width - 1)...(1 << (width - 1)) - 1 : 0...(1 << width) - 1
+    }
 
     private func word(in string: StringValue) -> Int128 {
         let present = string.bytes(in: bytes)
@@ -33,7 +35,9 @@ private struct BitField {
 
     func value(in string: StringValue) -> Int { Int(wrapping(word(in: string) >> shift)) }
 
-    private func wrapping(_ value: Int128) -> Int128 { (value - values.lowerBound) & (1 << width - 1) + values.lowerBound }
+    private func wrapping(_ value: Int128) -> Int128 {
+        (value - values.lowerBound) & (1 << width - 1) + values.lowerBound
+    }
 
     /// Returns the value that the field stores for a number; nil if the number does not fit and must not be changed.
     func fitting(_ number: Int128, _ overflow: Overflow) -> Int? {
@@ -102,7 +106,8 @@ extension Interpreter {
         let indices = bits.lowerBound / 8..<(bits.upperBound + 7) / 8
         string.bytes(in: indices).withBytes { bytes in
             for (index, byte) in zip(indices, bytes) {
-                let mask = UInt8.max >> max(0, bits.lowerBound - 8 * index) & .max << max(0, 8 * index + 8 - bits.upperBound)
+                let mask =
+                    UInt8.max >> max(0, bits.lowerBound - 8 * index) & .max << max(0, 8 * index + 8 - bits.upperBound)
                 guard body(index, (inverted ? ~byte : byte) & mask) else { return }
             }
         }
@@ -152,7 +157,11 @@ extension Interpreter {
             }
             if isAnd { for index in source.count..<result.count { result[index] = 0 } }
         }
-        if result.isEmpty { try keys.remove(destination) } else { try keys.set(destination, to: Value(ByteString(result))) }
+        if result.isEmpty {
+            try keys.remove(destination)
+        } else {
+            try keys.set(destination, to: Value(ByteString(result)))
+        }
         reply.integer(result.count)
     }
 
@@ -179,7 +188,8 @@ extension Interpreter {
                 steps.append((try bitFieldArgument(), try arguments.integer(), option != "SET", overflow))
             case "OVERFLOW":
                 let names: [ByteString: BitField.Overflow] = ["WRAP": .wrap, "SAT": .saturate, "FAIL": .fail]
-                overflow = try names[arguments.next().uppercased] ?? CommandError("Invalid OVERFLOW type specified").thrown()
+                overflow =
+                    try names[arguments.next().uppercased] ?? CommandError("Invalid OVERFLOW type specified").thrown()
             default: throw CommandError.syntax
             }
         }
@@ -193,7 +203,10 @@ extension Interpreter {
                 reply.integer(former)
                 continue
             }
-            let number = adds ? Int128(former) + Int128(operand) : field.isSigned ? Int128(operand) : Int128(UInt(bitPattern: operand))
+            let number =
+                adds
+                ? Int128(former) + Int128(operand)
+                : field.isSigned ? Int128(operand) : Int128(UInt(bitPattern: operand))
             let value = field.fitting(number, overflow)
             field.write(value ?? former, to: &string)
             reply.integer(adds || value == nil ? value : former)
@@ -203,7 +216,9 @@ extension Interpreter {
 
     // MARK: - HyperLogLog
 
-    private func estimate(_ key: ByteString) throws -> HyperLogLog? { try keys.string(key).map { try HyperLogLog($0.whole) } }
+    private func estimate(_ key: ByteString) throws -> HyperLogLog? {
+        try keys.string(key).map { try HyperLogLog($0.whole) }
+    }
 
     fileprivate func addToEstimate() throws {
         let key = try arguments.next()

@@ -2,13 +2,18 @@ import LockstepShards
 
 extension Command {
     static let consumerGroups = [
-        Command("xgroup", -2, .write, keys: .second, subcommands: ["CREATE": -5, "SETID": -5, "DESTROY": 4, "CREATECONSUMER": 5, "DELCONSUMER": 5]) { try $0.manageGroup() },
+        Command(
+            "xgroup", -2, .write, keys: .second,
+            subcommands: ["CREATE": -5, "SETID": -5, "DESTROY": 4, "CREATECONSUMER": 5, "DELCONSUMER": 5]
+        ) { try $0.manageGroup() },
         Command("xreadgroup", -7, .write, keys: .found(StreamRead.keys), awaits: .stream) { try $0.readAsGroup() },
         Command("xack", -4, .write) { try $0.acknowledge() },
         Command("xpending", -3) { try $0.listPending() },
         Command("xclaim", -6, .write) { try $0.claim() },
         Command("xautoclaim", -6, .write) { try $0.claimIdle() },
-        Command("xinfo", -2, keys: .second, subcommands: ["STREAM": -3, "GROUPS": 3, "CONSUMERS": 4]) { try $0.describeStream() },
+        Command("xinfo", -2, keys: .second, subcommands: ["STREAM": -3, "GROUPS": 3, "CONSUMERS": 4]) {
+            try $0.describeStream()
+        },
     ]
 }
 
@@ -38,7 +43,8 @@ extension Interpreter {
 
     private var badSubcommand: CommandError {
         CommandError(
-            "unknown subcommand or wrong number of arguments for '\(arguments.all[1].excerpt)'. Try \(arguments.commandName.uppercased()) HELP.")
+            "unknown subcommand or wrong number of arguments for '\(arguments.all[1].excerpt)'. Try \(arguments.commandName.uppercased()) HELP."
+        )
     }
 
     fileprivate func manageGroup() throws {
@@ -66,7 +72,9 @@ extension Interpreter {
         case "CREATE":
             try keys.change(key, Stream.self) { stream in
                 let last = operand == "$" ? stream.lastID : try StreamID(operand)
-                guard stream.groups[name] == nil else { throw CommandError(code: "BUSYGROUP", "Consumer Group name already exists") }
+                guard stream.groups[name] == nil else {
+                    throw CommandError(code: "BUSYGROUP", "Consumer Group name already exists")
+                }
                 stream.groups[name] = ConsumerGroup(lastID: last, readCount: readCount)
             }
             reply.ok()
@@ -83,7 +91,8 @@ extension Interpreter {
     ) throws {
         switch action {
         case "SETID":
-            group.lastID = operand == "$" ? stream.lastID : operand == "-" ? .min : operand == "+" ? .max : try StreamID(operand)
+            group.lastID =
+                operand == "$" ? stream.lastID : operand == "-" ? .min : operand == "+" ? .max : try StreamID(operand)
             group.readCount = readCount
             reply.ok()
         case "CREATECONSUMER":
@@ -124,7 +133,9 @@ extension Interpreter {
         if read.blocks { try block(on: read.keys, for: read.timeout) } else { reply.nullArray() }
     }
 
-    private func deliver(from stream: Stream, to consumer: ByteString, in group: inout ConsumerGroup, _ read: StreamRead)
+    private func deliver(
+        from stream: Stream, to consumer: ByteString, in group: inout ConsumerGroup, _ read: StreamRead
+    )
         -> [StreamEntry]
     {
         let unread = stream.entries[stream.entries.index(above: group.lastID)...]
@@ -139,7 +150,9 @@ extension Interpreter {
         }
     }
 
-    private func redeliver(after start: StreamID, of stream: Stream, to consumer: ByteString, in group: inout ConsumerGroup, count: Int)
+    private func redeliver(
+        after start: StreamID, of stream: Stream, to consumer: ByteString, in group: inout ConsumerGroup, count: Int
+    )
         -> [StreamEntry]
     {
         let own = group.consumers[consumer]?.pending ?? [:]
@@ -162,7 +175,9 @@ extension Interpreter {
     fileprivate func listPending() throws {
         let (key, name) = (try arguments.next(), try arguments.next())
         guard arguments.isEmpty || (3...6).contains(arguments.count) else { throw CommandError.syntax }
-        let group = { try self.keys.container(key, Stream.self)?.groups[name] ?? CommandError.noGroup(name, orKey: key).thrown() }
+        let group = {
+            try self.keys.container(key, Stream.self)?.groups[name] ?? CommandError.noGroup(name, orKey: key).thrown()
+        }
         guard !arguments.isEmpty else { return summarizePending(of: try group()) }
         let idle = arguments.accept("IDLE") ? try arguments.integer() : 0
         let (first, last, count) = (try arguments.next(), try arguments.next(), max(0, try arguments.integer()))
@@ -171,7 +186,9 @@ extension Interpreter {
         var chosen: [(key: StreamID, value: ConsumerGroup.Pending)] = []
         for entry in try group().pending.range(start, through: end) {
             guard chosen.count < count else { break }
-            if consumer ?? entry.value.consumer == entry.value.consumer, idleTime(entry.value) >= idle { chosen.append(entry) }
+            if consumer ?? entry.value.consumer == entry.value.consumer, idleTime(entry.value) >= idle {
+                chosen.append(entry)
+            }
         }
         reply.array(chosen.count)
         for (id, pending) in chosen {
@@ -221,9 +238,11 @@ extension Interpreter {
                 case "JUSTID": justIDs = true
                 case "IDLE" where !arguments.isEmpty: time = try keys.now &- number("IDLE option")
                 case "TIME" where !arguments.isEmpty: time = try number("TIME option")
-                case "RETRYCOUNT" where !arguments.isEmpty: deliveries = min(try number("RETRYCOUNT option"), Self.statedCountMax)
+                case "RETRYCOUNT" where !arguments.isEmpty:
+                    deliveries = min(try number("RETRYCOUNT option"), Self.statedCountMax)
                 case "LASTID" where !arguments.isEmpty: lastID = try StreamID(arguments.next())
-                default: throw CommandError("Unrecognized XCLAIM option '\(arguments.all[arguments.index - 1].excerpt)'")
+                default:
+                    throw CommandError("Unrecognized XCLAIM option '\(arguments.all[arguments.index - 1].excerpt)'")
                 }
             }
             if !(0...keys.now).contains(time) { time = keys.now }
@@ -250,7 +269,11 @@ extension Interpreter {
         let start = try StreamID(bound: arguments.next(), isEnd: false)
         var (count, justIDs) = (100, false)
         while !arguments.isEmpty {
-            if try arguments.choice("JUSTID", "COUNT") { justIDs = true } else { count = try arguments.next().integer ?? 0 }
+            if try arguments.choice("JUSTID", "COUNT") {
+                justIDs = true
+            } else {
+                count = try arguments.next().integer ?? 0
+            }
             guard (1...Int.max / 16).contains(count) else { throw CommandError("COUNT must be > 0") }
         }
         try changeGroup(name, of: key, or: .noGroup(name, orKey: key)) { group, stream in
@@ -354,7 +377,9 @@ extension Interpreter {
         }
     }
 
-    private func describePending(_ ids: some Collection<StreamID>, of group: ConsumerGroup, count: Int, withConsumers: Bool) {
+    private func describePending(
+        _ ids: some Collection<StreamID>, of group: ConsumerGroup, count: Int, withConsumers: Bool
+    ) {
         reply.field("pel-count", number: ids.count)
         reply.string("pending")
         reply.array(min(count, ids.count))

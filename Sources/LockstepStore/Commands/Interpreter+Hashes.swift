@@ -82,7 +82,9 @@ extension Interpreter {
         guard let number = increment.double else { throw CommandError.notFloat }
         guard number.isFinite else { throw CommandError("value is NaN or Infinity") }
         try keys.change(key, HashValue.self) { hash in
-            guard case let counter = hash[field] ?? "0", counter.double != nil else { throw CommandError("hash value is not a float") }
+            guard case let counter = hash[field] ?? "0", counter.double != nil else {
+                throw CommandError("hash value is not a float")
+            }
             let sum = try Self.sum(counter, increment)
             hash.set(field, to: sum, keepingDeadline: true)
             reply.string(sum)
@@ -137,7 +139,9 @@ extension Interpreter {
 
     /// Reads `EX`, `PX`, `EXAT` or `PXAT` with its time; returns nil, and reads nothing, at any other argument.
     private func fieldDeadline() throws -> Int? {
-        guard !arguments.isEmpty, let form = DeadlineForm(option: arguments.all[arguments.index].uppercased) else { return nil }
+        guard !arguments.isEmpty, let form = DeadlineForm(option: arguments.all[arguments.index].uppercased) else {
+            return nil
+        }
         return try deadline(arguments.next(2)[arguments.index - 1], form, atLeast: 0)
     }
 

@@ -28,7 +28,9 @@ extension Command {
         Command("scan", -2, keys: .none) { try $0.scanKeys() },
         Command("keys", 2, .allKeys, keys: .none) { try $0.listKeys() },
         Command("randomkey", 1, .allKeys, keys: .none) { try $0.randomKey() },
-        Command("dbsize", 1, .allKeys, keys: .none) { try $0.reply.integer($0.keys.indices(in: $0.coveredSlots()).count) },
+        Command("dbsize", 1, .allKeys, keys: .none) {
+            try $0.reply.integer($0.keys.indices(in: $0.coveredSlots()).count)
+        },
         Command("flushdb", -1, [.write, .allKeys], keys: .none) { try $0.flush([$0.keys.database]) },
         Command("flushall", -1, [.write, .allKeys], keys: .none) { try $0.flush(Array(0..<Key.databaseCount)) },
         Command("info", -1, [.allKeys, .atNode, .noScript], keys: .none) { try $0.describeDatabases() },
@@ -50,7 +52,9 @@ struct DeadlineCondition {
         if options.contains("NX"), options.count > 1 {
             throw CommandError("NX and XX, GT or LT options at the same time are not compatible")
         }
-        if options.isSuperset(of: ["GT", "LT"]) { throw CommandError("GT and LT options at the same time are not compatible") }
+        if options.isSuperset(of: ["GT", "LT"]) {
+            throw CommandError("GT and LT options at the same time are not compatible")
+        }
     }
 
     func allows(_ deadline: Int, inPlaceOf former: Int?) -> Bool {
@@ -80,7 +84,8 @@ struct ScanOptions {
                 guard count > 0 else { throw CommandError.syntax }
             case "TYPE" where option == extra:
                 let name = try arguments.next().excerpt
-                kind = try ValueKind(rawValue: name.lowercased()) ?? CommandError("unknown type name '\(name)'").thrown()
+                kind =
+                    try ValueKind(rawValue: name.lowercased()) ?? CommandError("unknown type name '\(name)'").thrown()
             case extra: omitsValues = true
             case "NOVALUES": throw CommandError("NOVALUES option can only be used in HSCAN")
             case "NOSCORES": throw CommandError("NOSCORES option can only be used in ZSCAN")
@@ -123,17 +128,22 @@ extension Interpreter {
             if try arguments.choice("DB", "REPLACE") { database = try arguments.database() } else { replacing = true }
         }
         guard source != destination || database != keys.database else { throw Self.sameObjects }
-        reply.flag(try keys.entry(source).map { try copy($0, to: destination, in: database, replacing: replacing) } ?? false)
+        reply.flag(
+            try keys.entry(source).map { try copy($0, to: destination, in: database, replacing: replacing) } ?? false)
     }
 
     fileprivate func move() throws {
         let (key, database) = (try arguments.next(), try arguments.database())
         guard database != keys.database else { throw Self.sameObjects }
-        reply.flag(try keys.entry(key).map { try copy($0, to: key, in: database, replacing: false) && keys.remove(key) } ?? false)
+        reply.flag(
+            try keys.entry(key).map { try copy($0, to: key, in: database, replacing: false) && keys.remove(key) }
+                ?? false)
     }
 
     fileprivate func watch() throws {
-        let watched = try arguments.rest().map { WatchedKey(key: Key($0, in: keys.database), version: try keys.watch($0)) }
+        let watched = try arguments.rest().map {
+            WatchedKey(key: Key($0, in: keys.database), version: try keys.watch($0))
+        }
         response.watched = (response.watched ?? []) + watched
         reply.ok()
     }
@@ -167,7 +177,8 @@ extension Interpreter {
         }
         try condition.check()
         let deadline = try deadline(time, form, atLeast: .min)
-        guard let entry = try keys.entry(key), condition.allows(deadline, inPlaceOf: entry.deadline == 0 ? nil : entry.deadline)
+        guard let entry = try keys.entry(key),
+            condition.allows(deadline, inPlaceOf: entry.deadline == 0 ? nil : entry.deadline)
         else { return reply.flag(false) }
         try keys.set(key, to: entry.value, deadline: deadline)
         reply.flag(true)
@@ -191,7 +202,8 @@ extension Interpreter {
         let options = try ScanOptions(&arguments, extra: "TYPE")
         if isNested { _ = try coveredSlots() }
         var found: [ByteString] = []
-        let next = keys.scan(from: KeyPosition(rawValue: options.start), local, while: { $0 < options.count }) { name, entry in
+        let next = keys.scan(from: KeyPosition(rawValue: options.start), local, while: { $0 < options.count }) {
+            name, entry in
             if options.matches(name), options.kind ?? entry.value.kind == entry.value.kind { found.append(name) }
         }
         reply.array(2)
@@ -247,7 +259,9 @@ extension Interpreter {
                 let entries = keys.entries[keys.indices(in: slots)]
                 let sample = entries.prefix(256).map(\.value.deadline)
                 let lives = sample.filter { $0 > keys.now }.map { min($0 - keys.now, 1 << 36) }
-                let estimate = { (sum: Int) in Int(clamping: Int128(sum) * Int128(entries.count) / Int128(max(1, sample.count))) }
+                let estimate = { (sum: Int) in
+                    Int(clamping: Int128(sum) * Int128(entries.count) / Int128(max(1, sample.count)))
+                }
                 return [entries.count, estimate(lives.count), estimate(lives.reduce(0, +))]
             }
         }

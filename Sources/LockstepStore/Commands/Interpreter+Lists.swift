@@ -91,10 +91,12 @@ extension Interpreter {
     ) throws {
         var timeoutArgument = arguments
         if blocks { _ = try arguments.next() }
-        let names = try arguments.next(arguments.integer(atLeast: 1, or: CommandError("numkeys should be greater than 0")))
+        let names = try arguments.next(
+            arguments.integer(atLeast: 1, or: CommandError("numkeys should be greater than 0")))
         let isFirstEnd = try arguments.choice(ends.0, ends.1)
         let count =
-            arguments.accept("COUNT") ? try arguments.integer(atLeast: 1, or: CommandError("count should be greater than 0")) : 1
+            arguments.accept("COUNT")
+            ? try arguments.integer(atLeast: 1, or: CommandError("count should be greater than 0")) : 1
         try arguments.finish()
         let timeout = blocks ? try timeoutArgument.timeout() : nil
         guard let key = try firstPresent(names, Contents.self) else {
@@ -158,7 +160,11 @@ extension Interpreter {
         let skipped = min(abs(rank) - 1, list.count)
         let limit = count == 0 ? .max : skipped + min(count ?? 1, list.count)
         let found = list.indices(of: element, fromHead: rank > 0, limit: limit, within: length == 0 ? .max : length)
-        if count == nil { reply.integer(found.dropFirst(skipped).first) } else { reply.integers(Array(found.dropFirst(skipped))) }
+        if count == nil {
+            reply.integer(found.dropFirst(skipped).first)
+        } else {
+            reply.integers(Array(found.dropFirst(skipped)))
+        }
     }
 
     fileprivate func setElement() throws {

@@ -9,7 +9,9 @@ extension Command {
         Command("geosearch", -7, .linear) { try $0.searchLocations() },
         Command("geosearchstore", -8, [.grow, .linear], keys: .firstTwo) { try $0.searchLocations() },
         Command("georadius", -6, [.grow, .linear], keys: .found(LocationSearch.keys)) { try $0.searchLocations() },
-        Command("georadiusbymember", -5, [.grow, .linear], keys: .found(LocationSearch.keys)) { try $0.searchLocations() },
+        Command("georadiusbymember", -5, [.grow, .linear], keys: .found(LocationSearch.keys)) {
+            try $0.searchLocations()
+        },
         Command("georadius_ro", -6, .linear) { try $0.searchLocations() },
         Command("georadiusbymember_ro", -5, .linear) { try $0.searchLocations() },
     ]
@@ -19,7 +21,9 @@ extension Arguments {
     fileprivate mutating func location() throws -> Location {
         let (longitude, latitude) = (try double(), try double())
         guard Location.longitudes.contains(longitude), Location.latitudes.contains(latitude) else {
-            throw CommandError("invalid longitude,latitude pair \(ByteString(longitude, decimals: 6)),\(ByteString(latitude, decimals: 6))")
+            throw CommandError(
+                "invalid longitude,latitude pair \(ByteString(longitude, decimals: 6)),\(ByteString(latitude, decimals: 6))"
+            )
         }
         return Location(longitude: longitude, latitude: latitude)
     }
@@ -27,7 +31,8 @@ extension Arguments {
     /// Reads a unit, and returns its meters.
     fileprivate mutating func unit() throws -> Double {
         let meters: [ByteString: Double] = ["M": 1, "KM": 1000, "FT": 0.3048, "MI": 1609.34]
-        return try meters[next().uppercased] ?? CommandError("unsupported unit provided. please use M, KM, FT, MI").thrown()
+        return try meters[next().uppercased]
+            ?? CommandError("unsupported unit provided. please use M, KM, FT, MI").thrown()
     }
 }
 
@@ -50,7 +55,11 @@ private struct LocationSearch {
         destination = name == "geosearchstore" ? try arguments.next() : nil
         source = try arguments.next()
         if !isSearch {
-            if name.contains("bymember") { centerMember = try arguments.next() } else { center = try arguments.location() }
+            if name.contains("bymember") {
+                centerMember = try arguments.next()
+            } else {
+                center = try arguments.location()
+            }
             try readArea(&arguments, isBox: false)
         }
         while let option = arguments.option() {
@@ -73,8 +82,12 @@ private struct LocationSearch {
     }
 
     private mutating func readArea(_ arguments: inout Arguments, isBox: Bool) throws {
-        let sizes = try (isBox ? ["width", "height"] : ["radius"]).map { try arguments.double(or: CommandError("need numeric \($0)")) }
-        guard sizes.allSatisfy({ $0 >= 0 }) else { throw CommandError("\(isBox ? "height or width" : "radius") cannot be negative") }
+        let sizes = try (isBox ? ["width", "height"] : ["radius"]).map {
+            try arguments.double(or: CommandError("need numeric \($0)"))
+        }
+        guard sizes.allSatisfy({ $0 >= 0 }) else {
+            throw CommandError("\(isBox ? "height or width" : "radius") cannot be negative")
+        }
         unit = try arguments.unit()
         reach = isBox ? (sizes[1] * unit / 2, sizes[0] * unit / 2, true) : (sizes[0] * unit, sizes[0] * unit, false)
     }
@@ -89,13 +102,17 @@ private struct LocationSearch {
             throw CommandError("exactly one of FROMMEMBER or FROMLONLAT can be specified for \(name)")
         }
         guard reach != nil else { throw CommandError("exactly one of BYRADIUS and BYBOX can be specified for \(name)") }
-        guard count != nil || !flags.contains("ANY") else { throw CommandError("the ANY argument requires COUNT argument") }
+        guard count != nil || !flags.contains("ANY") else {
+            throw CommandError("the ANY argument requires COUNT argument")
+        }
     }
 
     /// The options that add something to each result, in the order of the reply.
     var details: [ByteString] { ["WITHDIST", "WITHHASH", "WITHCOORD"].filter(flags.contains) }
 
-    @Sendable static func keys(in words: [ByteString]) -> [ByteString] { [words[1], (try? Self(words))?.destination].compactMap(\.self) }
+    @Sendable static func keys(in words: [ByteString]) -> [ByteString] {
+        [words[1], (try? Self(words))?.destination].compactMap(\.self)
+    }
 
     /// Returns the members in the area, each with its distance in the search's unit.
     func results(in set: SortedSet) throws -> [(element: SortedSet.Element, distance: Double)] {
@@ -104,11 +121,18 @@ private struct LocationSearch {
             throw CommandError("member \(centerMember?.excerpt ?? "") does not exist")
         }
         let rank = { (score: Int) in set.rank(of: .init(score: Double(score), member: "")) }
-        let ranks = center.scores(north: reach.north, east: reach.east).flatMap { rank($0.lowerBound)..<rank($0.upperBound) }
+        let ranks = center.scores(north: reach.north, east: reach.east).flatMap {
+            rank($0.lowerBound)..<rank($0.upperBound)
+        }
         var found = ranks.compactMap { rank -> (element: SortedSet.Element, distance: Double)? in
             let (element, place) = (set[rank: rank], Location(score: set[rank: rank].score))
-            let (corner, distance) = (Location(longitude: center.longitude, latitude: place.latitude), center.distance(to: place))
-            let isInside = reach.isBox ? corner.distance(to: center) <= reach.north && corner.distance(to: place) <= reach.east : distance <= reach.north
+            let (corner, distance) = (
+                Location(longitude: center.longitude, latitude: place.latitude), center.distance(to: place)
+            )
+            let isInside =
+                reach.isBox
+                ? corner.distance(to: center) <= reach.north && corner.distance(to: place) <= reach.east
+                : distance <= reach.north
             return isInside ? (element, distance / unit) : nil
         }
         if flags.contains("ANY") { found = Array(found.prefix(count ?? .max)) }
@@ -124,7 +148,9 @@ extension Interpreter {
     fileprivate func addLocations() throws {
         var words = ["zadd", try arguments.next()]
         while let option = ["NX", "XX", "CH"].first(where: { arguments.accept($0) }) { words.append(option) }
-        guard arguments.count.isMultiple(of: 3), !(words[2...].contains("NX") && words[2...].contains("XX")) else { throw CommandError.syntax }
+        guard arguments.count.isMultiple(of: 3), !(words[2...].contains("NX") && words[2...].contains("XX")) else {
+            throw CommandError.syntax
+        }
         while !arguments.isEmpty { words += [ByteString(score: try arguments.location().score), try arguments.next()] }
         arguments = Arguments(words)
         try addScores(increments: false)

@@ -39,7 +39,9 @@ extension Interpreter {
 
     fileprivate func moveMember() throws {
         let (source, destination, member) = (try arguments.next(), try arguments.next(), try arguments.next())
-        guard let isMember = try keys.container(source, SetValue.self)?.contains(member) else { return reply.flag(false) }
+        guard let isMember = try keys.container(source, SetValue.self)?.contains(member) else {
+            return reply.flag(false)
+        }
         _ = try keys.container(destination, SetValue.self)
         if isMember, source != destination {
             try keys.change(source, SetValue.self) { $0.remove(member) }
@@ -52,12 +54,18 @@ extension Interpreter {
         guard arguments.count <= 2 else { throw CommandError.syntax }
         let key = try arguments.next()
         let count =
-            arguments.isEmpty ? nil : try removing ? arguments.integer(atLeast: 0, or: .notPositive) : arguments.negatableInteger()
-        let members = try keys.container(key, SetValue.self).map { set in
-            try randomRanks(count ?? 1, below: set.count).map { set[rank: $0] }
-        } ?? []
+            arguments.isEmpty
+            ? nil : try removing ? arguments.integer(atLeast: 0, or: .notPositive) : arguments.negatableInteger()
+        let members =
+            try keys.container(key, SetValue.self).map { set in
+                try randomRanks(count ?? 1, below: set.count).map { set[rank: $0] }
+            } ?? []
         if removing { try keys.change(key, SetValue.self) { set in for member in members { set.remove(member) } } }
-        if count == nil { reply.string(members.first) } else { removing ? reply(members: members) : reply.strings(members) }
+        if count == nil {
+            reply.string(members.first)
+        } else {
+            removing ? reply(members: members) : reply.strings(members)
+        }
     }
 
     fileprivate func checkMembers() throws {
@@ -92,14 +100,18 @@ extension Interpreter {
     /// Reads the optional `LIMIT` of `SINTERCARD` and `ZINTERCARD`.
     func cardinalityLimit() throws(CommandError) -> Int {
         var limit = 0
-        while arguments.accept("LIMIT") { limit = try arguments.integer(atLeast: 0, or: CommandError("LIMIT can't be negative")) }
+        while arguments.accept("LIMIT") {
+            limit = try arguments.integer(atLeast: 0, or: CommandError("LIMIT can't be negative"))
+        }
         try arguments.finish()
         return limit == 0 ? .max : limit
     }
 
     fileprivate func countCommonMembers() throws {
         let count = try arguments.integer(atLeast: 1, or: CommandError("numkeys should be greater than 0"))
-        guard count <= arguments.count else { throw CommandError("Number of keys can't be greater than number of args") }
+        guard count <= arguments.count else {
+            throw CommandError("Number of keys can't be greater than number of args")
+        }
         let (names, limit) = (try arguments.next(count), try cardinalityLimit())
         reply.integer(min(limit, try combine(names, by: .intersection).count))
     }

@@ -11,7 +11,8 @@ struct SortOptions {
             switch option {
             case "ASC", "DESC": isDescending = option == "DESC"
             case "ALPHA": isAlphabetical = true
-            case "LIMIT" where arguments.count >= 2: (offset, count) = (try arguments.integer(), try arguments.integer())
+            case "LIMIT" where arguments.count >= 2:
+                (offset, count) = (try arguments.integer(), try arguments.integer())
             case "BY": weights = try arguments.next()
             case "GET": projections.append(try arguments.next())
             case "STORE" where mayStore: destination = try arguments.next()
@@ -75,7 +76,8 @@ extension Interpreter {
         let bytes = pattern.bytes
         guard let star = bytes.firstIndex(of: UInt8(ascii: "*")) else { return nil }
         let arrow = bytes[star...].firstRange(of: "->".utf8).flatMap { $0.upperBound < bytes.count ? $0 : nil }
-        let key = ByteString(Array(bytes[..<star]) + element.bytes + bytes[star + 1..<(arrow?.lowerBound ?? bytes.count)])
+        let key = ByteString(
+            Array(bytes[..<star]) + element.bytes + bytes[star + 1..<(arrow?.lowerBound ?? bytes.count)])
         try checkLocal(key)
         guard let value = try keys.entry(key)?.value else { return nil }
         guard let arrow else { return StringValue(value)?.whole }

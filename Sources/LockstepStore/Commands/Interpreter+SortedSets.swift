@@ -15,7 +15,9 @@ extension Command {
         Command("zcount", 4) { try $0.countRange(by: .score) },
         Command("zlexcount", 4) { try $0.countRange(by: .member) },
         Command("zrange", -4) { try $0.getRange(by: nil, isReversed: nil) },
-        Command("zrangestore", -5, [.grow, .linear], keys: .firstTwo) { try $0.getRange(by: nil, isReversed: nil, stores: true) },
+        Command("zrangestore", -5, [.grow, .linear], keys: .firstTwo) {
+            try $0.getRange(by: nil, isReversed: nil, stores: true)
+        },
         Command("zrevrange", -4) { try $0.getRange(by: .rank, isReversed: true) },
         Command("zrangebyscore", -4) { try $0.getRange(by: .score, isReversed: false) },
         Command("zrevrangebyscore", -4) { try $0.getRange(by: .score, isReversed: true) },
@@ -26,15 +28,23 @@ extension Command {
         Command("zremrangebylex", 4, .write) { try $0.removeRange(by: .member) },
         Command("zpopmin", -2, .write) { try $0.popScores(isLowest: true) },
         Command("zpopmax", -2, .write) { try $0.popScores(isLowest: false) },
-        Command("bzpopmin", -3, .write, keys: .beforeTimeout, awaits: .sortedSet) { try $0.popScoreOrBlock(isLowest: true) },
-        Command("bzpopmax", -3, .write, keys: .beforeTimeout, awaits: .sortedSet) { try $0.popScoreOrBlock(isLowest: false) },
+        Command("bzpopmin", -3, .write, keys: .beforeTimeout, awaits: .sortedSet) {
+            try $0.popScoreOrBlock(isLowest: true)
+        },
+        Command("bzpopmax", -3, .write, keys: .beforeTimeout, awaits: .sortedSet) {
+            try $0.popScoreOrBlock(isLowest: false)
+        },
         Command("zmpop", -4, .write, keys: .counted(index: 1)) { try $0.popFromSortedSets(blocks: false) },
-        Command("bzmpop", -5, .write, keys: .counted(index: 2), awaits: .sortedSet) { try $0.popFromSortedSets(blocks: true) },
+        Command("bzmpop", -5, .write, keys: .counted(index: 2), awaits: .sortedSet) {
+            try $0.popFromSortedSets(blocks: true)
+        },
         Command("zunion", -3, .linear, keys: .counted(index: 1)) { try $0.combineScores(.union, stores: false) },
         Command("zinter", -3, .linear, keys: .counted(index: 1)) { try $0.combineScores(.intersection, stores: false) },
         Command("zdiff", -3, .linear, keys: .counted(index: 1)) { try $0.combineScores(.difference, stores: false) },
         Command("zunionstore", -4, [.grow, .linear], keys: .stored) { try $0.combineScores(.union, stores: true) },
-        Command("zinterstore", -4, [.grow, .linear], keys: .stored) { try $0.combineScores(.intersection, stores: true) },
+        Command("zinterstore", -4, [.grow, .linear], keys: .stored) {
+            try $0.combineScores(.intersection, stores: true)
+        },
         Command("zdiffstore", -4, [.grow, .linear], keys: .stored) { try $0.combineScores(.difference, stores: true) },
         Command("zintercard", -3, .linear, keys: .counted(index: 1)) { try $0.countCommonScores() },
     ]
@@ -80,7 +90,9 @@ private struct ScoreRange {
     private static func memberBound(_ text: ByteString, isUpper: Bool) throws(CommandError) -> (SortedSet) -> Int {
         if text == "-" || text == "+" { return { text == "-" ? 0 : $0.count } }
         let isOpen = text.first == UInt8(ascii: "(")
-        guard isOpen || text.first == UInt8(ascii: "[") else { throw CommandError("min or max not valid string range item") }
+        guard isOpen || text.first == UInt8(ascii: "[") else {
+            throw CommandError("min or max not valid string range item")
+        }
         let member = ByteString(text.bytes.dropFirst() + (isOpen != isUpper ? [0] : []))
         return { set in (0..<set.count).partitionPoint { set[rank: $0].member >= member } }
     }
@@ -128,8 +140,12 @@ extension Interpreter {
         guard [updates, rises, falls].count(where: !) <= 1 else {
             throw CommandError("GT, LT, and/or NX options at the same time are not compatible")
         }
-        guard !increments || arguments.count == 2 else { throw CommandError("INCR option supports a single increment-element pair") }
-        let elements = try arguments.rest().pairs.map { (score: try $0.double ?? CommandError.notFloat.thrown(), member: $1) }
+        guard !increments || arguments.count == 2 else {
+            throw CommandError("INCR option supports a single increment-element pair")
+        }
+        let elements = try arguments.rest().pairs.map {
+            (score: try $0.double ?? CommandError.notFloat.thrown(), member: $1)
+        }
         try keys.change(key, SortedSet.self) { set in
             var (added, changed, result) = (0, 0, nil as Double?)
             for (stated, member) in elements {
@@ -206,7 +222,8 @@ extension Interpreter {
         while let option = arguments.option() {
             switch option {
             case "WITHSCORES" where !stores: withScores = true
-            case "LIMIT" where arguments.count >= 2: (offset, count) = (try arguments.integer(), try arguments.integer())
+            case "LIMIT" where arguments.count >= 2:
+                (offset, count) = (try arguments.integer(), try arguments.integer())
             case "REV" where isReversed == nil: isReversed = true
             case "BYSCORE" where measure == nil: measure = .score
             case "BYLEX" where measure == nil: measure = .member
@@ -222,13 +239,19 @@ extension Interpreter {
         }
         let range = try ScoreRange(start, end, by: measure ?? .rank, isReversed: isReversed == true)
         let set = try keys.container(key) ?? SortedSet()
-        let (ranks, skipped, limit) = (range.ranks(set), isByRank ? 0 : offset < 0 ? .max : offset, count < 0 ? .max : count)
-        let chosen = isReversed == true ? ranks.dropLast(skipped).suffix(limit).reversed() : Array(ranks.dropFirst(skipped).prefix(limit))
+        let (ranks, skipped, limit) = (
+            range.ranks(set), isByRank ? 0 : offset < 0 ? .max : offset, count < 0 ? .max : count
+        )
+        let chosen =
+            isReversed == true
+            ? ranks.dropLast(skipped).suffix(limit).reversed() : Array(ranks.dropFirst(skipped).prefix(limit))
         try finish(with: chosen.lazy.map { set[rank: $0] }, into: destination, withScores: withScores)
     }
 
     /// Stores elements and replies with their number, or replies with the elements if there is no destination.
-    private func finish(with elements: some Collection<SortedSet.Element>, into destination: ByteString?, withScores: Bool) throws {
+    private func finish(
+        with elements: some Collection<SortedSet.Element>, into destination: ByteString?, withScores: Bool
+    ) throws {
         guard let destination else { return reply(elements, withScores: withScores) }
         try keys.replace(destination, by: SortedSet(elements))
         reply.integer(elements.count)
@@ -275,14 +298,19 @@ extension Interpreter {
         var members: [ByteString] { SortedSet(value).map { Array($0.scores.keys) } ?? SetValue(value)?.members ?? [] }
 
         func score(of member: ByteString) -> Double? {
-            let score = if case .sortedSet(let set) = value { set[member] } else { SetValue(value)?.contains(member) == true ? 1.0 : nil }
+            let score =
+                if case .sortedSet(let set) = value { set[member] } else {
+                    SetValue(value)?.contains(member) == true ? 1.0 : nil
+                }
             return score.map { ($0 * weight).isNaN ? 0 : $0 * weight }
         }
     }
 
     private func sources() throws -> [Source] {
         let count = try arguments.integer()
-        guard count > 0 else { throw CommandError("at least 1 input key is needed for '\(arguments.commandName)' command") }
+        guard count > 0 else {
+            throw CommandError("at least 1 input key is needed for '\(arguments.commandName)' command")
+        }
         return try arguments.next(count).map { key in
             let value = try keys.entry(key)?.value ?? SortedSet().value
             guard value.kind == .sortedSet || value.kind == .set else { throw CommandError.wrongType }
@@ -290,7 +318,9 @@ extension Interpreter {
         }
     }
 
-    private static func combine(_ sources: [Source], by operation: SetOperation, _ aggregate: (Double, Double) -> Double)
+    private static func combine(
+        _ sources: [Source], by operation: SetOperation, _ aggregate: (Double, Double) -> Double
+    )
         -> [SortedSet.Element]
     {
         // A sum of floating-point numbers depends on their order, and Redis begins with the smallest set.
@@ -299,7 +329,8 @@ extension Interpreter {
         for source in sources.dropFirst() {
             for member in operation == .union ? source.members : Array(scores.keys) {
                 switch (scores[member], source.score(of: member)) {
-                case (_, .some) where operation == .difference, (_, nil) where operation == .intersection: scores[member] = nil
+                case (_, .some) where operation == .difference, (_, nil) where operation == .intersection:
+                    scores[member] = nil
                 case (let former?, let score?): scores[member] = aggregate(former, score)
                 case (let former, let score): scores[member] = former ?? score
                 }

@@ -6,7 +6,9 @@ extension Command {
         Command("xtrim", -4, .write) { try $0.trimStream() },
         Command("xdel", -3, .write) { try $0.deleteEntries() },
         Command("xsetid", -3, .write) { try $0.setLastID() },
-        Command("xlen", 2) { try $0.reply.integer($0.keys.container($0.arguments.next(), Stream.self)?.entries.count ?? 0) },
+        Command("xlen", 2) {
+            try $0.reply.integer($0.keys.container($0.arguments.next(), Stream.self)?.entries.count ?? 0)
+        },
         Command("xrange", -4) { try $0.getEntries(isReversed: false) },
         Command("xrevrange", -4) { try $0.getEntries(isReversed: true) },
         Command("xread", -4, keys: .found(StreamRead.keys), awaits: .stream) { try $0.readStreams() },
@@ -19,7 +21,8 @@ extension StreamID {
     /// Reads `time-sequence`, or a time alone.
     init(_ text: ByteString, sequence missing: UInt64 = 0) throws(CommandError) {
         let parts = text.excerpt.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
-        guard text.count < 128, let time = UInt64(parts[0]), let sequence = parts.count > 1 ? UInt64(parts[1]) : missing else {
+        guard text.count < 128, let time = UInt64(parts[0]), let sequence = parts.count > 1 ? UInt64(parts[1]) : missing
+        else {
             throw Self.invalid
         }
         self.init(time: time, sequence: sequence)
@@ -59,7 +62,9 @@ private struct Trimming {
         }
         let isByLength = arguments.accept("MAXLEN")
         guard isByLength || arguments.accept("MINID") else { return false }
-        guard !isStated else { throw CommandError("syntax error, MAXLEN and MINID options at the same time are not compatible") }
+        guard !isStated else {
+            throw CommandError("syntax error, MAXLEN and MINID options at the same time are not compatible")
+        }
         isApproximate = arguments.count > 1 && !arguments.accept("=") && arguments.accept("~")
         if isByLength { length = try arguments.integer() } else { firstID = try StreamID(arguments.next()) }
         guard length ?? 0 >= 0 else { throw CommandError("The MAXLEN argument must be >= 0.") }
@@ -70,7 +75,9 @@ private struct Trimming {
         if limit ?? 0 > 0, !isStated {
             throw CommandError("syntax error, LIMIT cannot be used without specifying a trimming strategy")
         }
-        if limit != nil, !isApproximate { throw CommandError("syntax error, LIMIT cannot be used without the special ~ option") }
+        if limit != nil, !isApproximate {
+            throw CommandError("syntax error, LIMIT cannot be used without the special ~ option")
+        }
     }
 
     /// Returns the number of removed entries.
@@ -101,7 +108,7 @@ struct StreamRead {
         var arguments = Arguments(words)
         while arguments.count < 2 || !arguments.accept("STREAMS") {
             switch arguments.option() {
-            case "COUNT": 
+            case "COUNT":
                 let stated = try arguments.integer()
                 count = stated > 0 ? stated : .max
             case "BLOCK":
@@ -117,7 +124,8 @@ struct StreamRead {
         }
         guard arguments.count.isMultiple(of: 2) else {
             throw CommandError(
-                "Unbalanced '\(name)' list of streams: for each stream key an ID or '\(isOfGroup ? ">" : "$")' must be specified.")
+                "Unbalanced '\(name)' list of streams: for each stream key an ID or '\(isOfGroup ? ">" : "$")' must be specified."
+            )
         }
         guard !isOfGroup || reader != nil else { throw CommandError("Missing GROUP option for XREADGROUP") }
         (keys, ids) = (try arguments.next(arguments.count / 2), arguments.rest())
@@ -174,10 +182,14 @@ extension Interpreter {
         let stated = text == "*" ? nil : try StreamID(lacksSequence ? ByteString(text.bytes.dropLast() + [48]) : text)
         try trimming.check()
         guard !fields.isEmpty, fields.count.isMultiple(of: 2) else { throw CommandError.arity(of: "xadd") }
-        guard lacksSequence || stated != .min else { throw CommandError("The ID specified in XADD must be greater than 0-0") }
+        guard lacksSequence || stated != .min else {
+            throw CommandError("The ID specified in XADD must be greater than 0-0")
+        }
         guard try creates || keys.container(key, Stream.self) != nil else { return reply.null() }
         try keys.change(key, Stream.self) { stream in
-            if let identity, let receipt = stream.receipts[identity.producer]?.first(where: { $0.token == identity.token }) {
+            if let identity,
+                let receipt = stream.receipts[identity.producer]?.first(where: { $0.token == identity.token })
+            {
                 return reply.string(receipt.id.text)
             }
             guard let next = stream.lastID.successor else {
@@ -190,7 +202,8 @@ extension Interpreter {
             }
             (stream.entries[id], stream.lastID, stream.addedCount) = (fields, id, stream.addedCount + 1)
             if let (producer, token) = identity {
-                stream.receipts[producer] = stream.receipts[producer, default: []].suffix(Self.receiptsMax - 1) + [.init(token: token, id: id)]
+                stream.receipts[producer] =
+                    stream.receipts[producer, default: []].suffix(Self.receiptsMax - 1) + [.init(token: token, id: id)]
             }
             trimming.apply(to: &stream)
             reply.string(id.text)
@@ -203,7 +216,9 @@ extension Interpreter {
         while try trimming.read(from: &arguments) {}
         try arguments.finish()
         try trimming.check()
-        guard trimming.isStated else { throw CommandError("syntax error, XTRIM must be called with a trimming strategy") }
+        guard trimming.isStated else {
+            throw CommandError("syntax error, XTRIM must be called with a trimming strategy")
+        }
         reply.integer(try keys.change(key, Stream.self) { trimming.apply(to: &$0) })
     }
 
@@ -259,10 +274,16 @@ extension Interpreter {
         var count = Int.max
         while arguments.accept("COUNT") { count = max(0, try arguments.integer()) }
         try arguments.finish()
-        guard let entries = try keys.container(key, Stream.self)?.entries.range(start, through: end) else { return reply.array(0) }
+        guard let entries = try keys.container(key, Stream.self)?.entries.range(start, through: end) else {
+            return reply.array(0)
+        }
         guard count > 0 else { return reply.nullArray() }
         count = min(count, entries.count)
-        if isReversed { reply(entries: entries.suffix(count).reversed()) } else { reply(entries: entries.prefix(count)) }
+        if isReversed {
+            reply(entries: entries.suffix(count).reversed())
+        } else {
+            reply(entries: entries.prefix(count))
+        }
     }
 
     fileprivate func readStreams() throws {
@@ -276,7 +297,8 @@ extension Interpreter {
                 case "+": stream.entries.last?.key.predecessor ?? stream.lastID
                 case ">":
                     throw CommandError(
-                        "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
+                        "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
+                    )
                 default: try StreamID(text)
                 }
             resolved.append(last.text)

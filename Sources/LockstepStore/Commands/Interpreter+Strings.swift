@@ -181,7 +181,8 @@ extension Interpreter {
     fileprivate func getRange() throws {
         let (key, first, last) = (try arguments.next(), try arguments.integer(), try arguments.integer())
         let string = try keys.string(key) ?? StringValue()
-        reply.string(last < 0 && last < first && first < 0 ? "" : string.bytes(in: Self.range(first, last, of: string.count)))
+        reply.string(
+            last < 0 && last < first && first < 0 ? "" : string.bytes(in: Self.range(first, last, of: string.count)))
     }
 
     /// Returns a range of a string. Unlike in a list, an end before the first byte means the first byte.
@@ -200,7 +201,9 @@ extension Interpreter {
 
     /// Returns the sum of a counter and an increment.
     static func sum(_ counter: ByteString, _ increment: ByteString) throws(CommandError) -> ByteString {
-        guard let sum = ByteString(sumOf: counter, increment) else { throw CommandError("increment would produce NaN or Infinity") }
+        guard let sum = ByteString(sumOf: counter, increment) else {
+            throw CommandError("increment would produce NaN or Infinity")
+        }
         return sum
     }
 
@@ -231,7 +234,8 @@ extension Interpreter {
     fileprivate func longestCommonSubsequence() throws {
         let strings = try arguments.next(2).map { key in
             guard let value = try keys.entry(key)?.value else { return [] as [UInt8] }
-            return try StringValue(value)?.whole.bytes ?? CommandError("The specified keys must contain string values").thrown()
+            return try StringValue(value)?.whole.bytes
+                ?? CommandError("The specified keys must contain string values").thrown()
         }
         var (wantsLength, wantsIndices, wantsMatchLengths, leastLength) = (false, false, false, 0)
         while let option = arguments.option() {
@@ -249,7 +253,8 @@ extension Interpreter {
         let matches = try Self.commonRuns(strings[0], strings[1])
         let length = matches.reduce(0) { $0 + $1.one.count }
         guard wantsIndices else {
-            return wantsLength ? reply.integer(length) : reply.string(ByteString(matches.reversed().flatMap { strings[0][$0.one] }))
+            return wantsLength
+                ? reply.integer(length) : reply.string(ByteString(matches.reversed().flatMap { strings[0][$0.one] }))
         }
         let listed = matches.filter { $0.one.count >= leastLength }
         reply.map(2)

@@ -173,7 +173,9 @@ final class Interpreter {
     }
 
     /// Returns the first of some keys that has a container of a type; nil if none has.
-    func firstPresent<Contents: Container>(_ names: some Sequence<ByteString>, _ type: Contents.Type) throws -> ByteString? {
+    func firstPresent<Contents: Container>(_ names: some Sequence<ByteString>, _ type: Contents.Type) throws
+        -> ByteString?
+    {
         try names.first { key in
             guard let value = try keys.entry(key)?.value else { return false }
             guard Contents(value) != nil || request.hasBlocked == true else { throw CommandError.wrongType }

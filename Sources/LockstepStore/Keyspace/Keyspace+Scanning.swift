@@ -6,7 +6,8 @@ extension Keyspace {
     /// - Parameter goesOn: Receives the number of entries so far, and returns false to stop early.
     /// - Returns: The position at which to go on, in any shard; nil after the last slot.
     func scan(
-        from start: KeyPosition, _ local: LocalKeys, while goesOn: (Int) -> Bool, _ visit: (ByteString, Entry) throws -> Void
+        from start: KeyPosition, _ local: LocalKeys, while goesOn: (Int) -> Bool,
+        _ visit: (ByteString, Entry) throws -> Void
     ) rethrows -> KeyPosition? {
         let slots = local.slots(from: start.slot)
         guard !slots.isEmpty else { return start }
@@ -46,7 +47,9 @@ enum ScanCursor {
     ) rethrows -> UInt64? {
         for rank in ranks {
             // A cursor cannot point between two entries that it does not tell apart.
-            if rank > ranks.lowerBound, !goesOn(rank - ranks.lowerBound), digest(rank) >> shift > digest(rank - 1) >> shift {
+            if rank > ranks.lowerBound, !goesOn(rank - ranks.lowerBound),
+                digest(rank) >> shift > digest(rank - 1) >> shift
+            {
                 return digest(rank)
             }
             try visit(rank)

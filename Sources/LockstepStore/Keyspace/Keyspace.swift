@@ -59,7 +59,8 @@ final class Keyspace {
             store(nil, for: key, as: .expired)
         } else {
             let now = now
-            try change(key, former: Revision(consume entry)) { (hash: inout HashValue) in hash.removeFields(dueBy: now) }
+            try change(key, former: Revision(consume entry)) { (hash: inout HashValue) in hash.removeFields(dueBy: now)
+            }
         }
         return state.databases[database][key]
     }
@@ -104,7 +105,9 @@ final class Keyspace {
     func change<Contents: Container, Result>(
         _ key: ByteString, _ type: Contents.Type = Contents.self, _ body: (inout Contents) throws -> Result
     ) throws -> Result {
-        let former = try entry(key).map { Contents($0.value) != nil ? Revision($0) : try CommandError.wrongType.thrown() }
+        let former = try entry(key).map {
+            Contents($0.value) != nil ? Revision($0) : try CommandError.wrongType.thrown()
+        }
         return try change(key, former: former, body)
     }
 
@@ -112,13 +115,19 @@ final class Keyspace {
         _ key: ByteString, former: Revision?, _ body: (inout Contents) throws -> Result
     ) throws -> Result {
         var version: Int64?
-        defer { if let version { noteChange(of: key, from: former, in: version, mayExpire: Contents.self == HashValue.self) } }
+        defer {
+            if let version {
+                noteChange(of: key, from: former, in: version, mayExpire: Contents.self == HashValue.self)
+            }
+        }
         func change(_ entry: inout Entry?) throws -> Result {
             // The entry must not keep a reference meanwhile, or the change would copy the container.
             var contents = entry.take().flatMap { Contents($0.value) } ?? Contents()
             let digest = contents.digest
             defer {
-                if contents.digest != digest || former != nil && contents.isEmpty { version = nextVersion(after: former) }
+                if contents.digest != digest || former != nil && contents.isEmpty {
+                    version = nextVersion(after: former)
+                }
                 if !contents.isEmpty, let version = version ?? former?.version {
                     entry = Entry(value: contents.value, version: version, deadline: former?.deadline ?? 0)
                 }
@@ -249,7 +258,8 @@ final class Keyspace {
 
     private func schedule(_ key: Key) {
         let markDue = state.marks.isEmpty ? nil : state.marks[key]?.deadline
-        let due = min(state.databases[key.database][key.name]?.due ?? .max, markDue ?? .max, historyDue(of: key) ?? .max)
+        let due = min(
+            state.databases[key.database][key.name]?.due ?? .max, markDue ?? .max, historyDue(of: key) ?? .max)
         if state.agenda[key] ?? .max != due { state.agenda[key] = due == .max ? nil : due }
     }
 

@@ -56,7 +56,9 @@ struct Settings: Codable, Sendable {
     }
 
     /// Returns the first version as of which a key can still be read.
-    func firstVersion(at time: Timestamp) -> Int64 { max(historyStart, time.nanoseconds - Int64(retention) * 1_000_000) }
+    func firstVersion(at time: Timestamp) -> Int64 {
+        max(historyStart, time.nanoseconds - Int64(retention) * 1_000_000)
+    }
 }
 
 /// The error of a shard that has no copy of the settings yet. The call has done nothing.

@@ -95,7 +95,9 @@ distributed actor StoreShard: ResultAware {
 
     /// Answers a ``get(_:asOf:_:)`` that has thrown ``Keyspace/NeedsUpdate``.
     @Keyed(by: "key")
-    distributed func getInOrder(_ key: Key, asOf version: Version?) throws -> Item? { try item(key, asOf: version, nil) }
+    distributed func getInOrder(_ key: Key, asOf version: Version?) throws -> Item? {
+        try item(key, asOf: version, nil)
+    }
 
     private func item(_ key: Key, asOf version: Version?, _ reading: Reading?) throws -> Item? {
         try withKeyspace(reading, in: key.database) { keys, _ in
@@ -108,7 +110,8 @@ distributed actor StoreShard: ResultAware {
 
     /// Returns the keys with a prefix among some thousand keys from a position on.
     @Keyed(by: "cursor") @Query
-    distributed func list(_ prefix: Key, from cursor: KeyPosition, withValues: Bool, _ reading: Reading) throws -> Page {
+    distributed func list(_ prefix: Key, from cursor: KeyPosition, withValues: Bool, _ reading: Reading) throws -> Page
+    {
         try withKeyspace(reading, in: prefix.database) { keys, local in
             var (page, bytes) = (Page(), 0)
             page.next = keys.scan(from: cursor, local, while: { $0 < 2048 && bytes < 1 << 20 }) { name, entry in
@@ -144,7 +147,8 @@ distributed actor StoreShard: ResultAware {
         let ranks = start..<min(start + DueKeys.sampleCount, agenda.count)
         let keys = ranks.map { agenda[ReplicatedIndex(rank: $0)] }.filter { $0.value <= reading.time.milliseconds }
         let stuck = backlogs.prefix(DueKeys.sampleCount).filter { $0.value.inFlight == 0 }
-        return DueKeys(keys: keys.map(\.key) + stuck.map(\.key), next: ranks.upperBound - keys.count, total: agenda.count)
+        return DueKeys(
+            keys: keys.map(\.key) + stuck.map(\.key), next: ranks.upperBound - keys.count, total: agenda.count)
     }
 
     distributed func sweep(_ due: [Key]) throws {
@@ -170,7 +174,9 @@ distributed actor StoreShard: ResultAware {
             exchangeState(with: &keys.state)
             defer {
                 exchangeState(with: &keys.state)
-                for change in exchange(&keys.consequences, with: .init()).changes { send(change, from: local.shardIndex) }
+                for change in exchange(&keys.consequences, with: .init()).changes {
+                    send(change, from: local.shardIndex)
+                }
             }
             return try body(keys, local)
         }
@@ -208,7 +214,8 @@ distributed actor StoreShard: ResultAware {
             if !callbacks.contains(subscription.callback) { callbacks.append(subscription.callback) }
         }
         for callback in callbacks {
-            backlogs[change.storedKey, default: Backlog()].waiting.append(Backlog.Delivery(callback: callback, change: change))
+            backlogs[change.storedKey, default: Backlog()].waiting.append(
+                Backlog.Delivery(callback: callback, change: change))
         }
         sendBacklog(of: change.storedKey, from: shard)
     }
@@ -232,7 +239,11 @@ distributed actor StoreShard: ResultAware {
         guard let key = deliveries.removeValue(forKey: id) else { return }
         try? withLocalKeys { local in
             // A timer finds a key that has moved, or is lent.
-            if local.contains(key.keyPosition) { try noteArrival(of: key) } else { try after(.zero).noteArrival(of: key) }
+            if local.contains(key.keyPosition) {
+                try noteArrival(of: key)
+            } else {
+                try after(.zero).noteArrival(of: key)
+            }
         }
     }
 

@@ -18,7 +18,9 @@ extension Node {
     ) async throws -> Namespace {
         var shardOptions = options
         shardOptions.ringBytes = options.ringBytes ?? 1 << 19
-        shardOptions.allowedAtMemoryLimit.formUnion(["free", "remove", "getInOrder", "sweep", "adopt", "change", "noteArrival"])
+        shardOptions.allowedAtMemoryLimit.formUnion([
+            "free", "remove", "getInOrder", "sweep", "adopt", "change", "noteArrival",
+        ])
         var feedOptions = GroupOptions()
         (feedOptions.changesKept, feedOptions.allowedAtMemoryLimit) = (1 << 16, ["note", "noteGap"])
         let feed = try await host(Feed.group(of: name), options: feedOptions) { Feed(actorSystem: $0) }
@@ -37,7 +39,9 @@ extension Client {
     ///
     /// - Throws: `groupNotHosted` if no member hosts the namespace in time.
     public func namespace(_ name: String = Namespace.defaultName) async throws -> Namespace {
-        Namespace(name, try await shards(StoreShard.self, GroupID(name))) { try await self.group(Feed.self, Feed.group(of: name)) }
+        Namespace(name, try await shards(StoreShard.self, GroupID(name))) {
+            try await self.group(Feed.self, Feed.group(of: name))
+        }
     }
 }
 

@@ -50,7 +50,9 @@ struct Maintenance {
         let original = try await first.currentSettings() ?? Settings()
         if try await shard.currentSettings()?.number ?? -1 < original.number { try await shard.adopt(original) }
         let now = Timestamp.present.milliseconds
-        if shard.group.id == first.group.id, let ended = original.subscriptions.first(where: { $0.deadline ?? .max < now }) {
+        if shard.group.id == first.group.id,
+            let ended = original.subscriptions.first(where: { $0.deadline ?? .max < now })
+        {
             _ = try await first.change(.unsubscribe(name: ended.name))
         }
     }

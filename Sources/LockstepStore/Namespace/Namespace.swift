@@ -46,7 +46,9 @@ public struct Namespace: Sendable {
     ///   - condition: The state that the key must have.
     /// - Throws: ``StoreError/conflict(present:)`` or ``StoreError/valueTooLarge(bytes:)``.
     @discardableResult
-    public func put(_ value: some StoreValue, for key: String, timeToLive: Duration? = nil, if condition: Condition = .always)
+    public func put(
+        _ value: some StoreValue, for key: String, timeToLive: Duration? = nil, if condition: Condition = .always
+    )
         async throws -> Version
     {
         let bytes = ByteString(try value.storedBytes)
@@ -72,7 +74,8 @@ public struct Namespace: Sendable {
     ///   - version: A version or a time within the retention (``setRetention(_:)``), for the value that the key had then.
     /// - Throws: ``StoreError/wrongKind(key:_:)``, ``StoreError/undecodable(key:type:)``,
     ///   ``StoreError/historyUnavailable(earliest:)`` or ``StoreError/versionInFuture(_:)``.
-    public func get<Value: StoreValue>(_ key: String, as type: Value.Type = Value.self, asOf version: Version? = nil) async throws
+    public func get<Value: StoreValue>(_ key: String, as type: Value.Type = Value.self, asOf version: Version? = nil)
+        async throws
         -> Versioned<Value>?
     {
         let item = try await withSettings {
@@ -105,7 +108,9 @@ public struct Namespace: Sendable {
     private func list(_ prefix: String, withValues: Bool) async throws -> [Item] {
         var (items, next) = ([Item](), Optional(KeyPosition(rawValue: 0)))
         while let cursor = next {
-            let page = try await withSettings { try await shards.list(key(prefix), from: cursor, withValues: withValues, Reading()) }
+            let page = try await withSettings {
+                try await shards.list(key(prefix), from: cursor, withValues: withValues, Reading())
+            }
             items += page.items
             next = page.next
         }
@@ -132,7 +137,8 @@ public struct Namespace: Sendable {
     ///
     /// - Throws: ``StoreError/tooManySubscriptions``.
     public func addTrigger(_ name: String, prefix: String, calling callback: Callback<KeyChange>) async throws {
-        try await change(.subscribe(.init(name: "trigger \(name)", prefix: key(prefix), callback: callback), lifetime: nil))
+        try await change(
+            .subscribe(.init(name: "trigger \(name)", prefix: key(prefix), callback: callback), lifetime: nil))
     }
 
     /// Removes a trigger, if there is one of that name. Earlier changes still arrive.
@@ -147,10 +153,14 @@ public struct Namespace: Sendable {
     }
 
     /// Gives the settings of shard 0 to all shards.
-    func spreadSettings() async throws { try await shards.all.adopt(shards.shards.shard(0).currentSettings() ?? Settings()) }
+    func spreadSettings() async throws {
+        try await shards.all.adopt(shards.shards.shard(0).currentSettings() ?? Settings())
+    }
 
     /// Runs a call, and runs it again after giving a new shard its settings.
-    nonisolated(nonsending) func withSettings<Result>(_ call: nonisolated(nonsending) () async throws -> Result) async throws -> Result {
+    nonisolated(nonsending) func withSettings<Result>(_ call: nonisolated(nonsending) () async throws -> Result)
+        async throws -> Result
+    {
         do {
             return try await call()
         } catch is SettingsMissing {
@@ -163,7 +173,9 @@ public struct Namespace: Sendable {
 extension Item {
     fileprivate func decoded<Value: StoreValue>() throws(StoreError) -> Versioned<Value> {
         guard let bytes = value?.bytes else { throw .wrongKind(key: name.description, kind) }
-        guard let value = Value(storedBytes: bytes) else { throw .undecodable(key: name.description, type: "\(Value.self)") }
+        guard let value = Value(storedBytes: bytes) else {
+            throw .undecodable(key: name.description, type: "\(Value.self)")
+        }
         let deadline = deadline == 0 ? nil : Timestamp(nanoseconds: Int64(clamping: Int128(deadline) * 1_000_000))
         return Versioned(key: name.description, value: value, version: Version(rawValue: version), deadline: deadline)
     }

@@ -25,12 +25,15 @@ public enum StoreError: Error, Codable, Sendable, Hashable, CustomStringConverti
         case .conflict(let present):
             "The key \(present.map { "has version \($0)" } ?? "is absent"), which the condition does not allow. Read the key again."
         case .wrongKind(let key, let kind): "The key \"\(key)\" holds a \(kind.rawValue). Use a Redis client for it."
-        case .undecodable(let key, let type): "The value of \"\(key)\" is no \(type). Read it as the type with which it was stored."
+        case .undecodable(let key, let type):
+            "The value of \"\(key)\" is no \(type). Read it as the type with which it was stored."
         case .valueTooLarge(let bytes): "The value has \(bytes) bytes; the limit is \(StringValue.bytesMax). Split it."
         case .historyUnavailable(let earliest):
             "The history reaches back to version \(earliest) only. Ask for a later version, or raise the retention."
-        case .versionInFuture(let version): "Version \(version) is later than the cluster's clock. Ask again when that time has come."
-        case .noSuchDatabase(let number): "There is no database \(number). The numbers are 0 to \(Key.databaseCount - 1)."
+        case .versionInFuture(let version):
+            "Version \(version) is later than the cluster's clock. Ask again when that time has come."
+        case .noSuchDatabase(let number):
+            "There is no database \(number). The numbers are 0 to \(Key.databaseCount - 1)."
         case .tooManySubscriptions:
             "The namespace has \(Settings.subscriptionsMax) triggers and watches, which is the limit. Watch a common prefix instead."
         case .noAddressSpace: "The process cannot reserve 4.25 GiB of address space for scripts. Raise `ulimit -v`."

@@ -34,7 +34,9 @@ public struct Watch: AsyncSequence, Sendable {
                 var hasLapsed = false
                 while (try? await Task.sleep(for: Self.lifetime / 6)) != nil {
                     do {
-                        try await namespace.change(hasLapsed ? .subscribe(subscription, lifetime: lifetime) : .renew(name: name, lifetime: lifetime))
+                        try await namespace.change(
+                            hasLapsed
+                                ? .subscribe(subscription, lifetime: lifetime) : .renew(name: name, lifetime: lifetime))
                         if hasLapsed { try await feed.noteGap(in: name) }
                         hasLapsed = false
                     } catch {
@@ -66,7 +68,8 @@ public struct Watch: AsyncSequence, Sendable {
         public nonisolated(nonsending) mutating func next() async throws -> Event? {
             while true {
                 switch try await changes.next() {
-                case .change(.key(let change), _): if watch.subscription.covers(change.storedKey) { return .change(change) }
+                case .change(.key(let change), _):
+                    if watch.subscription.covers(change.storedKey) { return .change(change) }
                 case .change(.gap(let name), _): if name == watch.subscription.name { return .missed }
                 case .lagged, nil: return .missed
                 }
@@ -87,6 +90,8 @@ extension Namespace {
         let changes = feed.group.changes
         let callback = try Callback<KeyChange>(Feed.self, in: feed.group.id, method: "note(_:)")
         let subscription = Settings.Subscription(name: name, prefix: key(prefix), callback: callback)
-        return Watch(changes: changes, subscription: subscription, registration: try await Watch.Registration(subscription, in: self, feed))
+        return Watch(
+            changes: changes, subscription: subscription,
+            registration: try await Watch.Registration(subscription, in: self, feed))
     }
 }

@@ -3,16 +3,27 @@ import LockstepShards
 extension Command {
     /// The commands that run and manage scripts, and the commands of a node that a script may use too.
     static let scripting = [
-        Command("eval", -3, [.write, .noScript], keys: .counted(index: 2)) { try $0.evaluate(byHash: false, mayWrite: true) },
-        Command("evalsha", -3, [.write, .noScript], keys: .counted(index: 2)) { try $0.evaluate(byHash: true, mayWrite: true) },
+        Command("eval", -3, [.write, .noScript], keys: .counted(index: 2)) {
+            try $0.evaluate(byHash: false, mayWrite: true)
+        },
+        Command("evalsha", -3, [.write, .noScript], keys: .counted(index: 2)) {
+            try $0.evaluate(byHash: true, mayWrite: true)
+        },
         Command("eval_ro", -3, .noScript, keys: .counted(index: 2)) { try $0.evaluate(byHash: false, mayWrite: false) },
-        Command("evalsha_ro", -3, .noScript, keys: .counted(index: 2)) { try $0.evaluate(byHash: true, mayWrite: false) },
-        Command("script", -2, [.write, .noScript], keys: .none, subcommands: ["LOAD": 3, "EXISTS": -3, "SHOW": 3, "FLUSH": -2, "KILL": 2]) { try $0.manageScripts() },
+        Command("evalsha_ro", -3, .noScript, keys: .counted(index: 2)) {
+            try $0.evaluate(byHash: true, mayWrite: false)
+        },
+        Command(
+            "script", -2, [.write, .noScript], keys: .none,
+            subcommands: ["LOAD": 3, "EXISTS": -3, "SHOW": 3, "FLUSH": -2, "KILL": 2]
+        ) { try $0.manageScripts() },
         Command("publish", 3, .atNode, keys: .none) { try $0.publish(isSharded: false) },
         Command("spublish", 3, .atNode, keys: .none) { try $0.publish(isSharded: true) },
         Command("select", 2, .atNode, keys: .none) { try $0.select() },
         Command("time", 1, keys: .none) { $0.time() },
-        Command("ping", -1, .atNode, keys: .none) { $0.arguments.isEmpty ? $0.reply.status("PONG") : $0.reply.string($0.arguments.all[1]) },
+        Command("ping", -1, .atNode, keys: .none) {
+            $0.arguments.isEmpty ? $0.reply.status("PONG") : $0.reply.string($0.arguments.all[1])
+        },
         Command("echo", 2, .atNode, keys: .none) { $0.reply.string($0.arguments.all[1]) },
     ]
 }
@@ -34,11 +45,14 @@ private struct ScriptHeader {
         guard source.starts(with: "#!".utf8) else { return }
         guard let end = source.firstIndex(of: 10) else { throw CommandError("Invalid script shebang") }
         let words = source.part(0..<end).excerpt.split(whereSeparator: \.isWhitespace)
-        guard words.first == "#!lua" else { throw CommandError("Could not find scripting engine '\(words.first?.dropFirst(2) ?? "")'") }
+        guard words.first == "#!lua" else {
+            throw CommandError("Could not find scripting engine '\(words.first?.dropFirst(2) ?? "")'")
+        }
         for word in words.dropFirst() {
             guard word.hasPrefix("flags=") else { throw CommandError("Unknown lua shebang option: \(word)") }
             for flag in word.dropFirst(6).split(separator: ",") {
-                guard ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"].contains(flag) else {
+                guard ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"].contains(flag)
+                else {
                     throw CommandError("Unexpected flag in script shebang: \(flag)")
                 }
                 flags.insert(flag)
@@ -77,7 +91,9 @@ extension Interpreter {
 
     fileprivate func evaluate(byHash: Bool, mayWrite: Bool) throws {
         let (script, keyCount) = (try arguments.next(), try arguments.integer())
-        guard keyCount <= arguments.count else { throw CommandError("Number of keys can't be greater than number of args") }
+        guard keyCount <= arguments.count else {
+            throw CommandError("Number of keys can't be greater than number of args")
+        }
         guard keyCount >= 0 else { throw CommandError("Number of keys can't be negative") }
         guard let source = byHash ? self.script(script) : script else { throw CommandError.noScript }
         let hash = byHash ? ByteString(script.description.lowercased()) : source.sha1
@@ -93,7 +109,9 @@ extension Interpreter {
         input.strings(arguments.rest())
         input.integer(reply.usesRESP3 ? 3 : 2)
         input.string(hash)
-        guard !input.isTruncated else { throw CommandError("The arguments of a script may have \(Reply.bytesMax >> 20) MiB together.") }
+        guard !input.isTruncated else {
+            throw CommandError("The arguments of a script may have \(Reply.bytesMax >> 20) MiB together.")
+        }
         let output = try run(on: input.bytes, mayWrite: mayWrite && !header.flags.contains("no-writes"), header)
         guard reply.bytes.count + output.count <= Reply.bytesMax else { throw CommandError.replyTooLong }
         reply.bytes += output
@@ -108,7 +126,9 @@ extension Interpreter {
             return try lua.run(on: input) { request in
                 reply.truncate(to: 0)
                 // As in Redis, a script that has begun to write may finish.
-                let mayGrow = !isAtMemoryLimit || header.flags.contains("allow-oom") || keys.state.lastVersion > before.state.lastVersion
+                let mayGrow =
+                    !isAtMemoryLimit || header.flags.contains("allow-oom")
+                    || keys.state.lastVersion > before.state.lastVersion
                 let cost = try answer(request, mayWrite: mayWrite, mayGrow: mayGrow)
                 return (reply.bytes, cost)
             }
@@ -137,7 +157,11 @@ extension Interpreter {
             reply.usesRESP3 = usesRESP3
             guard let command = table.command(named: words[0]), (try? command.checkArity(of: words)) != nil else {
                 let isKnown = table.command(named: words[0]) != nil
-                reply.error(CommandError(isKnown ? "Wrong number of args calling command from script" : "Unknown command called from script"))
+                reply.error(
+                    CommandError(
+                        isKnown
+                            ? "Wrong number of args calling command from script" : "Unknown command called from script")
+                )
                 break
             }
             try run(words) { command in

@@ -68,9 +68,12 @@ final class LuaSandbox {
     /// - Parameter input: The value that the prelude passes to the script, in the Redis protocol.
     /// - Throws: ``LimitExceeded``, or the error of `host`.
     func run(on input: [UInt8], host: Host) throws -> [UInt8] {
-        let callbacks = lockstep_lua_host(context: Unmanaged.passUnretained(self).toOpaque()) { context, kind, words, count, reply in
+        let callbacks = lockstep_lua_host(context: Unmanaged.passUnretained(self).toOpaque()) {
+            context, kind, words, count, reply in
             guard let context, let reply else { return -1 }
-            let words = UnsafeBufferPointer(start: words, count: count).map { ByteString(copying: UnsafeRawBufferPointer($0)) }
+            let words = UnsafeBufferPointer(start: words, count: count).map {
+                ByteString(copying: UnsafeRawBufferPointer($0))
+            }
             return Unmanaged<LuaSandbox>.fromOpaque(context).takeUnretainedValue().answer(kind, words, &reply.pointee)
         }
         return try withoutActuallyEscaping(host) { host in
@@ -86,7 +89,8 @@ final class LuaSandbox {
     }
 
     private func answer(_ kind: Int32, _ words: [ByteString], _ reply: inout lockstep_bytes) -> Int64 {
-        let request: Request = kind == 0 ? .sha1(of: words.first ?? "") : kind == 1 ? .random : .command(words, usesRESP3: kind == 3)
+        let request: Request =
+            kind == 0 ? .sha1(of: words.first ?? "") : kind == 1 ? .random : .command(words, usesRESP3: kind == 3)
         do {
             guard let (bytes, cost) = try host?(request) else { return -1 }
             if bytes.count > lastReply.count { resizeReply(to: bytes.count) }
@@ -104,12 +108,15 @@ final class LuaSandbox {
         lastReply = .allocate(byteCount: count, alignment: 1)
     }
 
-    private func call(with input: [UInt8], _ function: (lockstep_bytes, inout lockstep_bytes) -> lockstep_lua_result) throws -> [UInt8] {
+    private func call(with input: [UInt8], _ function: (lockstep_bytes, inout lockstep_bytes) -> lockstep_lua_result)
+        throws -> [UInt8]
+    {
         try input.withUnsafeBytes { input in
             var output = lockstep_bytes()
             switch function(lockstep_bytes(input), &output) {
             case LOCKSTEP_LUA_OK: return Array(UnsafeRawBufferPointer(output))
-            case LOCKSTEP_LUA_ERROR: throw CommandError(String(decoding: UnsafeRawBufferPointer(output).prefix(1024), as: UTF8.self))
+            case LOCKSTEP_LUA_ERROR:
+                throw CommandError(String(decoding: UnsafeRawBufferPointer(output).prefix(1024), as: UTF8.self))
             case LOCKSTEP_LUA_OUT_OF_MEMORY: throw LimitExceeded(limit: "\(Self.bytesMax >> 20) MiB of memory")
             default: throw hostError.take() ?? LimitExceeded(limit: "\(Self.instructionsMax) instructions")
             }

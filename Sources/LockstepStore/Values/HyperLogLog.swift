@@ -68,7 +68,9 @@ struct HyperLogLog {
     /// Austin Appleby's MurmurHash64A, with the seed that the format prescribes.
     private static func murmurHash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
         let factor: UInt64 = 0xC6A4_A793_5BD1_E995
-        func word(_ part: Slice<UnsafeRawBufferPointer>) -> UInt64 { part.reversed().reduce(0) { $0 << 8 | UInt64($1) } }
+        func word(_ part: Slice<UnsafeRawBufferPointer>) -> UInt64 {
+            part.reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        }
         func scramble(_ value: UInt64) -> UInt64 { (value ^ value >> 47) &* factor }
         let wholeBytes = bytes.count / 8 * 8
         var hash = 0xADC8_3B19 ^ (UInt64(bytes.count) &* factor)

@@ -14,7 +14,9 @@ struct Location {
         let hash = UInt64(exactly: score.rounded(.down)) ?? 0
         func center(_ shift: Int, in range: ClosedRange<Double>) -> Double {
             let cell = Double((0..<Self.bits).reduce(0) { $0 | (hash >> (2 * $1 + shift) & 1) << $1 })
-            let edges = [cell, cell + 1].map { range.lowerBound + $0 / Double(1 << Self.bits) * (range.upperBound - range.lowerBound) }
+            let edges = [cell, cell + 1].map {
+                range.lowerBound + $0 / Double(1 << Self.bits) * (range.upperBound - range.lowerBound)
+            }
             return (edges[0] + edges[1]) / 2
         }
         self.init(longitude: center(1, in: Self.longitudes), latitude: center(0, in: Self.latitudes))
@@ -31,7 +33,9 @@ struct Location {
 
     private func hash(latitudes: ClosedRange<Double>) -> Int {
         let last = 1 << Self.bits - 1
-        return Self.hash(column: min(last, Self.cell(of: longitude, in: Self.longitudes)), row: min(last, Self.cell(of: latitude, in: latitudes)))
+        return Self.hash(
+            column: min(last, Self.cell(of: longitude, in: Self.longitudes)),
+            row: min(last, Self.cell(of: latitude, in: latitudes)))
     }
 
     var score: Double { Double(hash(latitudes: Self.latitudes)) }

@@ -60,7 +60,9 @@ extension ByteString {
     /// 0.3 for 0.1 + 0.2, on every processor.
     init?(sumOf one: ByteString, _ other: ByteString) {
         guard let first = one.double, let second = other.double, (first + second).isFinite else { return nil }
-        let terms = [(one, first), (other, second)].map { $0.integer.map { DecimalNumber(Int128($0), exponent: 0) } ?? DecimalNumber($1) }
+        let terms = [(one, first), (other, second)].map {
+            $0.integer.map { DecimalNumber(Int128($0), exponent: 0) } ?? DecimalNumber($1)
+        }
         self.init((terms[0].adding(terms[1]) ?? DecimalNumber(first + second)).text)
     }
 }

@@ -56,7 +56,9 @@ struct Stream: Codable, Sendable {
     /// Returns the number of entries that were ever added up to an identifier; nil if deletions have made that unknown.
     func addedCount(through id: StreamID) -> Int? {
         if addedCount == 0 || id == lastID || entries.isEmpty && id < lastID { return addedCount }
-        guard id < lastID, id <= firstID, id == .min || id >= greatestDeletedID, !hasGaps(from: .min) else { return nil }
+        guard id < lastID, id <= firstID, id == .min || id >= greatestDeletedID, !hasGaps(from: .min) else {
+            return nil
+        }
         return addedCount - entries.count + (id == firstID ? 1 : 0)
     }
 

@@ -20,24 +20,35 @@ distributed actor Census {
     }
 
     @Query
-    distributed func summary() -> String { counts.filter { $0.value > 0 }.map { "\($0) \($1)" }.joined(separator: ", ") }
+    distributed func summary() -> String {
+        counts.filter { $0.value > 0 }.map { "\($0) \($1)" }.joined(separator: ", ")
+    }
 }
 
 @main
 enum Profiles {
     static func main() async throws {
-        guard CommandLine.arguments.count == 3, let port = Int(CommandLine.arguments[2]) else { return print("usage: Profiles NAME PORT") }
+        guard CommandLine.arguments.count == 3, let port = Int(CommandLine.arguments[2]) else {
+            return print("usage: Profiles NAME PORT")
+        }
         let name = CommandLine.arguments[1]
-        let node = try await Node.join(NodeConfiguration(cluster: "profiles", name: name, expecting: 3, dataDirectory: "data/\(name)"))
-        let census = try await node.host("census", options: GroupOptions(durability: .everyMember)) { Census(actorSystem: $0) }
+        let node = try await Node.join(
+            NodeConfiguration(cluster: "profiles", name: name, expecting: 3, dataDirectory: "data/\(name)"))
+        let census = try await node.host("census", options: GroupOptions(durability: .everyMember)) {
+            Census(actorSystem: $0)
+        }
         let store = try await node.namespace()
-        try await store.addTrigger("census", prefix: "user:", calling: Callback(Census.self, in: "census", method: "note(_:)"))
-        let server = try await RedisServer(serving: store, on: node, .init(listen: NodeAddress("127.0.0.1", port: port)))
+        try await store.addTrigger(
+            "census", prefix: "user:", calling: Callback(Census.self, in: "census", method: "note(_:)"))
+        let server = try await RedisServer(
+            serving: store, on: node, .init(listen: NodeAddress("127.0.0.1", port: port)))
         Task {
             var last: String?
             while true {
                 let shown = last
-                last = try await census.group.wait(timeout: .seconds(86_400)) { $0.summary() == shown ? nil : $0.summary() }
+                last = try await census.group.wait(timeout: .seconds(86_400)) {
+                    $0.summary() == shown ? nil : $0.summary()
+                }
                 print("The census is: \(last ?? "")")
             }
         }

@@ -10,7 +10,9 @@ final class RedisServers {
     private let commands: [[String]]
     private(set) var processes: [ChildProcess] = []
 
-    private init(count: Int, in directory: String?, command: (_ number: Int, NodeAddress, _ folder: String) -> [String]) throws {
+    private init(count: Int, in directory: String?, command: (_ number: Int, NodeAddress, _ folder: String) -> [String])
+        throws
+    {
         let folder = try TemporaryFolder(in: directory)
         // An address of this host that no other process uses, so that fixed ports are free.
         let host = "127" + (1...3).map { _ in ".\(UInt8.random(in: 1...254))" }.joined()
@@ -24,7 +26,10 @@ final class RedisServers {
     static func store(in directory: String?) throws -> RedisServers {
         let (program, cluster) = (try ExecutableFolder.path(of: "lockstep"), "perf-store-\(getpid())")
         return try RedisServers(count: 3, in: directory) { number, address, folder in
-            ["env", "LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=n\(number)", "LOCKSTEP_EXPECTING=3", program, "store"]
+            [
+                "env", "LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=n\(number)", "LOCKSTEP_EXPECTING=3", program,
+                "store",
+            ]
                 + ["--data", folder, "--bind", address.host, "--port", "\(address.port)"]
         }
     }
@@ -32,8 +37,12 @@ final class RedisServers {
     /// Starts a lone server without persistence, or a primary and two replicas that sync every write.
     static func peer(_ program: String, isReplicated: Bool, in directory: String?) throws -> RedisServers {
         try RedisServers(count: isReplicated ? 3 : 1, in: directory) { number, address, folder in
-            [program, "--dir", folder, "--bind", address.host, "--port", "\(address.port)", "--save", "", "--protected-mode", "no"]
-                + (isReplicated ? ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"] : [])
+            [
+                program, "--dir", folder, "--bind", address.host, "--port", "\(address.port)", "--save", "",
+                "--protected-mode", "no",
+            ]
+                + (isReplicated
+                    ? ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"] : [])
                 + (number > 0 ? ["--replicaof", address.host, "\(address.port - number)"] : [])
         }
     }

@@ -9,7 +9,8 @@ import LockstepTesting
 /// Measures the store through its Redis port, beside Valkey or Redis.
 struct StorePerfCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "store", abstract: "Measure the store's writes, reads, memory and failover beside Valkey or Redis.",
+        commandName: "store",
+        abstract: "Measure the store's writes, reads, memory and failover beside Valkey or Redis.",
         discussion: """
             Values have 64 bytes, and the rates are for random keys among 100,000. The durable peer is a primary and two replicas with \
             'appendfsync always', and each of its batches is followed by WAIT 2 and WAITAOF 1 2. The command 'lockstep' must be built.
@@ -19,7 +20,9 @@ struct StorePerfCommand: ParsableCommand {
     private static let writeLoads = [(50, 16, 3.0), (50, 1, 1.5), (1, 1, 1.5)]
     private static let value = String(repeating: "v", count: 64)
 
-    @Option(help: ArgumentHelp("The program valkey-server or redis-server. Without it, only the store is measured.", valueName: "path"))
+    @Option(
+        help: ArgumentHelp(
+            "The program valkey-server or redis-server. Without it, only the store is measured.", valueName: "path"))
     var peer: String?
 
     @Option(help: "The seconds of each of the three rounds of a load.")
@@ -50,7 +53,9 @@ struct StorePerfCommand: ParsableCommand {
         let lone = try peer.map { try RedisServers.peer($0, isReplicated: false, in: directory) }
         try lone.map { try fill($0, upTo: keyCount) }
         let reads = batches(of: 16) { $0.add(["GET", $1], lines: 2) }
-        try compare("GET, pipelines of 16", atLeast: 0.6, (store.addresses[1], reads), lone.map { ($0.addresses[0], reads) }, 50, 16, &report)
+        try compare(
+            "GET, pipelines of 16", atLeast: 0.6, (store.addresses[1], reads), lone.map { ($0.addresses[0], reads) },
+            50, 16, &report)
         try measureFailover(store, &report)
         try measureMemory(store, lone, &report)
         try report.print(asJSON: json)
@@ -59,10 +64,14 @@ struct StorePerfCommand: ParsableCommand {
     private static func key(_ number: Int) -> String { "key:" + String(1_000_000_000_000 + number).dropFirst() }
 
     private func batches(of length: Int, _ add: (inout RedisLoad.Batch, _ key: String) -> Void) -> [RedisLoad.Batch] {
-        (0..<keyCount / length).map { _ in (0..<length).reduce(into: .init()) { batch, _ in add(&batch, Self.key(.random(in: 0..<keyCount))) } }
+        (0..<keyCount / length).map { _ in
+            (0..<length).reduce(into: .init()) { batch, _ in add(&batch, Self.key(.random(in: 0..<keyCount))) }
+        }
     }
 
-    private func writes(of length: Int) -> [RedisLoad.Batch] { batches(of: length) { $0.add(["SET", $1, Self.value]) } }
+    private func writes(of length: Int) -> [RedisLoad.Batch] {
+        batches(of: length) { $0.add(["SET", $1, Self.value]) }
+    }
 
     private func fill(_ servers: RedisServers, upTo count: Int) throws {
         let batches = stride(from: 0, to: count, by: 100).lazy.map { start in
@@ -83,7 +92,8 @@ struct StorePerfCommand: ParsableCommand {
                 return batch
             }
             try compare(
-                "durable SET, \(connections) × \(length)", atLeast: bound, (store.addresses[0], ours), durable.map { ($0.addresses[0], theirs) },
+                "durable SET, \(connections) × \(length)", atLeast: bound, (store.addresses[0], ours),
+                durable.map { ($0.addresses[0], theirs) },
                 connections, length, &report)
         }
         withExtendedLifetime(durable) {}
@@ -91,7 +101,8 @@ struct StorePerfCommand: ParsableCommand {
 
     /// Measures the commands a second of the store and of the peer in turn, and reports the medians of three rounds.
     private func compare(
-        _ name: String, atLeast bound: Double, _ ours: (NodeAddress, [RedisLoad.Batch]), _ theirs: (NodeAddress, [RedisLoad.Batch])?,
+        _ name: String, atLeast bound: Double, _ ours: (NodeAddress, [RedisLoad.Batch]),
+        _ theirs: (NodeAddress, [RedisLoad.Batch])?,
         _ connections: Int, _ length: Int, _ report: inout GoalReport
     ) throws {
         let rounds = try (0..<3).map { _ in
@@ -139,6 +150,7 @@ struct StorePerfCommand: ParsableCommand {
         DispatchQueue.global().async(group: saving) { try? RedisLoad(address).run([RedisLoad.Batch([["SAVE"]])]) }
         let times = try RedisLoad(address).run(writes) { saving.wait(timeout: .now()) == .timedOut }
         report.add("writes during a snapshot", UInt64(times.count))
-        report.goals.append(Goal("milliseconds of the longest write in a snapshot", times.reduce(0, max), to: 1_000_000, atMost: 20))
+        report.goals.append(
+            Goal("milliseconds of the longest write in a snapshot", times.reduce(0, max), to: 1_000_000, atMost: 20))
     }
 }
