@@ -59,6 +59,8 @@ bool lockstep_turn_is_over(uint32_t calls) {
 
 void lockstep_trim_heap(void) { malloc_trim(0); }
 
+size_t lockstep_heap_allocated_bytes(void) { return mallinfo2().uordblks; }
+
 int lockstep_die_with_parent(pid_t parent) {
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0) return -errno;
     // The parent may have died before the request was made.

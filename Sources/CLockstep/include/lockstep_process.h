@@ -32,6 +32,9 @@ int lockstep_die_with_parent(pid_t parent);
 // Returns the free pages of the heap to the kernel.
 void lockstep_trim_heap(void);
 
+// Returns the allocated bytes of the heap, without the blocks that have a mapping of their own. It visits every free block.
+size_t lockstep_heap_allocated_bytes(void);
+
 // Identifies this process's PID namespace, the only one in which its process and thread IDs are valid. 0: not known.
 uint64_t lockstep_process_namespace(void);
 

@@ -92,7 +92,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         let open: ShardGroups<Replica>.Open = { [common] shard in
             var options = common
             options.poller = common.poller ?? shard % 8
-            options.allowedAtMemoryLimit.insert("lockstep.forget")
+            options.allowedAtMemoryLimit.formUnion(["lockstep.forget", "lockstep.read"])
             return try await hostShard(name.shard(shard), options) { system in
                 let actor = try make(system)
                 Shard.attach(actor, to: name, at: shard, tuning)

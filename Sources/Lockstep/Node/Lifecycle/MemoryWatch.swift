@@ -39,13 +39,26 @@ final class MemoryWatch: Sendable {
         sleeper.wake()
     }
 
+    /// The bytes below which a node that was at its limit accepts updates again.
+    private var resumeBytes: Int { limitBytes - limitBytes / 20 }
+
     private func run() {
+        // Removing scattered entries frees no whole page, but new entries can take their places. These gaps count as free. Their
+        // share is limited, because larger entries would not fit into them.
+        var (allocatedAtLimit, gapBytes) = (nil as Int?, 0)
         for sample in 0... {
             let wakes = sleeper.wakes
             if isStopped.load(ordering: .sequentiallyConsistent) { return }
-            // Freed memory stays resident until the allocator returns it to the kernel.
-            if isAtLimit, sample.isMultiple(of: Self.samplesPerTrim) { lockstep_trim_heap() }
-            if let bytes = ResidentMemory.usedBytes { note(usedBytes: bytes) }
+            if isAtLimit, allocatedAtLimit == nil { allocatedAtLimit = lockstep_heap_allocated_bytes() }
+            if let allocatedAtLimit, sample.isMultiple(of: Self.samplesPerTrim) {
+                // Freed memory stays resident until the allocator returns it to the kernel.
+                if isAtLimit { lockstep_trim_heap() }
+                gapBytes = min(max(0, allocatedAtLimit - lockstep_heap_allocated_bytes()), limitBytes / 6)
+            }
+            if let bytes = ResidentMemory.usedBytes {
+                if bytes < resumeBytes { (allocatedAtLimit, gapBytes) = (nil, 0) }
+                note(usedBytes: bytes - gapBytes)
+            }
             sleeper.sleep(since: wakes, until: Self.period.deadline)
         }
     }
@@ -53,7 +66,7 @@ final class MemoryWatch: Sendable {
     /// Applies a sample to all groups, including those that were hosted since the last one.
     func note(usedBytes: Int) {
         let wasAtLimit = isAtLimit
-        isFull.store(usedBytes >= (wasAtLimit ? limitBytes - limitBytes / 20 : limitBytes), ordering: .relaxed)
+        isFull.store(usedBytes >= (wasAtLimit ? resumeBytes : limitBytes), ordering: .relaxed)
         guard isAtLimit || wasAtLimit else { return }
         if isAtLimit != wasAtLimit {
             registry.logger.warning(
