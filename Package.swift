@@ -207,7 +207,9 @@ let package = Package(
             swiftSettings: swiftSettings
         ),
         .target(
-            name: "CLockstepLua", cSettings: cSettings,
+            name: "CLockstepLua",
+            // Optimized in strict builds too, because its tests use up the budgets of scripts.
+            cSettings: cSettings + (isStrict ? [.unsafeFlags(["-O2"])] : []),
             // The static libraries, so that all nodes of one build run the same Lua.
             linkerSettings: ["-cjson", "-bitop", ""].map { .linkedLibrary(":liblua5.1\($0).a") }),
         .target(
@@ -396,7 +398,7 @@ let package = Package(
             dependencies: [
                 "CLockstep", "LockstepBench", "LockstepCertificates", "LockstepCommand", "LockstepConsole",
                 "LockstepDemo", "LockstepFleet", "LockstepLab", "LockstepLog", "LockstepNetwork", "LockstepSettings",
-                "LockstepShards", "LockstepTesting",
+                "LockstepShards", "LockstepStore", "LockstepTesting",
                 swiftConfiguration,
             ],
             swiftSettings: swiftSettings

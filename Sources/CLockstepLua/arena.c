@@ -7,7 +7,8 @@ static const size_t alignment = (size_t)1 << 32;
 // The memory that stays resident between two scripts.
 static const size_t kept_bytes = 4 << 20;
 
-lockstep_lua *lockstep_lua_create(size_t bytes) {
+lockstep_lua *lockstep_lua_create(size_t limit) {
+    size_t bytes = 4 * limit;
     char *range = mmap(NULL, alignment + bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (range == MAP_FAILED) return NULL;
     size_t before = -(uintptr_t)range % alignment;
@@ -42,19 +43,20 @@ static size_t class_of(size_t *size) {
 static void *take(lockstep_lua *lua, size_t size) {
     // Lua fills a new block in one instruction.
     lua->instructions_left -= (int64_t)(size / 16);
-    if (size > lua->capacity) sandbox_stop(lua, LOCKSTEP_LUA_OUT_OF_MEMORY);
+    size_t limit = lua->capacity / 4, room = lua->is_uninterrupted ? lua->capacity : limit;
+    if (size > limit) sandbox_stop(lua, LOCKSTEP_LUA_OUT_OF_MEMORY);
     if (lua->instructions_left < 0) sandbox_stop(lua, LOCKSTEP_LUA_OUT_OF_INSTRUCTIONS);
-    if (lua->verdict != LOCKSTEP_LUA_OK) return NULL;
+    if (size > room || (lua->verdict != LOCKSTEP_LUA_OK && !lua->is_uninterrupted)) return NULL;
     void **list = &lua->free_blocks[class_of(&size)];
     void *block = *list;
     if (block) {
         *list = *(void **)block;
-    } else if (size <= lua->capacity - lua->used) {
-        block = (char *)lua + lua->used;
-        lua->used += size;
-    } else {
-        sandbox_stop(lua, LOCKSTEP_LUA_OUT_OF_MEMORY);
+        return block;
     }
+    if (lua->used + size > limit) sandbox_stop(lua, LOCKSTEP_LUA_OUT_OF_MEMORY);
+    if (lua->used + size > room) return NULL;
+    block = (char *)lua + lua->used;
+    lua->used += size;
     return block;
 }
 

@@ -1,5 +1,5 @@
-// The functions of Lua's standard library that can work for long within one instruction. Each replacement counts the work, and then
-// calls the original, which is its upvalue.
+// The functions of Lua's standard library that can work for long within one instruction, or differ between replicas. A replacement
+// has the original as its upvalue.
 #include <limits.h>
 
 #include "sandbox.h"
@@ -73,6 +73,20 @@ static int sort(lua_State *L) {
     return call_original(L);
 }
 
+// The original would print a whole address, and the sign of a NaN. Both differ between replicas.
+static int to_string(lua_State *L) {
+    luaL_checkany(L, 1);
+    if (luaL_callmeta(L, 1, "__tostring")) return 1;
+    if (lua_topointer(L, 1)) {
+        lua_pushfstring(L, "%s: %p", luaL_typename(L, 1), (void *)((uintptr_t)lua_topointer(L, 1) & UINT32_MAX));
+    } else if (!lua_rawequal(L, 1, 1)) {
+        lua_pushliteral(L, "nan");
+    } else {
+        return call_original(L);
+    }
+    return 1;
+}
+
 void sandbox_meter_library(lua_State *L) {
     static const struct {
         const char *library, *name;
@@ -81,6 +95,7 @@ void sandbox_meter_library(lua_State *L) {
         {"_G", "tonumber", by_length}, {"_G", "unpack", unpack},        {"table", "concat", by_length},
         {"table", "insert", insert},   {"table", "remove", remove_element}, {"table", "sort", sort},
         {"string", "rep", repeat},     {"string", "sub", by_result},    {"string", "find", sandbox_find},
+        {"_G", "tostring", to_string},
     };
     for (size_t i = 0; i < sizeof replaced / sizeof *replaced; i++) {
         lua_getglobal(L, replaced[i].library);

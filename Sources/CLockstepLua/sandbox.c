@@ -87,10 +87,13 @@ static int charge(lua_State *L) {
     return 0;
 }
 
-// address(value): the offset of a table or a function in the arena.
-static int address(lua_State *L) {
-    lua_pushnumber(L, (uint32_t)(uintptr_t)lua_topointer(L, 1));
-    return 1;
+// uninterrupted(function, argument): calls a function of C that would leak memory of the process if an allocation failed.
+static int uninterrupted(lua_State *L) {
+    sandbox_of(L)->is_uninterrupted = true;
+    int status = lua_pcall(L, lua_gettop(L) - 1, 1, 0);
+    sandbox_of(L)->is_uninterrupted = false;
+    sandbox_charge(L, 0);
+    return status == 0 ? 1 : lua_error(L);
 }
 
 // line(): the line of the script that is running; 0 if there is none.
@@ -118,7 +121,7 @@ static void load(lua_State *L, const char *name) {
 static int begin(lua_State *L) {
     static const lua_CFunction libraries[] = {luaopen_base, luaopen_table, luaopen_string, luaopen_math, luaopen_bit, luaopen_cjson};
     static const luaL_Reg helpers[] = {
-        {"spell", spell}, {"request", request}, {"charge", charge}, {"address", address}, {"line", line}, {NULL, NULL},
+        {"spell", spell}, {"request", request}, {"charge", charge}, {"uninterrupted", uninterrupted}, {"line", line}, {NULL, NULL},
     };
     for (size_t i = 0; i < sizeof libraries / sizeof *libraries; i++) {
         lua_pushcfunction(L, libraries[i]);
@@ -181,3 +184,5 @@ enum lockstep_lua_result lockstep_lua_run(
     *output = input;
     return protect(lua, run, output);
 }
+
+int64_t lockstep_lua_instructions_left(const lockstep_lua *lua) { return lua->instructions_left; }

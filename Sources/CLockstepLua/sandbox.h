@@ -12,6 +12,8 @@
 struct lockstep_lua {
     size_t capacity;
     size_t used;
+    // True while no allocation may fail. The last three quarters of the capacity are kept for that time.
+    bool is_uninterrupted;
     void *free_blocks[128];
     lua_State *state;
     int64_t instructions_left;

@@ -1,3 +1,4 @@
+import Glibc
 import Lockstep
 import LockstepNetwork
 import LockstepStore
@@ -87,7 +88,7 @@ public final class RedisServer: Sendable {
     private let port: any Channel
     private let server: Server
 
-    /// Starts a server, which serves until ``close()``.
+    /// Starts a server, which serves until ``close()``. The port opens when the node has loaded its replicas.
     ///
     /// - Parameters:
     ///   - namespace: A namespace that `node` hosts.
@@ -98,12 +99,17 @@ public final class RedisServer: Sendable {
         try configuration.check()
         let encrypt = try configuration.encryption()
         let server = try await Server(namespace, on: node, configuration)
+        try await server.waitForReplicas(of: namespace)
         let bootstrap = ServerBootstrap(group: RedisLoop.eventLoop)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
+            // As in Redis, a client whose host has vanished loses its connection after ten minutes.
+            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: 300)
+            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 100)
+            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 3)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -115,9 +121,10 @@ public final class RedisServer: Sendable {
         do {
             port = try await bootstrap.bindPatiently(to: configuration.listen)
         } catch let error where !(error is CancellationError) {
+            let reason = (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
             throw LockstepError(
                 .invalidConfiguration,
-                "The store cannot listen at \(configuration.listen): \(error). Choose another address or port.")
+                "The store cannot listen at \(configuration.listen): \(reason). Choose another address or port.")
         }
         self.server = server
         address = NodeAddress(configuration.listen.host, port: port.localAddress?.port ?? configuration.listen.port)

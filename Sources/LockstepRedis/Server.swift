@@ -12,6 +12,8 @@ final class Server {
     let broadcaster: Broadcaster
     let waiters = Waiters()
     let subscribers = Subscribers()
+    /// The 40 hexadecimal digits by which clients notice a restart.
+    let runID = ByteString(Int.random(in: 0 ... .max)).sha1.description
     let started = ContinuousClock.now
     private(set) var port = 0
     /// The open connections, by their numbers.
@@ -27,10 +29,22 @@ final class Server {
     private var housekeeping: Task<Void, Never>?
 
     init(_ namespace: Namespace, on node: Node, _ configuration: RedisServer.Configuration) async throws {
-        (self.node, self.configuration, dispatcher) = (node, configuration, Dispatcher(CommandRunner(namespace)))
+        (self.node, self.configuration, dispatcher) = (
+            node, configuration, Dispatcher(CommandRunner(namespace), on: node)
+        )
         broadcaster = try await Broadcaster(for: namespace, on: node, waiters, subscribers)
         bufferBytesMax = min(configuration.bufferBytesMax, (await node.memory.limit ?? .max) / 4)
         await dispatcher.learnLayout()
+    }
+
+    /// Returns when the node has loaded its replicas. Until then its port stays closed, so that clients use the other nodes.
+    func waitForReplicas(of namespace: Namespace) async throws {
+        let isLoading = { (group: GroupReport) in
+            group.name.hasPrefix("\(namespace.name)/") && [.restoring, .recovering, .busy].contains(group.state)
+        }
+        while await node.report().groups.contains(where: isLoading) {
+            try await Task.sleep(for: .milliseconds(20))
+        }
     }
 
     func begin(at address: NodeAddress) {

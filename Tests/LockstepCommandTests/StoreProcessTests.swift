@@ -1,4 +1,6 @@
 import Glibc
+import Lockstep
+import LockstepStore
 import LockstepTesting
 import Testing
 
@@ -27,7 +29,9 @@ struct StoreProcessTests {
         ).lines.joined()
     }
 
-    @Test("Three nodes keep every answered write when one is killed, and when all are")
+    @Test(
+        "Three nodes keep every answered write when one is killed, and when all are, and a watch says what it has missed"
+    )
     func kills() async throws {
         let folder = try TemporaryFolder()
         let (first, nodes) = try await start(in: folder)
@@ -36,13 +40,38 @@ struct StoreProcessTests {
         #expect(try await ask(1, "INCR a") == ":2")
         _ = try await first.line(within: patience) { $0.hasPrefix("node-1 accepts") }
         #expect(try await ask(0, "INCR a") == ":3")
+        let client = try await Client.connect(ClientConfiguration(cluster: "store-\(port)"))
+        var watch = try await client.namespace().watch().makeAsyncIterator()
         first.kill()
         first.waitForExit()
         let (second, _) = try await start(in: folder)
-        #expect(try await ask(2, "INCR a") == ":4")
+        let (afterRestart, reply, next) = (try await watch.next(), try await ask(2, "INCR a"), try await watch.next())
+        if case (.missed, .change(let change)) = (afterRestart, next) {
+            #expect(try reply == ":4" && change.value() == 4)
+        } else {
+            Issue.record("The watch has reported \([afterRestart, next]).")
+        }
+        await client.close()
         let alone = try await CommandRun("store", "--data", folder.path)
         #expect(alone.status != .code(0) && alone.text.contains("Add --nodes 3"))
         withExtendedLifetime((second, folder)) {}
+    }
+
+    @Test("At the memory limit, removing every second key lets writes go on")
+    func memoryGaps() async throws {
+        let folder = try TemporaryFolder()
+        let command = try ChildProcess(
+            "/usr/bin/env",
+            [
+                "LOCKSTEP_MEMORY_LIMIT_BYTES=100000000", ExecutableFolder.path(of: "lockstep"), "store", "--data",
+                folder.path, "--bind", host, "--port", "\(port)",
+            ])
+        _ = try await command.line(within: patience) { $0.contains("accepts Redis clients") }
+        let fill = "for i = 1, 500 do redis.call('set', redis.call('incr', 'count'), string.rep('x', 2000)) end"
+        while try await !ask(0, "EVAL \"\(fill)\" 0").hasPrefix("-OOM") {}
+        _ = try await ask(0, "EVAL \"for i = 1, redis.call('get', 'count'), 2 do redis.call('del', i) end\" 0")
+        while try await ask(0, "SET a 1") != "+OK" { try await Task.sleep(for: .milliseconds(100)) }
+        withExtendedLifetime((command, folder)) {}
     }
 
     @Test("Beyond loopback the store does not start without a password")

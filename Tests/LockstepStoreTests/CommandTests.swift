@@ -55,11 +55,13 @@ struct CommandTests {
 
     @Test("No argument ends a node, or makes the replicas differ", arguments: 0..<4 as Range<UInt64>)
     func hostileArguments(seed: UInt64) async throws {
-        let extremes =
+        let numbers: [Int] =
             [
                 Int.min, .min + 1, -(1 << 62), -(1 << 32), -2, -1, 0, 1, 2, 63, 64, 1 << 31, 1 << 53, 1 << 62, .max - 1,
                 .max,
-            ].map(String.init) + [
+            ]
+        let extremes: [String] =
+            numbers.map { "\($0)" } + [
                 "", "-", "+", "(", "[", "*", "$", ">", "#", "nan", "inf", "-inf", "1e308", "-1e308", "5e-324", "-0",
                 "0-0", "(0-0", "1-",
                 "\(UInt64.max)", "\(UInt64.max)-\(UInt64.max)", "\(UInt64.max)-*", "#\(Int.max)", "i64", "u63", "i1",
@@ -70,7 +72,7 @@ struct CommandTests {
         let pool = Array(valid.joined())
         var random = SeededRandom(seed: seed)
         try await withCluster(of: 2) { nodes in
-            try await TestStore.run(on: nodes) { store in
+            try await TestStore.run(on: nodes) { store throws in
                 for _ in 0..<25 {
                     let commands = valid.map { words in
                         var words = words

@@ -3,11 +3,15 @@ import Testing
 @Suite("Scripts of the store", .timeLimit(.minutes(3)))
 struct ScriptTests {
     @Test(
-        "A script without end is stopped on every replica, and has changed nothing",
+        "A script without end is stopped on every replica, and has changed nothing", .serialized,
         arguments: [
             "while true do end",
             "while true do pcall(function() while true do end end) end",
-            "local list = {} while true do list[#list + 1] = string.rep('x', 4096) .. #list end",
+            "xpcall(function() while true do end end, function() while true do end end)",
+            "local text = string.rep('[1],', 2^18) while true do cjson.decode('[' .. text .. '1]') end",
+            "redis.call('setbit', 'a', 2^26, 1) while true do redis.pcall('incr', 'a') end",
+            "redis.call('set', 'a', string.rep('x', 2^20)) while true do redis.call('copy', 'a', 'b', 'replace') end",
+            "local list = {} while true do list[#list + 1] = string.rep('x', 4096 + #list) end",
             "local text = string.rep('x', 2^20) while true do text:find('y') end",
             "local text = string.rep('x', 2^20) while true do redis.call('set', 'a', text) end",
         ])
@@ -23,7 +27,7 @@ struct ScriptTests {
 
     @Test("A script reaches no file, no clock and no earlier script")
     func isolation() async throws {
-        try await withStore(nodes: 1) { store in
+        try await withStore(nodes: 1) { store throws in
             let client = store.clients[0]
             for name in [
                 "io", "os", "require", "dofile", "loadfile", "load", "loadstring", "debug", "package", "getfenv",
@@ -32,9 +36,12 @@ struct ScriptTests {
                 #expect(try await client.eval("return \(name)").contains("nonexistent global variable '\(name)'"))
             }
             #expect(try await client.eval("\u{1B}text").contains("must be source text"))
-            #expect(try await client.eval("x = 1").contains("readonly table"))
-            let script =
-                "local before = {cjson.encode(1/3), string.left} cjson.encode_number_precision(2) string.left = 1 return before"
+            for change in [
+                "x = 1", "string.extra = 1", "math.extra = 1", "table.extra = 1", "getmetatable('').extra = 1",
+            ] {
+                #expect(try await client.eval(change).contains("readonly table"))
+            }
+            let script = "local before = {cjson.encode(1/3)} cjson.encode_number_precision(2) return before"
             for _ in 0..<2 { #expect(try await client.eval(script) == "[0.33333333333333]") }
         }
     }
@@ -70,6 +77,10 @@ struct ScriptTests {
             #expect(
                 try await client.eval("redis.call('incr', 'a') redis.pcall('incr', 'b')", keys: ["a"]).contains(
                     "'b' is in another shard"))
+            try await client("RPUSH {a}.list b")
+            #expect(
+                try await client.eval("redis.call('incr', 'a') redis.pcall('sort', '{a}.list', 'by', '*')", keys: ["a"])
+                    .hasPrefix("-ERR"))
             #expect(try await client("MGET a b") == "[1, 2]")
         }
     }
@@ -85,6 +96,17 @@ struct ScriptTests {
             ),
             ("return {('a=1, bc=22'):gsub('(%a+)=(%d+)', '%2:%1')}", "[1:a, 22:bc, 2]"),
             ("return {('f(a(b)) x'):match('(%b())%s*()')}", "[(a(b)), 9]"),
+            (
+                "return {struct.pack('>hI3<d', -2, 258, 0.5):byte(1, -1)}",
+                "[255, 254, 0, 1, 2, 0, 0, 0, 0, 0, 0, 224, 63]"
+            ),
+            ("return {struct.unpack('dLc0s', struct.pack('dLc0s', 0, 3, 'abc', 'de'))}", "[0, abc, de, 23]"),
+            (
+                "return {struct.size('!4bi'), tostring((struct.unpack('f', struct.pack('f', 0.1))))}",
+                "[8, 0.10000000149012]"
+            ),
+            ("return {xpcall(function() error('a', 0) end, function(text) return text .. 'b' end)}", "[nil, ab]"),
+            ("return tostring(setmetatable({}, {__tostring = function() return 'own' end}))", "own"),
             ("return {1.9, true, false, nil, 2}", "[1, 1, nil]"),
             ("redis.call('set', 'n', 2^53) return redis.call('get', 'n')", "9007199254740992"),
             ("return redis.pcall('incr')", "-ERR Wrong number of args calling command from script"),

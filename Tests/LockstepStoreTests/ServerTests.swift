@@ -1,8 +1,10 @@
 import Lockstep
 import LockstepRedis
-import LockstepStore
+import LockstepShards
 import LockstepTesting
 import Testing
+
+@testable import LockstepStore
 
 @Suite("The store's server for Redis clients", .timeLimit(.minutes(2)))
 struct ServerTests {
@@ -77,6 +79,58 @@ struct ServerTests {
         }
     }
 
+    @Test(
+        "The messages of scripts and transactions arrive in the order of their writes, and before the client's later messages"
+    )
+    func publishingInOrder() async throws {
+        try await withStore { store in
+            let subscriber = try RedisClient(store.servers[0])
+            try await subscriber("SUBSCRIBE news")
+            let script = ["EVAL", "redis.call('publish', 'news', redis.call('incr', 'count'))", "0"]
+            try await withThrowingDiscardingTaskGroup { tasks in
+                for client in store.clients {
+                    tasks.addTask { for _ in 0..<100 { _ = try await client.replies(to: [script]) } }
+                }
+            }
+            for count in 1...300 { try #require(try await subscriber.reply() == "[message, news, \(count)]") }
+            let replies = try await store.clients[1].replies(to: [
+                ["MULTI"], ["PUBLISH", "news", "a"], ["PUBLISH", "other", "x"], ["EXEC"], ["PUBLISH", "news", "b"],
+            ])
+            #expect(replies.suffix(2) == ["[1, 0]", "1"])
+            #expect(
+                try await [subscriber.reply(), subscriber.reply()] == ["[message, news, a]", "[message, news, b]"])
+        }
+    }
+
+    @Test("With one shard the store is no cluster, and a script that a transaction loads is known in all later shards")
+    func clusterMode() async throws {
+        try await withStore { store in
+            let client = store.clients[0]
+            for command in ["CLUSTER SLOTS", "READONLY"] {
+                #expect(try await client(command) == "-ERR This instance has cluster support disabled")
+            }
+            try await store.namespaces[0].resize(toShards: 4)
+            #expect(try await client("READONLY") == "OK")
+            for name in ["a", "b", "c", "d"] {
+                let reply = try await client("MULTI", "SCRIPT LOAD return'\(name)'", "GET \(name)", "EXEC")
+                for key in ["a", "b", "c", "d"] {
+                    #expect(try await client("EVALSHA \(reply.dropFirst().prefix(40)) 1 \(key)") == name)
+                }
+            }
+        }
+    }
+
+    @Test("A short command cannot ask for work or memory without end")
+    func largeWork() async throws {
+        try await withStore(nodes: 1) { store in
+            let (client, many) = (store.clients[0], String(repeating: " large", count: 200))
+            try await client("SETRANGE large 100000000 x", "RPUSH list large large large")
+            #expect(try await client("MGET" + many).hasPrefix("-ERR The reply would exceed"))
+            #expect(try await client("BITOP OR result" + many).contains("Split the work"))
+            #expect(try await client("SORT list BY nosort GET *").hasPrefix("-ERR SORT can use"))
+        }
+    }
+
     @Test("A scan finds every key although it changes nodes and the keys move, and scripts are known in new shards")
     func resizing() async throws {
         try await withStore { store in
@@ -135,10 +189,19 @@ struct ServerTests {
         }
     }
 
-    @Test("At the memory limit writes are refused, and reads and deletions work")
-    func memoryLimit() async throws {
+    @Test("A flush leaves no deadline behind, and keeps those of other databases", arguments: [1, 30])
+    func flushing(count: Int) async throws {
+        try await withStore { store in
+            let keys = { (count: Int) in (0..<count).map { ["SET", "k\($0)", "1", "EX", "1000"] } }
+            _ = try await store.clients[0].replies(to: keys(10) + [["SELECT", "1"]] + keys(count) + [["FLUSHDB"]])
+            #expect(try await store.namespaces[0].shards.shards.shard(0).dueKeys(from: 0, Reading()).total == 10)
+        }
+    }
+
+    @Test("At the memory limit writes are refused, and reads and deletions work", arguments: [1, 4])
+    func memoryLimit(shards: Int) async throws {
         try await withCluster(of: 2, configure: { if $0.name == "b" { $0.memoryLimitBytes = 1 << 20 } }) { nodes in
-            try await TestStore.run(on: nodes) { store in
+            try await TestStore.run(on: nodes, shards: shards) { store in
                 let full = store.clients[1]
                 try await store.clients[0]("SET a 1", "RPUSH list x y")
                 try await full.wait(for: "-OOM", in: "SET b 1")
@@ -147,7 +210,9 @@ struct ServerTests {
                         == ["-OOM", "1", "x"])
                 #expect(try await full("MULTI", "DEL a", "SET c 1", "EXEC").hasPrefix("-EXECABORT"))
                 #expect(try await full.eval("return redis.call('set', 'c', 1)").hasPrefix("-OOM"))
-                #expect(try await full("DEL a") == "1")
+                #expect(try await full("XGROUP CREATE s g $ MKSTREAM").hasPrefix("-OOM"))
+                #expect(try await full("MGET a c d") == "[1, nil, nil]")
+                #expect(try await full("DEL a c d") == "1")
                 #expect(try await full("FLUSHALL") == "OK")
                 #expect(try await store.replicasAgree())
             }
@@ -160,7 +225,7 @@ struct ServerTests {
         #expect(throws: LockstepError.self) { try configuration.check() }
         (configuration.listen, configuration.password) = ("127.0.0.1:0", "secret")
         try await withCluster(of: 1) { nodes in
-            try await TestStore.run(on: nodes, configuration: configuration) { store in
+            try await TestStore.run(on: nodes, configuration: configuration) { store throws in
                 let client = store.clients[0]
                 for command in ["SET a 1", "HELLO 3", "SUBSCRIBE a", "INFO"] {
                     #expect(try await client(command).hasPrefix("-NOAUTH"))
@@ -252,7 +317,8 @@ struct FailoverTests {
             let (impatient, patient) = (try RedisClient(store.servers[0]), try RedisClient(store.servers[0]))
             try await cluster.partition(["a"])
             try await store.clients[1]("SET other 1")
-            try await store.clients[0].wait(for: "lockstep_ready:0", in: "INFO lockstep")
+            while try cluster["a"].timeSinceLeaseExpired < .seconds(1) { try await Task.sleep(for: .milliseconds(20)) }
+            #expect(try await store.clients[0]("INFO").hasSuffix("# Keyspace\r\n"))
             await impatient.send("INCR dropped")
             await patient.send("INCR held")
             await impatient.disconnect()
@@ -265,17 +331,23 @@ struct FailoverTests {
 
     @Test("A shard without replicas gives no CLUSTERDOWN, and the other shards go on")
     func lostShard() async throws {
-        try await withTestCluster(of: 3) { cluster in
-            try await TestStore.run(on: cluster.names.map { try cluster[$0] }, shards: 3, placement: .replicas(1)) {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            try await TestStore.run(
+                on: cluster.names.map { try cluster[$0] }, shards: 3, placement: .replicas(1),
+                options: GroupOptions(durability: .everyMember)
+            ) {
                 store in
                 let commands = (0..<30).map { ["SET", "key\($0)", "1"] }
                 #expect(try await store.clients[0].replies(to: commands).allSatisfy { $0 == "OK" })
                 try await cluster.crash(["c"])
                 _ = try await store.clients[0]("PUBLISH after failover")
-                let replies = try await store.clients[0].replies(to: commands)
+                let clients = try commands.map { _ in try RedisClient(store.servers[0]) }
+                for (client, command) in zip(clients, commands) { await client.send(command.joined(separator: " ")) }
+                var replies: [String] = []
+                for client in clients { replies.append(try await client.reply()) }
                 #expect(
                     replies.contains("OK") && replies.contains { $0.hasPrefix("-") }
-                        && !replies.contains { $0.contains("CLUSTERDOWN") })
+                        && !replies.contains { $0.contains("CLUSTERDOWN") }, "\(Set(replies))")
             }
         }
     }

@@ -33,8 +33,8 @@ enum lockstep_lua_result {
 // The interpreter and all its memory. An output is valid until the next call with the same interpreter.
 typedef struct lockstep_lua lockstep_lua;
 
-// Reserves address space for an interpreter with at most `bytes` of memory, less than 4 GiB. Returns NULL if there is none.
-lockstep_lua *lockstep_lua_create(size_t bytes);
+// Reserves address space for an interpreter with a limit to its memory, of at most 1 GiB. Returns NULL if there is none.
+lockstep_lua *lockstep_lua_create(size_t limit);
 void lockstep_lua_destroy(lockstep_lua *lua);
 
 // Begins a new state. The prelude gets a table of helpers, and returns the function that runs a script.
@@ -46,6 +46,9 @@ enum lockstep_lua_result lockstep_lua_compile(lockstep_lua *lua, struct lockstep
 // Calls the prelude's function with the script and with `input`, a value in the Redis protocol. The output is its result.
 enum lockstep_lua_result lockstep_lua_run(
     lockstep_lua *lua, struct lockstep_bytes input, int64_t instructions, struct lockstep_lua_host host, struct lockstep_bytes *output);
+
+// Returns the part of its instructions that the last run has not used.
+int64_t lockstep_lua_instructions_left(const lockstep_lua *lua);
 
 // Returns all of the interpreter's state. A copy of the image puts the same interpreter back into that state.
 struct lockstep_bytes lockstep_lua_image(const lockstep_lua *lua);

@@ -45,7 +45,10 @@ struct StoreCommand: AsyncParsableCommand {
     @Option(help: "The number of shards of a new store. 'lockstep shards resize store --to N' changes it later.")
     var shards = 1
 
-    @Option(help: "The number of nodes that keep each shard, the same on all nodes. By default every node does.")
+    @Option(
+        help:
+            "The number of nodes that keep each shard, the same on all nodes. By default the number of the last start, or every node."
+    )
     var replicas: Int?
 
     @Option(help: ArgumentHelp("The file with the password.", valueName: "path"))
@@ -80,7 +83,7 @@ struct StoreCommand: AsyncParsableCommand {
         try ValidationError.check(nodes ?? 1, in: 1...64, named: "--nodes")
         try ValidationError.check(port, in: (nodes == nil ? 0 : 1)...65536 - (nodes ?? 1), named: "--port")
         try ValidationError.check(shards, in: 1...1024, named: "--shards")
-        try ValidationError.check(replicas ?? 1, in: 1...64, named: "--replicas")
+        try ValidationError.check(replicas ?? 1, in: 1...(nodes ?? 64), named: "--replicas")
         guard (tlsCertificate == nil) == (tlsKey == nil) else {
             throw ValidationError("Give both --tls-certificate and --tls-key.")
         }
@@ -146,13 +149,25 @@ struct StoreCommand: AsyncParsableCommand {
         let node = try await Node.join(configuration, logger: logger)
         guard configuration.role != .witness else { return try await node.run() }
         let namespace = try await node.namespace(
-            shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone)
+            shards: shards, placement: try rememberedReplicas().map { .replicas($0, atLeast: 1) } ?? .everyone)
         var settings = server
         settings.connectionsMax = min(server.connectionsMax, Int(clamping: limit.rlim_max / 4 * 3))
         let server = try await RedisServer(serving: namespace, on: node, settings)
         Terminal.writeLine("\(configuration.name) \(LocalStore.readyText) \(server.address) (process \(getpid())).")
         try await node.run()
         await server.close()
+    }
+
+    /// Returns `--replicas`, or else the value of the last start. Without it, a restart would copy every shard to every node.
+    private func rememberedReplicas() throws -> Int? {
+        let path = "\(directory)/replicas"
+        guard let replicas else { return (try? Self.firstLine(of: path)).flatMap { Int($0) }.map { max(1, $0) } }
+        let (file, line) = (open(path, O_WRONLY | O_CREAT | O_TRUNC | O_SYNC | O_CLOEXEC, 0o600), "\(replicas)\n")
+        defer { if file >= 0 { close(file) } }
+        guard file >= 0, write(file, line, line.utf8.count) > 0 else {
+            throw ProgramFailure("\"\(path)\" cannot be written: \(String(cString: strerror(errno))).")
+        }
+        return replicas
     }
 
     private func nodeConfiguration() throws -> NodeConfiguration {
@@ -163,6 +178,8 @@ struct StoreCommand: AsyncParsableCommand {
         }
         settings.fallBack("LOCKSTEP_CLUSTER", to: cluster(ofAny: [directory]))
         settings.fallBack("LOCKSTEP_NAME", to: Self.owner(of: directory)?.node ?? LocalStore.name(ofNode: 0))
+        // One command may take long, and an operator cannot split it.
+        settings.fallBack("LOCKSTEP_STALL_TIMEOUT", to: "120s")
         settings.fallBack("LOCKSTEP_DATA_DIRECTORY", to: directory)
         var configuration = try settings.configuration()
         if let data { configuration.dataDirectory = data }

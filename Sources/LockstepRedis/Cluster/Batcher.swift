@@ -9,7 +9,7 @@ struct Caller: Sendable {
     let start = NIODeadline.now()
 
     /// The time for which a call is repeated while the cluster cannot take it.
-    private static let holdMax = TimeAmount.seconds(30)
+    static let holdMax = TimeAmount.seconds(30)
 
     @RedisLoop var hasGivenUp: Bool { connection?.hasGivenUp(since: start) == true }
 
@@ -26,6 +26,7 @@ struct Caller: Sendable {
                     error.isTemporaryRefusal || isRepeatable && [.outcomeUnknown, .noAnswer].contains(error.code)
                 else { throw error }
                 try await Task.sleep(for: .milliseconds(10))
+                if connection?.hasGivenUp(since: start, wasRefused: true) == true { throw CancellationError() }
             } catch is CancellationError {
                 // Another client of the same batch has given up.
             }

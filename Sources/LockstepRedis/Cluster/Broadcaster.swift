@@ -5,18 +5,46 @@ import NIOCore
 /// This node's part in ``Broadcasts``: it sends the posts of the node's clients, and passes the posts of all nodes to those clients.
 @RedisLoop
 final class Broadcaster {
+    /// The place at which a client waits until the messages that it has published in a shard have reached this node. Its later
+    /// messages cannot overtake them then.
+    @RedisLoop
+    final class Receipt {
+        let publisher: Publisher
+        /// The number of receivers on each channel; nil until the messages have arrived.
+        fileprivate var counts: [Topic: Int]? { didSet { signal.send() } }
+        private let signal = Signal()
+
+        fileprivate init(_ publisher: Publisher) { self.publisher = publisher }
+
+        /// Returns the numbers of receivers; none if the messages do not arrive in time.
+        func wait() async -> [Topic: Int] {
+            let alarm = RedisLoop.schedule(at: .now() + Caller.holdMax) { self.signal.send() }
+            if counts == nil { await signal.wait() }
+            alarm.cancel()
+            return counts ?? [:]
+        }
+    }
+
     /// The receiver of the replica's events. It exists before the group is hosted.
     @RedisLoop
     private final class Listener {
         let waiters: Waiters
         let subscribers: Subscribers
+        var receipts: [UInt64: Receipt] = [:]
         var onRejoin: (() -> Void)?
 
         init(_ waiters: Waiters, _ subscribers: Subscribers) {
             (self.waiters, self.subscribers) = (waiters, subscribers)
         }
 
-        func receive(_ posts: [Broadcasts.Post]) {
+        func receive(_ event: Broadcasts.Event) {
+            switch event {
+            case .posts(let posts): receive(posts)
+            case .delivered(let ticket, let counts): receipts[ticket]?.counts = counts
+            }
+        }
+
+        private func receive(_ posts: [Broadcasts.Post]) {
             for post in posts {
                 switch post {
                 case .notice(.changed(let key, let kind, let count)):
@@ -34,25 +62,29 @@ final class Broadcaster {
         func noteNewReplica() {
             subscribers.disconnectAll()
             waiters.wakeAll()
+            for receipt in receipts.values { receipt.counts = [:] }
             onRejoin?()
         }
     }
 
     let group: Broadcasts.Handle
     private let listener: Listener
+    private let receiver: Callback<Publisher.Delivery>
+    private var lastTicket = UInt64.random(in: 0 ... .max)
     private let batcher: Batcher<[Broadcasts.Post], [Int]>
 
     init(for namespace: Namespace, on node: Node, _ waiters: Waiters, _ subscribers: Subscribers) async throws {
         let listener = Listener(waiters, subscribers)
         var options = GroupOptions()
-        options.allowedAtMemoryLimit = ["post"]
+        options.allowedAtMemoryLimit = ["post", "relay"]
         let group = try await node.host(GroupID("\(namespace.name).redis"), options: options) { system in
             RedisLoop.eventLoop.execute { RedisLoop.assumeIsolated { listener.noteNewReplica() } }
-            return Broadcasts(actorSystem: system) { posts in
-                RedisLoop.eventLoop.execute { RedisLoop.assumeIsolated { listener.receive(posts) } }
+            return Broadcasts(actorSystem: system) { event in
+                RedisLoop.eventLoop.execute { RedisLoop.assumeIsolated { listener.receive(event) } }
             }
         }
         (self.group, self.listener) = (group, listener)
+        receiver = try Callback(Broadcasts.self, in: group.group.id, method: "relay(_:)")
         batcher = Batcher(callsMax: 1, batchBytes: 128 << 10) { posts, _ in try await group.post(posts) }
     }
 
@@ -61,6 +93,16 @@ final class Broadcaster {
         listener.onRejoin = { [weak self] in self?.postInBackground([.address(address)]) }
         listener.onRejoin?()
     }
+
+    /// Returns a receipt that is filled when its messages arrive, until ``discard(_:)``.
+    func newReceipt() -> Receipt {
+        lastTicket &+= 1
+        let receipt = Receipt(Publisher(receiver, ticket: lastTicket))
+        listener.receipts[lastTicket] = receipt
+        return receipt
+    }
+
+    func discard(_ receipt: Receipt) { listener.receipts[receipt.publisher.ticket] = nil }
 
     /// Returns for each post the number of clients that receive it.
     @discardableResult

@@ -20,6 +20,10 @@ struct Topic: Codable, Sendable, Hashable, Comparable {
     }
 }
 
+extension Topic {
+    init(channel: ByteString, isSharded: Bool) { self.init(kind: isSharded ? .shardChannel : .channel, name: channel) }
+}
+
 /// The group of a namespace's servers. It takes messages and wake-ups to all nodes in one order, and knows their subscriptions and
 /// addresses. It is in memory, so publishing waits for no disk.
 @Replicated
@@ -34,34 +38,55 @@ distributed actor Broadcasts: ViewAware {
         case wakeAll
     }
 
+    /// An event for the node of the replica.
+    enum Event: Sendable {
+        case posts([Post])
+        /// The messages of a shard have arrived, and have these numbers of receivers.
+        case delivered(ticket: UInt64, counts: [Topic: Int])
+    }
+
     /// The numbers of subscribers, by the incarnation of their node.
     private var subscribers = ReplicatedSortedMap<Topic, [UInt64: Int]>()
     private var addressesByIncarnation = ReplicatedSortedMap<UInt64, NodeAddress>()
-    @Local private var listener: @Sendable ([Post]) -> Void
+    @Local private var listener: @Sendable (Event) -> Void
 
-    init(actorSystem: LockstepSystem, listener: @escaping @Sendable ([Post]) -> Void) {
+    init(actorSystem: LockstepSystem, listener: @escaping @Sendable (Event) -> Void) {
         self.actorSystem = actorSystem
         self.listener = listener
     }
 
     /// Returns for each post the number of clients that receive it.
     distributed func post(_ batches: [[Post]]) -> [[Int]] {
-        listener(batches.flatMap(\.self))
+        listener(.posts(batches.flatMap(\.self)))
         return batches.map { $0.map(apply) }
+    }
+
+    /// Takes the messages of a script or a transaction from their shard.
+    distributed func relay(_ delivery: Publisher.Delivery) {
+        var counts: [Topic: Int] = [:]
+        listener(.posts(delivery.messages.map(Post.notice)))
+        for case .message(_, let channel, let isSharded) in delivery.messages {
+            let topic = Topic(channel: channel, isSharded: isSharded)
+            counts[topic] = receiverCount(of: topic)
+        }
+        listener(.delivered(ticket: delivery.ticket, counts: counts))
     }
 
     private func apply(_ post: Post) -> Int {
         switch post {
         case .notice(.message(_, let channel, let isSharded)):
-            let patterns = isSharded ? [] : topics(of: .pattern).filter { Glob($0.name).matches(channel) }
-            return (patterns + [Topic(kind: isSharded ? .shardChannel : .channel, name: channel)]).reduce(0) {
-                $0 + count(of: $1)
-            }
+            return receiverCount(of: Topic(channel: channel, isSharded: isSharded))
         case .subscribers(let topic, let count): setCount(count, of: topic, at: context.caller.incarnation)
         case .address(let address): addressesByIncarnation[context.caller.incarnation] = address
         case .notice, .wakeAll: break
         }
         return 0
+    }
+
+    private func receiverCount(of channel: Topic) -> Int {
+        let patterns =
+            channel.kind == .channel ? topics(of: .pattern).filter { Glob($0.name).matches(channel.name) } : []
+        return (patterns + [channel]).reduce(0) { $0 + count(of: $1) }
     }
 
     private func count(of topic: Topic) -> Int { subscribers[topic]?.anyOrder.reduce(0) { $0 + $1.value } ?? 0 }
@@ -90,6 +115,6 @@ distributed actor Broadcasts: ViewAware {
             }
         }
         // A node that has died may have pushed an element without announcing it.
-        if !view.gone.isEmpty { listener([.wakeAll]) }
+        if !view.gone.isEmpty { listener(.posts([.wakeAll])) }
     }
 }

@@ -19,6 +19,7 @@ final class Dispatcher {
     }
 
     let runner: CommandRunner
+    private let node: Node
     /// The shard of each slot; empty while shard 0 has all slots.
     @exclusivity(unchecked) private var owners: [Int16] = []
     /// The shards that have slots.
@@ -28,7 +29,20 @@ final class Dispatcher {
     private var shards: [Int: CommandRunner.Shard] = [:]
     private var lanes: [Int: Lanes] = [:]
 
-    init(_ runner: CommandRunner) { self.runner = runner }
+    init(_ runner: CommandRunner, on node: Node) { (self.runner, self.node) = (runner, node) }
+
+    /// False if the node has not heard a majority for longer than a failover takes.
+    var isInContact: Bool { node.timeSinceLeaseExpired < .milliseconds(500) }
+
+    /// Keeps a call at this node while that is cut off. The outcome of a call that was sent would be unknown.
+    private func checkContact() throws(LockstepError) {
+        guard isInContact else {
+            throw LockstepError(
+                .notExecuted,
+                "The node \"\(node.configuration.name)\" has no contact with a quorum. Start the missing nodes, or use another node."
+            )
+        }
+    }
 
     var hasSeveralShards: Bool { !owners.isEmpty }
 
@@ -88,6 +102,7 @@ final class Dispatcher {
                     }
                 }[0]
             case .keys(let keys):
+                try checkContact()
                 return try await runner.withPreparedShards { try await runner.read(request, with: keys) }[0]
             }
         }
@@ -105,8 +120,10 @@ final class Dispatcher {
             }
         }
         // Small batches let this thread and the replica's thread work at the same time.
-        let queries = Batcher<Request, Response>(callsMax: 4, batchBytes: 6 << 10) { [runner] requests, _ in
-            try await runner.withPreparedShards { try await shard.read(requests) }
+        let queries = Batcher<Request, Response>(callsMax: 4, batchBytes: 6 << 10) {
+            [unowned self, runner] requests, _ in
+            try checkContact()
+            return try await runner.withPreparedShards { try await shard.read(requests) }
         }
         let opened = lanes[index] ?? Lanes(updates: updates, queries: queries)
         lanes[index] = opened
@@ -117,7 +134,8 @@ final class Dispatcher {
     private func update(_ call: @RedisLoop (_ isAtMemoryLimit: Bool) async throws -> [Response]) async throws
         -> [Response]
     {
-        try await runner.withPreparedShards {
+        try checkContact()
+        return try await runner.withPreparedShards {
             do {
                 return try await call(false)
             } catch let error as LockstepError where error.code == .overloaded {

@@ -10,11 +10,11 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
 
     /// The unprocessed input at which the connection stops reading.
     private static let inputBytesMax = 1 << 20
-    /// The unsent output at which the client's commands wait. The connection then reads as much input, because many clients send a whole
-    /// pipeline before they read its first reply.
+    /// The unsent output at which the client's commands wait. The connection then reads all input, up to the server's limit for
+    /// buffers, because many clients send a whole pipeline before they read its first reply.
     private static let outputBytesMax = 64 << 20
-    /// The time after which a command of a client that has closed its socket is dropped. A client that closes its socket right after
-    /// sending expects its commands to run. A client that closes it later has given up, and may have sent them again.
+    /// The time from which a wait counts as long. A client that closes its socket right after sending expects its commands to run. A
+    /// client that closes it after a long wait has given up, and may have sent its commands again.
     private static let patience = TimeAmount.milliseconds(200)
 
     let channel: any Channel
@@ -39,6 +39,9 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     @exclusivity(unchecked) private var parsed: Deque<[ByteString]> = []
     @exclusivity(unchecked) private var protocolError: CommandError?
     private var (isClosed, needsInput) = (false, true)
+    private var lastInput = NIODeadline.now()
+    /// True if the client has ended long after its last input.
+    private var hasEndedLate = false
     private var postponedRead: ChannelHandlerContext?
 
     init(_ channel: any Channel, noteBuffered: @escaping (_ change: Int) -> Void) {
@@ -79,11 +82,15 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     func putBack(_ commands: some Collection<[ByteString]>) { parsed.prepend(contentsOf: commands) }
 
     /// Returns true if a command that has waited since `start` must not run any more.
-    func hasGivenUp(since start: NIODeadline) -> Bool { hasEnded && .now() >= start + Self.patience }
+    ///
+    /// - Parameter wasRefused: True if the cluster has refused the command. A node that was paused cannot tell when its client has ended.
+    func hasGivenUp(since start: NIODeadline, wasRefused: Bool = false) -> Bool {
+        (wasRefused ? hasEnded : hasEndedLate) && .now() >= start + Self.patience
+    }
 
-    /// Calls `body` when ``hasGivenUp(since:)`` becomes true, unless ``onEnd`` is changed before the client ends.
+    /// Calls `body` when ``hasGivenUp(since:wasRefused:)`` becomes true, unless ``onEnd`` is changed before the client ends.
     func whenGivingUp(since start: NIODeadline, _ body: @escaping @Sendable () -> Void) {
-        onEnd = { _ = RedisLoop.schedule(at: start + Self.patience, body) }
+        onEnd = { [unowned self] in if hasEndedLate { _ = RedisLoop.schedule(at: start + Self.patience, body) } }
         if hasEnded { onEnd.take()?() }
     }
 
@@ -138,6 +145,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     }
 
     private func noteEnd() {
+        hasEndedLate = isClosed || hasEndedLate || !hasEnded && .now() >= lastInput + Self.patience
         hasEnded = true
         onEnd.take()?()
         progress.send()
@@ -146,9 +154,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     // MARK: - The socket
 
     private var wantsInput: Bool {
-        !hasEnded
-            && (needsInput
-                || input.readableBytes < (unsentBytes < Self.outputBytesMax ? Self.inputBytesMax : Self.outputBytesMax))
+        !hasEnded && (needsInput || input.readableBytes < Self.inputBytesMax || unsentBytes >= Self.outputBytesMax)
     }
 
     private func resumeReading() { if wantsInput { postponedRead.take()?.read() } }
@@ -163,7 +169,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
             if input.readerIndex > input.readableBytes { input.discardReadBytes() }
             input.writeImmutableBuffer(unwrapInboundIn(data))
         }
-        needsInput = false
+        (needsInput, lastInput) = (false, .now())
         account()
         progress.send()
     }
@@ -172,7 +178,11 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         if event as? ChannelEvent == .inputClosed { noteEnd() }
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
-    func channelInactive(context: ChannelHandlerContext) { close() }
+    /// The commands that have arrived still run, as in Redis, although their replies cannot be sent.
+    func channelInactive(context: ChannelHandlerContext) {
+        postponedRead = nil
+        noteEnd()
+    }
 }

@@ -54,7 +54,7 @@ final class Subscribers {
     func deliver(_ message: ByteString, on channel: ByteString, isSharded: Bool) {
         send(
             [isSharded ? "smessage" : "message", channel, message],
-            to: Topic(kind: isSharded ? .shardChannel : .channel, name: channel))
+            to: Topic(channel: channel, isSharded: isSharded))
         for (name, pattern) in patterns where !isSharded && pattern.matches(channel) {
             send(["pmessage", name, channel, message], to: Topic(kind: .pattern, name: name))
         }

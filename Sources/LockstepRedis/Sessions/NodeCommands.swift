@@ -37,7 +37,7 @@ enum NodeCommands {
     /// The commands of Valkey 9 that the store does not have.
     static let absent: Set<String> = [
         "bgrewriteaof", "commandlog", "debug", "dump", "failover", "fcall", "fcall_ro", "lolwut", "migrate", "module",
-        "monitor",
+        "monitor", "msetex",
         "object", "pfdebug", "pfselftest", "psync", "replconf", "replicaof", "restore", "restore-asking", "shutdown",
         "slaveof",
         "swapdb", "sync",
@@ -46,9 +46,7 @@ enum NodeCommands {
 
 extension Session {
     /// Runs a command that this node answers.
-    ///
-    /// - Parameter isNested: True inside a transaction.
-    func runAtNode(_ command: Command, _ words: [ByteString], isNested: Bool = false) async throws {
+    func runAtNode(_ command: Command, _ words: [ByteString]) async throws {
         var arguments = Arguments(words)
         switch command.name {
         case "ping": try ping(&arguments)
@@ -70,12 +68,12 @@ extension Session {
         case "discard", "unwatch":
             endTransaction()
             reply.ok()
-        case "publish", "spublish": await publish(command, words, isNested: isNested)
+        case "publish", "spublish": await publish(command, words)
         case "pubsub": try await describeSubscriptions(&arguments)
         case "client": try manageClients(&arguments)
         case "command": try describeCommands(&arguments)
         case "config": try await configure(&arguments)
-        case "info": try await describeServer(&arguments, as: command)
+        case "info": try await describeServer(&arguments)
         case "cluster": try await describeCluster(&arguments)
         case "wait", "waitaof": try await countCopies(&arguments)
         case "save":
@@ -98,7 +96,9 @@ extension Session {
             case (_, "FLUSH"), (_, "RESET"): reply.ok()
             default: reply.array(0)
             }
-        case "readonly", "readwrite", "asking": reply.ok()
+        case "readonly", "readwrite", "asking":
+            try await checkClusterMode()
+            reply.ok()
         default:
             let adds = !command.name.hasSuffix("unsubscribe")
             let kind =

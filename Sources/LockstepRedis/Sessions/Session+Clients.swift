@@ -76,10 +76,11 @@ extension Session {
         }
         return """
             id=\(id) addr=\(Self.text(of: connection.channel.remoteAddress)) laddr=\(Self.text(of: connection.channel.localAddress)) \
-            name=\(labels["name"] ?? "") age=\(age) idle=\((NIODeadline.now() - lastActive).nanoseconds / 1_000_000_000) \
+            fd=\(id) name=\(labels["name"] ?? "") age=\(age) idle=\((NIODeadline.now() - lastActive).nanoseconds / 1_000_000_000) \
             flags=\(flags.isEmpty ? "N" : flags) db=\(database) \(counts.joined(separator: " ")) \
-            multi=\(transaction?.commands.count ?? -1) watch=\(watched.count) omem=\(connection.unsentBytes) \
-            tot-mem=\(connection.bufferedBytes) cmd=\(lastCommand?.name ?? "NULL") user=default resp=\(reply.usesRESP3 ? 3 : 2) \
+            multi=\(transaction?.commands.count ?? -1) watch=\(watched.count) qbuf=0 qbuf-free=0 argv-mem=0 \
+            multi-mem=\(connection.heldBytes) obl=0 oll=0 omem=\(connection.unsentBytes) tot-mem=\(connection.bufferedBytes) events=r \
+            cmd=\(lastCommand?.name ?? "NULL") user=default redir=-1 resp=\(reply.usesRESP3 ? 3 : 2) \
             lib-name=\(labels["lib-name"] ?? "") lib-ver=\(labels["lib-ver"] ?? "")
 
             """

@@ -10,8 +10,15 @@ extension Session {
         var slots: [Range<Int>] = []
     }
 
+    /// Throws while the store has only ever had one shard. Some clients switch to their cluster mode if these commands succeed.
+    func checkClusterMode() async throws {
+        guard !server.dispatcher.hasSeveralShards, try await server.dispatcher.runner.shardCount == 1 else { return }
+        throw CommandError("This instance has cluster support disabled")
+    }
+
     func describeCluster(_ arguments: inout Arguments) async throws {
         let action = try arguments.next().uppercased
+        if action != "KEYSLOT" { try await checkClusterMode() }
         let ownID = Self.id(ofNode: server.node.configuration.name)
         switch action {
         case "KEYSLOT": reply.integer(try arguments.next().keyPosition.slot)

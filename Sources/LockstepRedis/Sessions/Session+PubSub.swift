@@ -2,9 +2,9 @@ import LockstepStore
 
 extension Session {
     /// Publishes a message, together with those of the `PUBLISH` commands that have arrived after it.
-    func publish(_ command: Command, _ words: [ByteString], isNested: Bool) async {
+    func publish(_ command: Command, _ words: [ByteString]) async {
         var (commands, bytes) = ([words], words.byteCount)
-        while !isNested, !connection.isMuted, let next = connection.availableCommand() {
+        while !connection.isMuted, let next = connection.availableCommand() {
             bytes += next.byteCount
             guard bytes < 1 << 17, (try? table.command(of: next)) === command else {
                 connection.putBack(CollectionOfOne(next))

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepShards
 import LockstepStore
 
 // `INFO`, `CONFIG` and `COMMAND`.
@@ -9,7 +10,7 @@ extension Session {
 
     // MARK: - INFO
 
-    func describeServer(_ arguments: inout Arguments, as command: Command) async throws {
+    func describeServer(_ arguments: inout Arguments) async throws {
         let names = arguments.rest().map { $0.excerpt.lowercased() }
         var text = ""
         for section in [
@@ -21,7 +22,7 @@ extension Session {
             else { continue }
             let lines =
                 section == "Keyspace"
-                ? try await databaseLines(command) : await fields(of: section).map { "\($0):\($1)" }
+                ? await databaseLines() : await fields(of: section).map { "\($0):\($1)" }
             text += (text.isEmpty ? "" : "\r\n") + (["# \(section)"] + lines).map { $0 + "\r\n" }.joined()
         }
         reply.text(text)
@@ -35,7 +36,8 @@ extension Session {
             return [
                 "redis_version": Self.redisVersion, "server_name": "lockstep",
                 "redis_mode": hasShards ? "cluster" : "standalone",
-                "os": "Linux", "arch_bits": Int.bitWidth, "process_id": getpid(), "tcp_port": server.port,
+                "os": "Linux", "arch_bits": Int.bitWidth, "process_id": getpid(), "run_id": server.runID,
+                "tcp_port": server.port,
                 "uptime_in_seconds": seconds,
                 "uptime_in_days": seconds / 86400,
             ]
@@ -88,11 +90,19 @@ extension Session {
         }
     }
 
-    /// Returns a line for each database that has keys. A node without a quorum has no lines, so that it still answers `INFO`.
-    private func databaseLines(_ command: Command) async throws -> [String] {
-        guard server.node.timeSinceLeaseExpired < .milliseconds(500) else { return [] }
-        let shards = try await runOnAllSlots(command, ["info"]).map {
-            Self.split($0).rest.split(separator: 10).map { Self.split($0).number }
+    /// Returns a line for each database that has keys. Returns no lines if a shard does not answer soon, so that `INFO` works in an outage.
+    private func databaseLines() async -> [String] {
+        var (request, shards) = (Request([["info"]]), [[Int]]())
+        let deadline = ContinuousClock.now + .seconds(2)
+        request.slot = 0
+        while let slot = request.slot {
+            guard server.dispatcher.isInContact, case let left = deadline - .now, left > .zero,
+                let response = try? await server.dispatcher.runner.read(
+                    request, with: [KeyPosition(firstIn: slot)], within: left)[0]
+            else { return [] }
+            guard response.count > 0 else { continue }
+            shards.append(Self.split(response.replies).rest.split(separator: 10).map { Self.split($0).number })
+            request.slot = response.nextSlot
         }
         return (0..<Key.databaseCount).compactMap { database in
             let sums = (0..<3).map { field in shards.reduce(0) { $0 &+ ($1.dropFirst(3 * database + field).first ?? 0) }

@@ -21,9 +21,9 @@ extension Session {
             }
         }
         let route = server.dispatcher.route(for: command.positions(in: words))
-        let (commands, writes) = pipeline(beginningWith: command, words, route)
+        let (commands, flags) = pipeline(beginningWith: command, words, route)
         await answering(commands.count) {
-            let response = try await perform(request(commands), by: route, asUpdate: writes)
+            let response = try await perform(request(commands), by: route, flags: flags).response
             connection.putBack(commands[response.count...])
             server.commandCount += response.count - 1
             noteWatched(response.watched ?? [])
@@ -31,12 +31,12 @@ extension Session {
         }
     }
 
-    /// Returns a command with those that have arrived after it and can run in the same call, and whether any of them writes.
+    /// Returns a command with those that have arrived after it and can run in the same call, and the flags of all of them.
     private func pipeline(beginningWith first: Command, _ words: [ByteString], _ route: Dispatcher.Route) -> (
-        [[ByteString]], Bool
+        [[ByteString]], Command.Flags
     ) {
-        var (commands, writes, bytes) = ([words], first.flags.contains(.write), words.byteCount)
-        guard case .shard(let shard) = route, !connection.isMuted else { return (commands, writes) }
+        var (commands, flags, bytes) = ([words], first.flags, words.byteCount)
+        guard case .shard(let shard) = route, !connection.isMuted else { return (commands, flags) }
         while commands.count < Self.pipelineCommands, let next = connection.availableCommand() {
             bytes += next.byteCount
             guard bytes < Self.pipelineBytes, let command = try? table.command(of: next), command.joinsPipelines,
@@ -46,9 +46,21 @@ extension Session {
                 break
             }
             commands.append(next)
-            writes = writes || command.flags.contains(.write)
+            flags.formUnion(command.flags)
         }
-        return (commands, writes)
+        return (commands, flags)
+    }
+
+    /// Performs a request whose commands have some flags, and returns the number of receivers on each channel on which they have published.
+    func perform(_ request: Request, by route: Dispatcher.Route, flags: Command.Flags) async throws -> (
+        response: Response, receivers: [Topic: Int]
+    ) {
+        var request = request
+        let receipt = flags.contains(.publishes) ? server.broadcaster.newReceipt() : nil
+        defer { receipt.map(server.broadcaster.discard) }
+        request.publisher = receipt?.publisher
+        let response = try await perform(request, by: route, asUpdate: flags.contains(.write))
+        return (response, response.hasPublished == true ? await receipt?.wait() ?? [:] : [:])
     }
 
     /// Sends a request until at least one of its commands has run or blocks, and passes on the notices of the response.
@@ -87,7 +99,7 @@ extension Session {
             throw error
         }
         // The commands have run, so no failure from here on may take their replies.
-        if let notices = response.notices {
+        if let notices = response.notices, !notices.isEmpty {
             _ = try? await server.broadcaster.post(notices.map(Broadcasts.Post.notice))
         }
         if let sources = response.scripts {
@@ -120,7 +132,7 @@ extension Session {
     // MARK: - Commands for all keys
 
     /// Runs a command in each shard, from the first slot to the last, and returns the replies. A slot that moves is covered once.
-    func runOnAllSlots(_ command: Command, _ words: [ByteString]) async throws -> [[UInt8]] {
+    private func runOnAllSlots(_ command: Command, _ words: [ByteString]) async throws -> [[UInt8]] {
         var (replies, request) = ([[UInt8]](), request([words]))
         request.slot = 0
         while request.slot != nil {
@@ -161,21 +173,28 @@ extension Session {
             for: Set(command.awaitedKeys(in: words).map { Key($0, in: database) }), holding: kind)
         self.waiter = waiter
         defer { server.waiters.remove(self.waiter.take() ?? waiter) }
-        var (request, start) = (request([words]), NIODeadline.now())
+        let (writes, start) = (command.flags.contains(.write), NIODeadline.now())
+        var (request, asUpdate) = (request([words]), writes)
         while true {
             waiter.isWoken = false
             let route = server.dispatcher.route(for: command.positions(in: words))
-            let response = try await perform(
-                request, by: route, asUpdate: waiter.isBlocked || command.flags.contains(.write))
+            let response = try await perform(request, by: route, asUpdate: asUpdate)
             guard case .blocked(let arguments, let timeout) = response.stop else {
                 return reply.bytes += response.replies
             }
-            (request.commands, request.hasBlocked, waiter.isBlocked) = (CommandList([arguments]), true, true)
+            (request.commands, request.hasBlocked) = (CommandList([arguments]), true)
             let end = timeout.map { start + .milliseconds(Int64(min($0, 1 << 40))) } ?? .distantFuture
-            await wait(for: waiter, until: min(end, .now() + .milliseconds(Int64(Response.Stop.renewalMilliseconds))))
-            if connection.hasEnded { throw CancellationError() }
-            if case let error?? = waiter.interruption { throw error }
-            if waiter.interruption != nil || .now() >= end { return reply.nullArray() }
+            if asUpdate {
+                waiter.isBlocked = true
+                await wait(
+                    for: waiter, until: min(end, .now() + .milliseconds(Int64(Response.Stop.renewalMilliseconds))))
+                if connection.hasEnded { throw CancellationError() }
+                if case let error?? = waiter.interruption { throw error }
+            }
+            // `XREAD` begins and ends with a query, so that a client that polls with `$` misses as few entries as possible.
+            let isLate = NIODeadline.now() >= end
+            if waiter.interruption != nil || isLate && (writes || !asUpdate) { return reply.nullArray() }
+            asUpdate = !isLate
         }
     }
 

@@ -28,27 +28,33 @@ extension Session {
 
     func endTransaction() { (transaction, watched, connection.heldBytes) = (nil, [], 0) }
 
-    /// Runs the commands of shards as one update, and then the commands of this node, such as `PUBLISH`.
+    /// Runs the commands of shards as one update, and then the commands of this node, such as `INFO`.
     func execute() async throws {
         guard let transaction else { throw CommandError("EXEC without MULTI") }
-        let runsInShard = { (command: Command) in !command.flags.contains(.atNode) || command.name == "select" }
+        let runsInShard = { (command: Command) in
+            !command.flags.contains(.atNode) || command.name == "select" || command.flags.contains(.publishes)
+        }
         var request = request(transaction.commands.filter { runsInShard($0.command) }.map(\.words))
         request.watched = watched
         endTransaction()
         guard !transaction.isAborted else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
         }
-        let response = try await perform(
-            request, by: server.dispatcher.route(for: positions(of: request)), asUpdate: true)
+        subscriber.holdsMessages = transaction.commands.contains { $0.command.flags.contains(.publishes) }
+        defer { subscriber.holdsMessages = false }
+        let (response, receivers) = try await perform(
+            request, by: server.dispatcher.route(for: positions(of: request)),
+            flags: transaction.commands.reduce(.write) { $0.union($1.command.flags) })
         guard let ends = response.ends else { return reply.bytes += response.replies }
         var ranges = zip([0] + ends, ends).map { $0..<$1 }.makeIterator()
         subscriber.holdsMessages = true
-        defer { subscriber.holdsMessages = false }
         reply.array(transaction.commands.count)
         for (command, words) in transaction.commands {
             let range = runsInShard(command) ? ranges.next() : nil
-            if command.flags.contains(.atNode) {
-                await answering { try await runAtNode(command, words, isNested: true) }
+            if command.flags.isSuperset(of: [.atNode, .publishes]) {
+                reply.integer(receivers[Topic(channel: words[1], isSharded: command.name == "spublish")] ?? 0)
+            } else if command.flags.contains(.atNode) {
+                await answering { try await runAtNode(command, words) }
             } else {
                 reply.bytes += response.replies[range ?? 0..<0]
             }

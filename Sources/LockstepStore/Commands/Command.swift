@@ -18,8 +18,10 @@ package final class Command: Sendable {
         /// The command concerns all keys of a database.
         package static let allKeys = Flags(rawValue: 1 << 3)
         package static let noScript = Flags(rawValue: 1 << 4)
-        /// The node of the client answers the command. A shard runs the command only for a script.
+        /// The node of the client answers the command. A shard runs the command only for a script or a transaction.
         package static let atNode = Flags(rawValue: 1 << 5)
+        /// The command may publish a message, so its request needs a ``Request/publisher``.
+        package static let publishes = Flags(rawValue: 1 << 6)
     }
 
     /// The places of a command's keys among its name and arguments.

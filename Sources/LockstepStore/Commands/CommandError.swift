@@ -19,6 +19,9 @@ package struct CommandError: Error, Equatable {
     static let stringTooLong = CommandError("string exceeds maximum allowed size (proto-max-bulk-len)")
     static let replyTooLong = CommandError(
         "The reply would exceed \(Reply.bytesMax >> 20) MiB. The command has run; ask for the data in parts.")
+    static let tooMuchWork = CommandError(
+        "The command, or its transaction, would take about a minute or longer, so the command has not run. Split the work."
+    )
 
     package static func arity(of command: String) -> CommandError {
         CommandError("wrong number of arguments for '\(command)' command")

@@ -55,8 +55,10 @@ package struct CommandRunner: Sendable {
     }
 
     /// Runs a request as ``run(_:with:isAtMemoryLimit:)`` does, but as a query.
-    package nonisolated(nonsending) func read(_ request: Request, with keys: [KeyPosition]) async throws -> [Response] {
-        try await namespace.shards.read([request], Reading(), with: keys)
+    package nonisolated(nonsending) func read(
+        _ request: Request, with keys: [KeyPosition], within timeout: Duration? = nil
+    ) async throws -> [Response] {
+        try await (timeout.map(namespace.shards.within) ?? namespace.shards).read([request], Reading(), with: keys)
     }
 
     /// Runs a call, and runs it again after preparing a shard that is new.

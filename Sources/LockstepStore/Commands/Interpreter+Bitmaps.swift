@@ -8,9 +8,9 @@ extension Command {
         Command("bitop", -4, [.grow, .linear], keys: .range(first: 2, last: -1)) { try $0.combineBits() },
         Command("bitfield", -2, .grow) { try $0.bitField(mayWrite: true) },
         Command("bitfield_ro", -2) { try $0.bitField(mayWrite: false) },
-        Command("pfadd", -2, [.grow, .linear]) { try $0.addToEstimate() },
-        Command("pfcount", -2, .linear, keys: .all) { try $0.reply.integer($0.mergedEstimate().count) },
-        Command("pfmerge", -2, [.grow, .linear], keys: .all) { try $0.mergeEstimates() },
+        Command("pfadd", -2, .grow) { try $0.addToEstimate() },
+        Command("pfcount", -2, keys: .all) { try $0.reply.integer($0.mergedEstimate().count) },
+        Command("pfmerge", -2, .grow, keys: .all) { try $0.mergeEstimates() },
     ]
 }
 
@@ -217,7 +217,8 @@ extension Interpreter {
     // MARK: - HyperLogLog
 
     private func estimate(_ key: ByteString) throws -> HyperLogLog? {
-        try keys.string(key).map { try HyperLogLog($0.whole) }
+        keys.work += 10_000
+        return try keys.bytes(key).map(HyperLogLog.init)
     }
 
     fileprivate func addToEstimate() throws {

@@ -49,6 +49,7 @@ extension Interpreter {
 
     fileprivate func manageGroup() throws {
         let action = try arguments.next().uppercased
+        if isAtMemoryLimit, !isNested, action.starts(with: "CREATE".utf8) { throw CommandError.outOfMemory }
         let (key, name) = (try arguments.next(), try arguments.next())
         let operand = arguments.isEmpty ? "" : try arguments.next()
         var (createsStream, readCount) = (false, nil as Int?)

@@ -128,8 +128,12 @@ extension Interpreter {
             if try arguments.choice("DB", "REPLACE") { database = try arguments.database() } else { replacing = true }
         }
         guard source != destination || database != keys.database else { throw Self.sameObjects }
-        reply.flag(
-            try keys.entry(source).map { try copy($0, to: destination, in: database, replacing: replacing) } ?? false)
+        guard var entry = try keys.entry(source) else { return reply.flag(false) }
+        // Copies that shared their memory would pass the memory limit, and would not fit into the node after a restart.
+        let bytes = try WireWriter.bytes(of: entry.value)
+        entry.value = try WireReader.value(in: bytes)
+        keys.work += bytes.count + (entry.value.kind == .string ? 0 : 100 * entry.value.count)
+        reply.flag(try copy(entry, to: destination, in: database, replacing: replacing))
     }
 
     fileprivate func move() throws {
@@ -224,6 +228,7 @@ extension Interpreter {
                 names.append(map.entry(at: $0).key)
             }
         }
+        keys.work += 20 * names.count
         let value = options.omitsValues ? nil : value
         reply.array(2)
         reply.string(ScanCursor.text(of: next))
@@ -245,7 +250,9 @@ extension Interpreter {
     fileprivate func flush(_ databases: [Int]) throws {
         if !arguments.isEmpty { _ = try arguments.choice("SYNC", "ASYNC") }
         try arguments.finish()
-        let slots = try coveredSlots()
+        // With several shards the keys are removed one by one, so some thousand are enough for one update.
+        let count = local.containsAll ? 0 : databases.reduce(0) { $0 + keys.state.databases[$1].count }
+        let slots = try coveredSlots(atMost: max(1, KeyPosition.slotCount / (1 + count / 1000)))
         for database in databases { try keys.inDatabase(database) { try keys.removeAll(in: slots) } }
         reply.ok()
     }

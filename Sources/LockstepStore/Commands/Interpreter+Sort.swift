@@ -48,7 +48,7 @@ extension Interpreter {
         let chosen = elements.dropFirst(max(0, options.offset)).prefix(options.count < 0 ? .max : options.count)
         let projections = options.projections.isEmpty ? ["#"] : options.projections
         guard chosen.count * projections.count <= max(chosen.count, 10_000_000) else { throw CommandError.replyTooLong }
-        let results = try chosen.flatMap { element in try projections.map { try lookUp($0, for: element) } }
+        let results = try lookUp(projections, for: chosen)
         if let destination = options.destination {
             try keys.replace(destination, by: ListValue(results.map { $0 ?? "" }))
             return reply.integer(results.count)
@@ -58,7 +58,7 @@ extension Interpreter {
     }
 
     private func sorted(_ elements: [ByteString], _ options: SortOptions) throws -> [ByteString] {
-        let weights = try elements.map { try lookUp(options.weights ?? "#", for: $0) }
+        let weights = try lookUp([options.weights ?? "#"], for: elements[...])
         if options.isAlphabetical {
             let weighted = zip(weights, elements).map { ($0 == nil ? 0 : 1, $0 ?? "", $1) }
             return weighted.sorted(by: <).map(\.2)
@@ -68,6 +68,22 @@ extension Interpreter {
             return try weight.double ?? CommandError("One or more scores can't be converted into double").thrown()
         }
         return zip(scores, elements).sorted(by: <).map(\.1)
+    }
+
+    /// Returns the values of each pattern for the first element, then those for the second, and so on.
+    private func lookUp(_ patterns: [ByteString], for elements: ArraySlice<ByteString>) throws -> [ByteString?] {
+        var byteCount = 0
+        defer { keys.work += 50 * patterns.count * elements.count + byteCount / 8 }
+        return try elements.flatMap { element in
+            try patterns.map { pattern in
+                let value = try lookUp(pattern, for: element)
+                byteCount += value?.count ?? 0
+                guard byteCount <= Reply.bytesMax else {
+                    throw CommandError("SORT can use values of at most \(Reply.bytesMax >> 20) MiB together.")
+                }
+                return value
+            }
+        }
     }
 
     /// Returns the value that a pattern names for an element: `#` is the element, `a_*` is a string, and `a_*->b` is a field.

@@ -1,6 +1,6 @@
 extension Command {
     static let strings = [
-        Command("get", 2) { try $0.reply.string($0.keys.string($0.arguments.next())?.whole) },
+        Command("get", 2) { try $0.reply.string($0.keys.bytes($0.arguments.next())) },
         Command("set", -3, .grow) { try $0.set() },
         Command("setnx", 3, .grow) { try $0.setAll(ifAbsent: true) },
         Command("setex", 4, .grow) { try $0.setExpiring(.seconds) },
@@ -84,7 +84,7 @@ extension Interpreter {
             }
         }
         let deadline = try expiry.map { try self.deadline($0.time, $0.form) }
-        let former = returnsFormer || expected != nil ? try keys.string(key)?.whole : nil
+        let former = returnsFormer || expected != nil ? try keys.bytes(key) : nil
         let isAllowed =
             switch condition {
             case nil: true
@@ -114,18 +114,20 @@ extension Interpreter {
 
     fileprivate func getAll() throws {
         reply.array(arguments.count)
-        for key in arguments.rest() { reply.string(try keys.entry(key).flatMap { StringValue($0.value) }?.whole) }
+        for key in arguments.rest() where !reply.isTruncated {
+            reply.string(try keys.entry(key).flatMap { StringValue($0.value) }.map(keys.bytes(of:)))
+        }
     }
 
     fileprivate func getAndSet() throws {
         let key = try arguments.next()
-        reply.string(try keys.string(key)?.whole)
+        reply.string(try keys.bytes(key))
         try keys.set(key, to: Value(arguments.next()))
     }
 
     fileprivate func getAndDelete() throws {
         let key = try arguments.next()
-        reply.string(try keys.string(key)?.whole)
+        reply.string(try keys.bytes(key))
         try keys.remove(key)
     }
 
@@ -140,7 +142,7 @@ extension Interpreter {
         if option != nil, try keys.entry(key)?.deadline != deadline ?? 0 {
             try keys.set(key, to: string.value, deadline: deadline)
         }
-        reply.string(string.whole)
+        reply.string(keys.bytes(of: string))
     }
 
     fileprivate func deleteIf() throws {
@@ -152,7 +154,7 @@ extension Interpreter {
     }
 
     fileprivate func delete(_ key: ByteString, ifEqualTo value: ByteString, _ isEqual: Bool = true) throws {
-        reply.flag(try (keys.string(key)?.whole == value) == isEqual && keys.remove(key))
+        reply.flag(try (keys.bytes(key) == value) == isEqual && keys.remove(key))
     }
 
     // MARK: - Parts of strings
@@ -208,7 +210,7 @@ extension Interpreter {
     }
 
     fileprivate func increment(_ key: ByteString, by increment: Int) throws {
-        guard let counter = (try keys.string(key)?.whole ?? "0").integer else { throw CommandError.notInteger }
+        guard let counter = (try keys.bytes(key) ?? "0").integer else { throw CommandError.notInteger }
         let sum = try Self.sum(counter, increment)
         try keys.update(key, to: Value(ByteString(sum)))
         reply.integer(sum)
@@ -222,7 +224,7 @@ extension Interpreter {
 
     fileprivate func incrementByFloat() throws {
         let key = try arguments.next()
-        let (counter, increment) = (try keys.string(key)?.whole ?? "0", try arguments.next())
+        let (counter, increment) = (try keys.bytes(key) ?? "0", try arguments.next())
         guard counter.double != nil, increment.double != nil else { throw CommandError.notFloat }
         let sum = try Self.sum(counter, increment)
         try keys.update(key, to: Value(sum))
@@ -251,6 +253,7 @@ extension Interpreter {
             throw CommandError("If you want both the length and indexes, please just use IDX.")
         }
         let matches = try Self.commonRuns(strings[0], strings[1])
+        keys.work += strings[0].count * strings[1].count / 4
         let length = matches.reduce(0) { $0 + $1.one.count }
         guard wantsIndices else {
             return wantsLength

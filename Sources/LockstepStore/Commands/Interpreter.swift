@@ -12,8 +12,10 @@ final class Interpreter {
         var reading: Reading? { if case .query(let reading) = self { reading } else { nil } }
     }
 
-    /// The size of the replies from which the later commands of a call are left to the next call.
-    private static let usualReplyBytes = 4 << 20
+    /// The ``Keyspace/work`` from which the later commands of a call are left to the next call. Replies of 4 MiB count as much.
+    private static let usualWork = 4 << 20
+    /// The work, of about a minute, at which a command is refused. Only a single command or a transaction can get that far.
+    private static let workMax = 1 << 32
     private static let table = CommandTable(Command.all)
 
     let keys = Keyspace()
@@ -30,6 +32,7 @@ final class Interpreter {
     @exclusivity(unchecked) private(set) var isAtMemoryLimit = false
     /// True inside a transaction or a script, where no command may wait.
     @exclusivity(unchecked) var isNested = false
+    @exclusivity(unchecked) var isInScript = false
     let lua: LuaSandbox
 
     init() throws(StoreError) { lua = try LuaSandbox() }
@@ -38,16 +41,13 @@ final class Interpreter {
         (self.local, random) = (local, UpdateRandom(seed: seed))
         isAtMemoryLimit = if case .updateAtMemoryLimit = mode { true } else { false }
         defer { (self.local, request, arguments) = (nil, Request([]), Arguments([])) }
-        var room = Self.usualReplyBytes
+        keys.work = 0
         return requests.map { request in
-            guard room > 0, (0..<Key.databaseCount).contains(request.database) else { return Response() }
-            let response = run(request, room: room)
-            room -= response.replies.count
-            return response
+            keys.work < Self.usualWork && (0..<Key.databaseCount).contains(request.database) ? run(request) : Response()
         }
     }
 
-    private func run(_ request: Request, room: Int) -> Response {
+    private func run(_ request: Request) -> Response {
         (self.request, keys.database, reply) = (request, request.database, Reply(usesRESP3: request.usesRESP3))
         reply.bytes.reserveCapacity(256)
         do {
@@ -56,7 +56,7 @@ final class Interpreter {
                 try runTransaction(watching: watched)
             } else {
                 for command in request.commands {
-                    guard reply.bytes.count < room else { break }
+                    guard keys.work < Self.usualWork else { break }
                     try checkPresence(for: command)
                     try run(command)
                     response.count += 1
@@ -120,13 +120,26 @@ final class Interpreter {
             try check(command)
             if keys.isQuery, command.flags.contains(.write) { throw Keyspace.NeedsUpdate() }
             if isAtMemoryLimit, !isNested, command.flags.contains(.grow) { throw CommandError.outOfMemory }
-            arguments = Arguments(words)
+            let work = keys.work + expectedWork(of: command, words)
+            guard work < Self.workMax else { throw CommandError.tooMuchWork }
+            (keys.work, arguments) = (work, Arguments(words))
             try command.run(self)
+            // A script pays for the replies of its commands as it reads them.
+            if !isInScript { keys.work += reply.isTruncated ? Reply.bytesMax : reply.bytes.count - start }
             if reply.isTruncated { throw CommandError.replyTooLong }
         } catch {
             reply.truncate(to: start)
             guard let error = error as? CommandError else { throw error }
             reply.error(error)
+        }
+    }
+
+    /// Returns the work of a command that follows from the sizes of its values.
+    private func expectedWork(of command: Command, _ words: [ByteString]) -> Int {
+        guard command.flags.contains(.linear) else { return command.name == "keys" ? 4 * keys.entries.count : 0 }
+        return command.keys(in: words).reduce(0) { work, key in
+            guard let value = keys.entries[key]?.value else { return work }
+            return work + (value.kind == .string ? value.count / 4 : 16 * value.count)
         }
     }
 
@@ -137,9 +150,13 @@ final class Interpreter {
         response.notices?.append(notice)
     }
 
+    /// The error that stops a script at a key of another shard.
+    struct KeyElsewhere: Error { let key: ByteString }
+
     /// Throws for a key that the command has not declared, unless this shard has it.
-    func checkLocal(_ key: ByteString) throws(CommandError) {
-        guard local.containsAll || local.contains(key.keyPosition) else { throw .notLocal(key) }
+    func checkLocal(_ key: ByteString) throws {
+        guard !local.containsAll, !local.contains(key.keyPosition) else { return }
+        throw isInScript ? KeyElsewhere(key: key) : CommandError.notLocal(key)
     }
 
     private func slots(from slot: Int) -> Range<Int> {
@@ -147,11 +164,11 @@ final class Interpreter {
     }
 
     /// Returns the slots that a command for all keys covers in this shard.
-    func coveredSlots() throws(CommandError) -> Range<Int> {
+    func coveredSlots(atMost count: Int = .max) throws(CommandError) -> Range<Int> {
         guard local.containsAll || !isNested else {
             throw CommandError("A transaction or a script cannot use all keys of a store that has several shards.")
         }
-        let slots = slots(from: request.slot ?? 0)
+        let slots = slots(from: request.slot ?? 0).prefix(count)
         response.nextSlot = slots.upperBound < KeyPosition.slotCount ? slots.upperBound : nil
         return slots
     }
@@ -184,12 +201,14 @@ final class Interpreter {
     }
 
     /// Ends a command that has found nothing. It waits for its keys, except inside a transaction or a script.
+    ///
+    /// A query cannot mark the keys, so the node repeats the command as an update before it waits.
     func block(on names: some Sequence<ByteString>, for timeout: Int?, as words: [ByteString]? = nil) throws {
         guard !isNested else { return reply.nullArray() }
         guard !(timeout ?? 0).addingReportingOverflow(keys.now).overflow else {
             throw CommandError("timeout is out of range")
         }
-        for key in names { try keys.noteAwaited(key, for: 3 * Response.Stop.renewalMilliseconds) }
+        for key in names where !keys.isQuery { try keys.noteAwaited(key, for: 3 * Response.Stop.renewalMilliseconds) }
         throw Response.Stop.blocked(arguments: words ?? arguments.all, timeout: timeout)
     }
 }

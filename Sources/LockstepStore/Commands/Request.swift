@@ -14,10 +14,30 @@ package struct Request: Codable, Sendable {
     package var slot: Int?
     /// The sources of scripts that the shard takes into its cache first.
     package var scripts: [ByteString]?
+    /// The receiver of the messages that the commands publish.
+    package var publisher: Publisher?
 
     package init(_ commands: [[ByteString]], database: Int = 0, usesRESP3: Bool = false) {
         (self.commands, self.database, self.usesRESP3) = (CommandList(commands), database, usesRESP3)
     }
+}
+
+/// The way of a client's messages from a shard to the subscribers. The shard itself calls the receiver, so the messages keep the order
+/// of the shard's updates, and arrive even if the client's node dies.
+@Wire
+package struct Publisher: Codable, Sendable {
+    /// The messages of one request.
+    @Wire
+    package struct Delivery: Codable, Sendable {
+        package let ticket: UInt64
+        package let messages: [Notice]
+    }
+
+    let receiver: Callback<Delivery>
+    /// The number by which the client's node recognizes the delivery.
+    package let ticket: UInt64
+
+    package init(_ receiver: Callback<Delivery>, ticket: UInt64) { (self.receiver, self.ticket) = (receiver, ticket) }
 }
 
 /// A key with the version that it had at `WATCH`.
@@ -45,7 +65,7 @@ package struct Response: Codable, Sendable {
 
     /// The replies in the Redis protocol.
     package var replies: [UInt8] = []
-    /// The number of commands that have run, where a transaction counts as one. It may be too low without a ``stop``, if the replies have become long.
+    /// The number of commands that have run, where a transaction counts as one. It may be too low without a ``stop``, if the commands have taken long.
     package var count = 0
     package var stop: Stop?
     /// The end of each reply of a transaction; nil if a watched key has changed, or the transaction was refused.
@@ -54,9 +74,11 @@ package struct Response: Codable, Sendable {
     package var watched: [WatchedKey]?
     /// The slot at which a command for all keys goes on; nil after the last slot.
     package var nextSlot: Int?
-    /// The notices for the clients of all nodes.
+    /// The notices that the node has to pass to all nodes.
     package var notices: [Notice]?
-    /// The sources of the scripts that `EVAL` has taught a shard other than shard 0.
+    /// True if the shard has sent messages to the request's publisher.
+    package var hasPublished: Bool?
+    /// The sources of the scripts that the commands have taught a shard other than shard 0.
     package var scripts: [ByteString]?
 }
 
@@ -67,4 +89,6 @@ package enum Notice: Codable, Sendable {
     case changed(Key, kind: ValueKind?, count: Int)
     /// A client or a script has published a message.
     case message(ByteString, channel: ByteString, isSharded: Bool)
+
+    var isMessage: Bool { if case .message = self { true } else { false } }
 }

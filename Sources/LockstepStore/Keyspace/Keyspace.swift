@@ -33,6 +33,9 @@ final class Keyspace {
     /// The time of the call, which stands still while the call runs.
     @exclusivity(unchecked) var time = Timestamp(nanoseconds: 0)
     @exclusivity(unchecked) var isQuery = false
+    /// The work of the call so far, in instructions of a script, which take about 10 ns each. Only work that can be much larger than
+    /// the arguments of a command is counted. The count is the same on every replica.
+    @exclusivity(unchecked) var work = 0
 
     /// The time of the call in milliseconds since 1970.
     var now: Int { time.milliseconds }
@@ -68,6 +71,14 @@ final class Keyspace {
     func string(_ key: ByteString) throws -> StringValue? {
         try entry(key).map { try StringValue($0.value) ?? CommandError.wrongType.thrown() }
     }
+
+    /// Returns the bytes of a string, and counts the work of joining its pages.
+    func bytes(of string: StringValue) -> ByteString {
+        if case .paged = string { work += string.count / 8 }
+        return string.whole
+    }
+
+    func bytes(_ key: ByteString) throws -> ByteString? { try string(key).map(bytes(of:)) }
 
     func container<Contents: Container>(_ key: ByteString, _ type: Contents.Type = Contents.self) throws -> Contents? {
         try entry(key).map { try Contents($0.value) ?? CommandError.wrongType.thrown() }
@@ -140,6 +151,8 @@ final class Keyspace {
     private func store(_ new: consuming Entry?, for key: ByteString, as removal: KeyChange.Kind = .removed) {
         var (former, version, mayExpire) = (nil as Revision?, 0 as Int64, false)
         func replace(_ entry: inout Entry?) {
+            // The map hashes the former string and the new string.
+            if case .string(let bytes) = entry?.value { work += bytes.count / 8 }
             (former, mayExpire) = (entry.map(Revision.init), entry?.due != nil || new?.due != nil)
             version = nextVersion(after: former)
             entry = new.take()
@@ -173,25 +186,35 @@ final class Keyspace {
             state.history[key, default: []].append(former)
         }
         if settings.subscriptions.contains(where: { $0.covers(key) }) {
-            let change = KeyChange(key, to: entries[name]?.value, in: Version(rawValue: version), removal: removal)
-            consequences.changes.append(change)
+            let value = entries[name]?.value
+            work += 500 + (value?.kind == .string ? value?.count ?? 0 : 0)
+            consequences.changes.append(KeyChange(key, to: value, in: Version(rawValue: version), removal: removal))
         }
         if mayExpire || former != nil && (former?.deadline != 0 || settings.retention > 0) { schedule(key) }
     }
 
     /// Removes the keys of the database in some slots.
     func removeAll(in slots: Range<Int>) throws {
-        guard slots.count == KeyPosition.slotCount, !isObserved else {
+        guard !entries.isEmpty else { return }
+        guard slots.count == KeyPosition.slotCount, settings.retention == 0 else {
             for key in indices(in: slots).map({ entries[$0].key }) { try remove(key) }
             return
         }
-        for (key, _) in state.marks where key.database == database { try remove(key.name) }
-        if state.databases.indices.allSatisfy({ $0 == database || state.databases[$0].isEmpty }), state.marks.isEmpty,
-            state.history.isEmpty
-        {
-            Self.clearInBackground(&state.agenda)
-        }
+        // Only the keys that a client watches, or that a subscription covers, are removed one by one.
+        let marked = state.marks.map(\.key).filter { $0.database == database }
+        let prefixes = settings.subscriptions.filter { $0.prefix.database == database }.map(\.prefix.name)
+        let covered =
+            prefixes.isEmpty
+            ? [] : entries.compactMap { name, _ in prefixes.contains { name.starts(with: $0) } ? name : nil }
+        for name in marked.map(\.name) + covered { try remove(name) }
         Self.clearInBackground(&state.databases[database])
+        let own = state.agenda.map(\.key).filter { $0.database == database }
+        work += state.agenda.count
+        guard 2 * own.count > state.agenda.count else { return own.forEach(schedule) }
+        let others = state.agenda.filter { $0.key.database != database }
+        Self.clearInBackground(&state.agenda)
+        for (key, due) in others { state.agenda[key] = due }
+        for key in marked + state.history.map(\.key) { schedule(key) }
     }
 
     /// Empties a map, and frees its entries on another thread: that takes a tenth of a second for a million entries.

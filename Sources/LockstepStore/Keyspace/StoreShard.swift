@@ -66,7 +66,21 @@ distributed actor StoreShard: ResultAware {
 
     private func interpret(_ requests: [Request], _ mode: Interpreter.Mode) throws -> [Response] {
         let seed = mode.reading?.seed ?? context.random.next()
-        return try withKeyspace(mode.reading) { _, local in interpreter.run(requests, mode, local, seed: seed) }
+        var responses = try withKeyspace(mode.reading) { _, local in interpreter.run(requests, mode, local, seed: seed)
+        }
+        for index in responses.indices where responses[index].notices != nil {
+            if let publisher = requests[index].publisher { sendMessages(of: &responses[index], to: publisher) }
+        }
+        return responses
+    }
+
+    /// Leaves the messages in the response if the outbox is full.
+    private func sendMessages(of response: inout Response, to publisher: Publisher) {
+        let delivery = Publisher.Delivery(
+            ticket: publisher.ticket, messages: response.notices?.filter(\.isMessage) ?? [])
+        guard !delivery.messages.isEmpty, (try? call(publisher.receiver, with: delivery)) != nil else { return }
+        response.notices?.removeAll(where: \.isMessage)
+        response.hasPublished = true
     }
 
     // MARK: - The typed interface

@@ -36,7 +36,7 @@ public enum StoreError: Error, Codable, Sendable, Hashable, CustomStringConverti
             "There is no database \(number). The numbers are 0 to \(Key.databaseCount - 1)."
         case .tooManySubscriptions:
             "The namespace has \(Settings.subscriptionsMax) triggers and watches, which is the limit. Watch a common prefix instead."
-        case .noAddressSpace: "The process cannot reserve 4.25 GiB of address space for scripts. Raise `ulimit -v`."
+        case .noAddressSpace: "The process cannot reserve 5 GiB of address space for scripts. Raise `ulimit -v`."
         }
     }
 }

@@ -11,13 +11,15 @@ import LockstepShards
 /// }
 /// ```
 ///
-/// The sequence ends with an error when this process has lost its place in the cluster. The watch itself ends when the sequence and its iterators are released.
+/// The sequence ends with an error when this node is out of the cluster, or this client cannot reach the cluster any more.
+/// The watch itself ends when the sequence and its iterators are released.
 public struct Watch: AsyncSequence, Sendable {
     /// An element of a watch.
     public enum Event: Sendable {
         /// A key has changed. The changes of one key arrive in their order. With one shard, all changes do.
         case change(KeyChange)
-        /// Changes may be missing, because the reader was too slow or was cut off for a minute. A read after this event sees their effects.
+        /// Changes may be missing, because the reader was too slow or was cut off, or all members have restarted.
+        /// A read after this event sees their effects.
         case missed
     }
 
@@ -27,20 +29,25 @@ public struct Watch: AsyncSequence, Sendable {
 
         private let renewing: Task<Void, Never>
 
-        init(_ subscription: Settings.Subscription, in namespace: Namespace, _ feed: Feed.Handle) async throws {
+        init(_ subscription: Settings.Subscription, in namespace: Namespace) async throws {
             let (name, lifetime) = (subscription.name, Self.lifetime.wholeMilliseconds)
             try await namespace.change(.subscribe(subscription, lifetime: lifetime))
             renewing = Task {
-                var hasLapsed = false
-                while (try? await Task.sleep(for: Self.lifetime / 6)) != nil {
+                var (hasLapsed, pause) = (false, Self.lifetime / 6)
+                while (try? await Task.sleep(for: pause)) != nil {
                     do {
-                        try await namespace.change(
-                            hasLapsed
-                                ? .subscribe(subscription, lifetime: lifetime) : .renew(name: name, lifetime: lifetime))
-                        if hasLapsed { try await feed.noteGap(in: name) }
-                        hasLapsed = false
+                        if hasLapsed {
+                            // The first note precedes the next change. A read after the second note misses nothing.
+                            let feed = try await namespace.openFeed()
+                            try await feed.noteGap(in: name)
+                            try await namespace.change(.subscribe(subscription, lifetime: lifetime))
+                            try await feed.noteGap(in: name)
+                        } else {
+                            try await namespace.change(.renew(name: name, lifetime: lifetime))
+                        }
+                        (hasLapsed, pause) = (false, Self.lifetime / 6)
                     } catch {
-                        hasLapsed = hasLapsed || error is Settings.SubscriptionEnded
+                        (hasLapsed, pause) = (hasLapsed || error is Settings.SubscriptionEnded, .milliseconds(200))
                     }
                 }
                 Task { try await namespace.change(.unsubscribe(name: name)) }
@@ -50,22 +57,39 @@ public struct Watch: AsyncSequence, Sendable {
         deinit { renewing.cancel() }
     }
 
+    fileprivate let namespace: Namespace
+    fileprivate let feed: Feed.Handle
     fileprivate let changes: Changes<Feed>
     fileprivate let subscription: Settings.Subscription
     fileprivate let registration: Registration
 
     /// Returns an iterator that begins at the start of the watch.
-    public func makeAsyncIterator() -> Iterator { Iterator(watch: self, changes: changes.makeAsyncIterator()) }
+    public func makeAsyncIterator() -> Iterator {
+        Iterator(watch: self, feed: feed, changes: changes.makeAsyncIterator())
+    }
 
     /// An iterator over the events of a watch.
     public struct Iterator: AsyncIteratorProtocol {
         fileprivate let watch: Watch
+        /// In a client, the changes end when this handle is released.
+        fileprivate var feed: Feed.Handle
         fileprivate var changes: Changes<Feed>.Iterator
 
         /// Waits for the next event. Never returns nil.
         ///
         /// - Throws: A `LockstepError` or `CancellationError`.
         public nonisolated(nonsending) mutating func next() async throws -> Event? {
+            do {
+                return try await nextOfFeed()
+            } catch let error as LockstepError where error.code == .sessionExpired {
+                // The feed is in memory, so a restart of all members ends its sessions.
+                feed = try await watch.namespace.openFeed()
+                changes = feed.group.changes.makeAsyncIterator()
+                return .missed
+            }
+        }
+
+        private nonisolated(nonsending) mutating func nextOfFeed() async throws -> Event {
             while true {
                 switch try await changes.next() {
                 case .change(.key(let change), _):
@@ -91,7 +115,7 @@ extension Namespace {
         let callback = try Callback<KeyChange>(Feed.self, in: feed.group.id, method: "note(_:)")
         let subscription = Settings.Subscription(name: name, prefix: key(prefix), callback: callback)
         return Watch(
-            changes: changes, subscription: subscription,
-            registration: try await Watch.Registration(subscription, in: self, feed))
+            namespace: self, feed: feed, changes: changes, subscription: subscription,
+            registration: try await Watch.Registration(subscription, in: self))
     }
 }

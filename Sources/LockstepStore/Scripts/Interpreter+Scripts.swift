@@ -3,22 +3,24 @@ import LockstepShards
 extension Command {
     /// The commands that run and manage scripts, and the commands of a node that a script may use too.
     static let scripting = [
-        Command("eval", -3, [.write, .noScript], keys: .counted(index: 2)) {
+        Command("eval", -3, [.write, .noScript, .publishes], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: false, mayWrite: true)
         },
-        Command("evalsha", -3, [.write, .noScript], keys: .counted(index: 2)) {
+        Command("evalsha", -3, [.write, .noScript, .publishes], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: true, mayWrite: true)
         },
-        Command("eval_ro", -3, .noScript, keys: .counted(index: 2)) { try $0.evaluate(byHash: false, mayWrite: false) },
-        Command("evalsha_ro", -3, .noScript, keys: .counted(index: 2)) {
+        Command("eval_ro", -3, [.noScript, .publishes], keys: .counted(index: 2)) {
+            try $0.evaluate(byHash: false, mayWrite: false)
+        },
+        Command("evalsha_ro", -3, [.noScript, .publishes], keys: .counted(index: 2)) {
             try $0.evaluate(byHash: true, mayWrite: false)
         },
         Command(
             "script", -2, [.write, .noScript], keys: .none,
             subcommands: ["LOAD": 3, "EXISTS": -3, "SHOW": 3, "FLUSH": -2, "KILL": 2]
         ) { try $0.manageScripts() },
-        Command("publish", 3, .atNode, keys: .none) { try $0.publish(isSharded: false) },
-        Command("spublish", 3, .atNode, keys: .none) { try $0.publish(isSharded: true) },
+        Command("publish", 3, [.atNode, .publishes], keys: .none) { try $0.publish(isSharded: false) },
+        Command("spublish", 3, [.atNode, .publishes], keys: .none) { try $0.publish(isSharded: true) },
         Command("select", 2, .atNode, keys: .none) { try $0.select() },
         Command("time", 1, keys: .none) { $0.time() },
         Command("ping", -1, .atNode, keys: .none) {
@@ -121,7 +123,12 @@ extension Interpreter {
     private func run(on input: [UInt8], mayWrite: Bool, _ header: ScriptHeader) throws -> [UInt8] {
         let before = (state: keys.state, consequences: keys.consequences, notices: response.notices)
         let outer = (exchange(&reply, with: Reply()), exchange(&isNested, with: true), keys.database)
-        defer { (reply, isNested, keys.database) = outer }
+        let work = keys.work
+        isInScript = true
+        defer {
+            (reply, isNested, keys.database) = outer
+            (isInScript, keys.work) = (false, work + lua.instructionsUsed)
+        }
         do {
             return try lua.run(on: input) { request in
                 reply.truncate(to: 0)
@@ -129,8 +136,9 @@ extension Interpreter {
                 let mayGrow =
                     !isAtMemoryLimit || header.flags.contains("allow-oom")
                     || keys.state.lastVersion > before.state.lastVersion
-                let cost = try answer(request, mayWrite: mayWrite, mayGrow: mayGrow)
-                return (reply.bytes, cost)
+                keys.work = 200
+                try answer(request, mayWrite: mayWrite, mayGrow: mayGrow)
+                return (reply.bytes, keys.work)
             }
         } catch {
             (keys.state, keys.consequences, response.notices) = before
@@ -143,11 +151,8 @@ extension Interpreter {
         }
     }
 
-    private struct KeyElsewhere: Error { let key: ByteString }
-
-    /// Writes the answer to a script's request, and returns the number of instructions that the work counts as.
-    private func answer(_ request: LuaSandbox.Request, mayWrite: Bool, mayGrow: Bool) throws -> Int {
-        var cost = 200
+    /// Writes the answer to a script's request.
+    private func answer(_ request: LuaSandbox.Request, mayWrite: Bool, mayGrow: Bool) throws {
         switch request {
         case .random: reply.integer(randomNumber(below: 1 << 53))
         case .sha1(let text): reply.string(text.sha1)
@@ -170,23 +175,9 @@ extension Interpreter {
                     throw CommandError("Write commands are not allowed from read-only scripts.")
                 }
                 if !mayGrow, command.flags.contains(.grow) { throw CommandError.outOfMemory }
-                cost += try self.cost(of: command, words)
+                if command.flags.contains(.allKeys) || command.name == "scan" { keys.work += 1000 }
+                if !local.containsAll { try command.keys(in: words).forEach(checkLocal) }
             }
-        }
-        return cost
-    }
-
-    /// Returns the instructions that a command counts as beyond a simple one, and stops the script at a key of another shard.
-    private func cost(of command: Command, _ words: [ByteString]) throws -> Int {
-        if command.flags.contains(.allKeys) || command.name == "scan" {
-            return 4 * min(keys.entries.count, command.name == "keys" ? .max : 256)
-        }
-        let isLinear = command.flags.contains(.linear)
-        guard isLinear || !local.containsAll else { return 0 }
-        return try command.keys(in: words).reduce(0) { cost, key in
-            guard local.contains(key.keyPosition) else { throw KeyElsewhere(key: key) }
-            guard isLinear, let value = keys.entries[key]?.value else { return cost }
-            return cost + value.count * (value.kind == .string ? 1 : 8)
         }
     }
 
@@ -194,11 +185,11 @@ extension Interpreter {
         let action = try arguments.next().uppercased
         switch action {
         case "LOAD":
-            guard !isAtMemoryLimit else { throw CommandError.outOfMemory }
             let source = try arguments.next()
             let hash = source.sha1
             _ = try load(source, hash: hash)
             scripts[hash.uppercased] = StoredScript(source: source, age: nil)
+            if local.shardIndex != 0 { response.scripts = (response.scripts ?? []) + [source] }
             reply.string(hash)
         case "EXISTS": reply.integers(arguments.rest().map { script($0) == nil ? 0 : 1 })
         case "SHOW": reply.string(try script(arguments.next()) ?? CommandError.noScript.thrown())
@@ -213,8 +204,9 @@ extension Interpreter {
 
     // MARK: - Commands of a node
 
-    /// A shard does not know the subscribers, so the reply is 0.
+    /// A shard does not know the subscribers, so the reply is 0. In a transaction, the node replaces that reply.
     fileprivate func publish(isSharded: Bool) throws {
+        guard !keys.isQuery else { throw Keyspace.NeedsUpdate() }
         announce(.message(arguments.all[2], channel: arguments.all[1], isSharded: isSharded))
         reply.integer(0)
     }

@@ -23,6 +23,8 @@ final class LuaSandbox {
     private static let (instructionsMax, bytesMax) = (200_000_000, 256 << 20)
     private static let cacheBytesMax = 16 << 20
 
+    /// The instructions that the last run has used.
+    private(set) var instructionsUsed = 0
     private let lua: OpaquePointer
     private var emptyImage: [UInt8] = []
     private var images: [ByteString: [UInt8]] = [:]
@@ -80,6 +82,7 @@ final class LuaSandbox {
             self.host = host
             defer {
                 self.host = nil
+                instructionsUsed = Self.instructionsMax - Int(lockstep_lua_instructions_left(lua))
                 // A script that has used much memory must not keep it from the keys.
                 if lockstep_lua_image(lua).count > Self.cacheBytesMax { restore(emptyImage) }
                 if lastReply.count > 4096 { resizeReply(to: 4096) }

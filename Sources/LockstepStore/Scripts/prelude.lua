@@ -82,13 +82,6 @@ function table.maxn(list)
     return greatest
 end
 
-local original_tostring = tostring
-local function tostring(value)
-    local text, address = original_tostring(value), host.address(value)
-    if value ~= value then return "nan" end
-    return address > 0 and type(text) == "string" and find(text, "^%a+: 0x%x+$") and format("%s: 0x%08x", type(value), address) or text
-end
-
 -- Nil until the script chooses a seed. The generator is then that of Park and Miller.
 local seed
 
@@ -133,12 +126,12 @@ end
 
 function cjson.encode(...)
     charge_for(..., 1)
-    return json_encode(...)
+    return host.uninterrupted(json_encode, ...)
 end
 
 function cjson.decode(...)
-    charge_for(..., 1)
-    return json_decode(...)
+    if type(...) == "string" then charge(12 * #(...)) end
+    return host.uninterrupted(json_decode, ...)
 end
 
 ---------------------------------------------------------------------------------------------------------------------------------------
@@ -155,7 +148,9 @@ end
 local function float_bytes(number, exponent_bits, fraction_bits)
     local top, fraction, exponent = 2 ^ exponent_bits - 1, math.frexp(math.abs(number))
     exponent = exponent + floor(top / 2) - 1
-    if number ~= number or fraction == math.huge then
+    if number == 0 then
+        exponent = 0
+    elseif number ~= number or fraction == math.huge then
         exponent, fraction = top, number ~= number and 2 ^ (fraction_bits - 1) or 0
     elseif exponent >= top then
         return nil
@@ -271,6 +266,88 @@ end
 function cmsgpack.unpack_one(text, offset) return cmsgpack.unpack_limit(text, 1, offset) end
 
 function cmsgpack.unpack(text) return select(2, cmsgpack.unpack_limit(text, math.huge)) end
+
+---------------------------------------------------------------------------------------------------------------------------------------
+-- Binary records, with the interface of Roberto Ierusalimschy's struct
+
+local struct = {}
+local field_sizes = { b = 1, B = 1, h = 2, H = 2, i = 4, I = 4, l = 8, L = 8, T = 8, f = 4, d = 8, x = 1, c = 1, s = 0 }
+
+-- Returns a function that takes the offset after a field. It returns the next field's letter, size and padding, and a function that
+-- turns the field's bytes into big-endian order or back.
+local function fields_of(layout)
+    local options, order, alignment = string.gmatch(layout, "(%S)(%d*)"), string.reverse, 1
+    return function(offset)
+        for letter, digits in options do
+            local size = tonumber(digits) or field_sizes[letter]
+            if letter == "<" or letter == ">" then
+                order = letter == "<" and string.reverse or tostring
+            elseif letter == "!" then
+                alignment = size or 8
+            elseif not field_sizes[letter] or digits ~= "" and not find(letter, "[iIc]") then
+                error("invalid format option '" .. letter .. digits .. "'", 0)
+            elseif letter ~= "c" and size > 32 then
+                error("integral size " .. digits .. " is larger than limit of 32", 0)
+            else
+                return letter, size, (letter == "c" or size == 0) and 0 or -offset % math.min(size, alignment), order
+            end
+        end
+    end
+end
+
+local function single_bytes(number)
+    local unit = 2 ^ (math.max(select(2, math.frexp(number)), -125) - 24)
+    return float_bytes(floor(number / unit + 0.5) * unit, 8, 23) or float_bytes(number * math.huge, 8, 23)
+end
+
+function struct.pack(layout, ...)
+    local next_field, values, index, text = fields_of(layout), { ... }, 0, ""
+    while true do
+        local letter, size, padding, order = next_field(#text)
+        if not letter then return text end
+        local bytes = "\0"
+        if letter ~= "x" then index = index + 1 end
+        if letter == "s" or letter == "c" then
+            bytes = sub(values[index], 1, size > 0 and size or -1) .. (letter == "s" and "\0" or "")
+            if #bytes < size then error("string too short", 2) end
+        elseif letter ~= "x" then
+            local number = tonumber(values[index]) or error("bad argument #" .. index + 1 .. " to 'pack' (number expected)", 2)
+            bytes = order(
+                letter == "f" and single_bytes(number) or letter == "d" and float_bytes(number, 11, 52)
+                    or big_endian((math.modf(number)), size))
+        end
+        text = text .. string.rep("\0", padding) .. bytes
+    end
+end
+
+function struct.unpack(layout, text, start)
+    local next_field, values, offset = fields_of(layout), {}, math.max(1, start or 1) - 1
+    while true do
+        local letter, size, padding, order = next_field(offset)
+        if not letter then break end
+        offset = offset + padding
+        if letter == "s" then size = (find(text, "\0", offset + 1, true) or error("unfinished string in data", 2)) - offset end
+        if letter == "c" and size == 0 then size = tonumber(table.remove(values)) or error("format 'c0' needs a previous size", 2) end
+        if size < 0 or offset + size > #text then error("data string too short", 2) end
+        local bytes = sub(text, offset + 1, offset + size)
+        values[#values + 1] = letter == "c" and bytes or letter == "s" and sub(bytes, 1, -2)
+            or letter == "f" and read_float(order(bytes), 0, 8, 23) or letter == "d" and read_float(order(bytes), 0, 11, 52)
+            or letter ~= "x" and read_integer(order(bytes), 0, size, find(letter, "%l")) or nil
+        offset = offset + size
+    end
+    values[#values + 1] = offset + 1
+    return unpack(values)
+end
+
+function struct.size(layout)
+    local next_field, offset = fields_of(layout), 0
+    while true do
+        local letter, size, padding = next_field(offset)
+        if not letter then return offset end
+        if size == 0 then error("options 'c0' and 's' have undefined sizes", 2) end
+        offset = offset + padding + size
+    end
+end
 
 ---------------------------------------------------------------------------------------------------------------------------------------
 -- The table `redis`
@@ -393,13 +470,23 @@ local function plain_error(succeeded, first, ...)
     return succeeded, not succeeded and type(first) == "table" and field(first, "err", "string") or first, ...
 end
 
+-- Lua would call a handler of its own `xpcall` without counting instructions, if the error is that of the budget.
+local function handled(handler, succeeded, ...)
+    if succeeded then return true, ... end
+    return false, (select(2, pcall(handler, ...)))
+end
+
+-- The functions above rely on these libraries, so a script must not get at the libraries themselves.
+getmetatable("").__metatable = sealed
+
 local globals = {
     assert = assert, error = error, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs, rawequal = rawequal,
     rawget = rawget, rawset = rawset, select = select, setmetatable = setmetatable, tonumber = tonumber, tostring = tostring,
-    type = type, unpack = unpack, xpcall = xpcall, _VERSION = _VERSION,
+    type = type, unpack = unpack, _VERSION = _VERSION,
     pcall = function(...) return plain_error(pcall(...)) end,
-    string = string, table = table, math = math, bit = read_only(bit), cjson = read_only(cjson), cmsgpack = read_only(cmsgpack),
-    redis = read_only(redis), server = read_only(redis),
+    xpcall = function(body, handler) return handled(handler, pcall(body)) end,
+    string = read_only(string), table = read_only(table), math = read_only(math), bit = read_only(bit), cjson = read_only(cjson),
+    cmsgpack = read_only(cmsgpack), struct = read_only(struct), redis = read_only(redis), server = read_only(redis),
 }
 globals._G = read_only(globals)
 setmetatable(globals, {
