@@ -343,9 +343,9 @@ extension Interpreter {
     private func describe(_ stream: Stream, listing count: Int?) {
         reply.map(count == nil ? 10 : 9)
         reply.field("length", number: stream.entries.count)
-        // The store has no radix tree, but clients expect the fields.
-        reply.field("radix-tree-keys", number: 0)
-        reply.field("radix-tree-nodes", number: 0)
+        // The store has no radix tree, but clients expect the fields. Valkey has a key for each 100 entries.
+        reply.field("radix-tree-keys", number: (stream.entries.count + 99) / 100)
+        reply.field("radix-tree-nodes", number: (stream.entries.count + 99) / 100 + 1)
         reply.field("last-generated-id", stream.lastID.text)
         reply.field("max-deleted-entry-id", stream.greatestDeletedID.text)
         reply.field("entries-added", number: stream.addedCount)
