@@ -1,4 +1,4 @@
 version: 1
 builder:
   configs:
-    - documentation_targets: [Lockstep, LockstepCollections, LockstepCoordination, LockstepStore, LockstepTesting]
+    - documentation_targets: [Lockstep, LockstepCollections, LockstepCoordination, LockstepStore, LockstepStreams, LockstepTesting]

@@ -100,12 +100,14 @@ let package = Package(
         .library(name: "LockstepCollections", targets: ["LockstepCollections"]),
         .library(name: "LockstepCollectives", targets: ["LockstepCollectives"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
+        .library(name: "LockstepKafka", targets: ["LockstepKafka"]),
         .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
         .library(name: "LockstepRedis", targets: ["LockstepRedis"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
         .library(name: "LockstepSettings", targets: ["LockstepSettings"]),
         .library(name: "LockstepShards", targets: ["LockstepShards"]),
         .library(name: "LockstepStore", targets: ["LockstepStore"]),
+        .library(name: "LockstepStreams", targets: ["LockstepStreams"]),
         .library(name: "LockstepTesting", targets: ["LockstepTesting"]),
         .executable(name: "lockstep", targets: ["LockstepCommand"]),
         .executable(name: "lockstep-lab", targets: ["LockstepLab"]),
@@ -216,13 +218,36 @@ let package = Package(
             name: "LockstepStore", dependencies: ["CLockstepLua", "Lockstep", "LockstepShards"],
             resources: [.embedInCode("Scripts/prelude.lua")], swiftSettings: swiftSettings),
         .target(
-            name: "LockstepRedis",
+            name: "LockstepStreams",
             dependencies: [
-                "Lockstep", "LockstepCollections", "LockstepNetwork", "LockstepShards", "LockstepStore",
+                "CLockstep", "Lockstep", "LockstepCollections",
                 .product(name: "DequeModule", package: "swift-collections"),
+            ],
+            swiftSettings: swiftSettings),
+        .target(
+            name: "LockstepServing",
+            dependencies: [
+                "Lockstep", "LockstepNetwork",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
+            ],
+            swiftSettings: swiftSettings
+        ),
+        .target(
+            name: "LockstepRedis",
+            dependencies: [
+                "Lockstep", "LockstepCollections", "LockstepServing", "LockstepShards", "LockstepStore",
+                .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "NIOCore", package: "swift-nio"),
+            ],
+            swiftSettings: swiftSettings
+        ),
+        .target(
+            name: "LockstepKafka",
+            dependencies: [
+                "Lockstep", "LockstepCollections", "LockstepServing", "LockstepStreams",
+                .product(name: "NIOCore", package: "swift-nio"),
             ],
             swiftSettings: swiftSettings
         ),
@@ -252,9 +277,10 @@ let package = Package(
         .executableTarget(
             name: "LockstepCommand",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepConsole", "LockstepFabric", "LockstepLog",
+                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepConsole", "LockstepFabric", "LockstepKafka",
+                "LockstepLog",
                 "LockstepMonitoring", "LockstepNetwork", "LockstepProcesses", "LockstepRedis", "LockstepSettings",
-                "LockstepShards", "LockstepStore", argumentParser,
+                "LockstepShards", "LockstepStore", "LockstepStreams", argumentParser,
                 .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings
@@ -296,8 +322,10 @@ let package = Package(
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollections", "LockstepCollectives",
                 "LockstepConsole",
-                "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepLog", "LockstepMonitoring",
-                "LockstepNetwork", "LockstepProtocol", "LockstepShards", "LockstepTesting", argumentParser,
+                "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepKafka", "LockstepLog",
+                "LockstepMonitoring",
+                "LockstepNetwork", "LockstepProtocol", "LockstepShards", "LockstepStreams", "LockstepTesting",
+                argumentParser,
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -377,6 +405,10 @@ let package = Package(
             exclude: ["commands.txt"],
             swiftSettings: swiftSettings),
         .testTarget(
+            name: "LockstepStreamsTests",
+            dependencies: ["Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepStreams", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepMonitoringTests",
             dependencies: ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"],
             swiftSettings: swiftSettings
@@ -387,8 +419,9 @@ let package = Package(
         .testTarget(
             name: "LockstepMacrosTests",
             dependencies: [
-                "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepRedis",
-                "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepTesting",
+                "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepKafka",
+                "LockstepRedis",
+                "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepStreams", "LockstepTesting",
             ],
             exclude: ["Fixtures"],
             swiftSettings: swiftSettings

@@ -18,13 +18,20 @@ struct StatusDocument: Encodable {
     private let groups: [Group]
     private let disk: Disk?
     private let locks: [LockStatus]
+    private let gauges: [Gauges]
     private let resources: [Resource]
+
+    private struct Gauges: Encodable {
+        let group: String
+        let table: GaugeTable
+    }
 
     init(_ report: NodeReport) {
         (cluster, node, state) = (report.cluster, report.node, report.state.rawValue)
         time = Double(report.time) / 1e9
         (ready, notReady, hearsMajority) = (report.notReady == nil, report.notReady, report.hearsMajority)
         (view, problems, locks) = (report.view, report.problems, report.locks)
+        gauges = report.groups.flatMap { group in group.replica.gauges.map { Gauges(group: group.name, table: $0) } }
         clients = report.resources.first { $0.kind == .clientConnections }?.used ?? 0
         tolerance = report.tolerance.map { Tolerance(failures: $0.failures, limitingGroup: $0.limitingGroup?.name) }
         members = report.members.map { member in

@@ -1,5 +1,5 @@
-import Glibc
 import Lockstep
+import LockstepServing
 import LockstepStore
 import NIOCore
 
@@ -7,7 +7,7 @@ import NIOCore
 @RedisLoop
 final class Server {
     let node: Node
-    let configuration: RedisServer.Configuration
+    let configuration: PortConfiguration
     let dispatcher: Dispatcher
     let broadcaster: Broadcaster
     let waiters = Waiters()
@@ -28,30 +28,26 @@ final class Server {
     private let bufferBytesMax: Int
     private var housekeeping: Task<Void, Never>?
 
-    init(_ namespace: Namespace, on node: Node, _ configuration: RedisServer.Configuration) async throws {
+    init(_ namespace: Namespace, on node: Node, _ configuration: PortConfiguration) async throws {
         (self.node, self.configuration, dispatcher) = (
             node, configuration, Dispatcher(CommandRunner(namespace), on: node)
         )
         broadcaster = try await Broadcaster(for: namespace, on: node, waiters, subscribers)
-        bufferBytesMax = min(configuration.bufferBytesMax, (await node.memory.limit ?? .max) / 4)
+        bufferBytesMax = await configuration.bufferLimit(on: node)
         await dispatcher.learnLayout()
     }
 
     /// Returns when the node has loaded its replicas. Until then its port stays closed, so that clients use the other nodes.
-    func waitForReplicas(of namespace: Namespace) async throws {
+    func waitUntilLoaded(_ namespace: Namespace) async throws {
         let isLoading = { (group: GroupReport) in
             group.name.hasPrefix("\(namespace.name)/") && [.restoring, .recovering, .busy].contains(group.state)
         }
-        while await node.report().groups.contains(where: isLoading) {
-            try await Task.sleep(for: .milliseconds(20))
-        }
+        while await node.report().groups.contains(where: isLoading) { try await Task.sleep(for: .milliseconds(20)) }
     }
 
     func begin(at address: NodeAddress) {
         port = address.port
-        let isWildcard = ["0.0.0.0", "::"].contains(address.host)
-        let host = configuration.announcedHost ?? (isWildcard ? node.configuration.listen?.host ?? "" : address.host)
-        broadcaster.announce(NodeAddress(host, port: port))
+        broadcaster.announce(configuration.announced(address, of: node))
         housekeeping = Task {
             repeat {
                 // A subscriber cannot tell a quiet channel from a node that is cut off.
@@ -77,9 +73,10 @@ final class Server {
         connectionCount += 1
         let session = Session(id: connectionCount, connection, self)
         sessions[session.id] = session
-        Task {
+        // On the loop's thread, sessions resume in the order in which they are woken.
+        RedisLoop.start {
             await session.run()
-            sessions[session.id] = nil
+            self.sessions[session.id] = nil
         }
     }
 
@@ -87,16 +84,5 @@ final class Server {
         bufferedBytes += change
         guard change > 0, bufferedBytes > bufferBytesMax else { return }
         sessions.values.max { $0.connection.bufferedBytes < $1.connection.bufferedBytes }?.connection.close()
-    }
-}
-
-extension Node {
-    /// The resident bytes of the process, and the bytes at which the node refuses writes; nil if it has no such limit.
-    var memory: (used: Int, limit: Int?) {
-        get async {
-            let uses = await report().resources.filter { $0.kind == .memory }
-            let physical = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
-            return (uses.first?.used ?? 0, uses.map(\.limit).filter { $0 < physical }.min())
-        }
     }
 }

@@ -18,7 +18,10 @@ struct Example: Sendable, CustomTestStringConvertible {
                 "LockstepCoordination.md", "LocksAndSemaphores.md", "BarriersAndLatches.md", "Elections.md",
                 "SharedValues.md",
             ].map { try Article($0, of: "LockstepCoordination") }
-            + ["LockstepCollections", "LockstepCollectives", "LockstepShards", "LockstepStore", "LockstepTesting"].map {
+            + [
+                "LockstepCollections", "LockstepCollectives", "LockstepShards", "LockstepStore", "LockstepStreams",
+                "LockstepTesting",
+            ].map {
                 try Article("\($0).md", of: $0)
             }
     }

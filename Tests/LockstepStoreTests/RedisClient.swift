@@ -116,7 +116,7 @@ struct TestStore {
     static func run(
         on nodes: [Node], shards: Int = 1, placement: ReplicaPlacement = .everyone,
         options: GroupOptions = GroupOptions(),
-        configuration: RedisServer.Configuration = .init(listen: "127.0.0.1:0"),
+        configuration: PortConfiguration = .init(listen: "127.0.0.1:0"),
         _ body: (TestStore) async throws -> Void
     ) async throws {
         let tasks = nodes.map { node in

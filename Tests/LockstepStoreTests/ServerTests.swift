@@ -221,7 +221,7 @@ struct ServerTests {
 
     @Test("A server beyond loopback needs a password, and runs no command without it")
     func passwords() async throws {
-        var configuration = RedisServer.Configuration(listen: "0.0.0.0:0")
+        var configuration = PortConfiguration(listen: "0.0.0.0:0")
         #expect(throws: LockstepError.self) { try configuration.check() }
         (configuration.listen, configuration.password) = ("127.0.0.1:0", "secret")
         try await withCluster(of: 1) { nodes in
@@ -241,7 +241,7 @@ struct ServerTests {
 
     @Test("Clients that send nonsense or read nothing lose their connections, and the other clients go on")
     func badClients() async throws {
-        var configuration = RedisServer.Configuration(listen: "127.0.0.1:0")
+        var configuration = PortConfiguration(listen: "127.0.0.1:0")
         configuration.bufferBytesMax = 8 << 20
         try await withCluster(of: 1) { nodes in
             try await TestStore.run(on: nodes, configuration: configuration) { store in

@@ -76,6 +76,7 @@ struct LocalStore {
     private func start(_ index: Int) throws -> ChildProcess {
         let options: KeyValuePairs<String, String?> = [
             "data": Self.directory(ofNode: index, in: command.directory), "port": "\(command.port + index)",
+            "kafka-port": command.kafkaPort.map { "\($0 + index)" }, "kafka-partitions": "\(command.kafkaPartitions)",
             "bind": command.bind,
             "announce": command.announce, "shards": "\(command.shards)", "replicas": command.replicas.map(String.init),
             "password-file": command.passwordFile, "tls-certificate": command.tlsCertificate, "tls-key": command.tlsKey,

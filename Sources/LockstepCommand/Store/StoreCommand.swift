@@ -3,16 +3,18 @@ import CLockstep
 import Glibc
 import Lockstep
 import LockstepConsole
+import LockstepKafka
 import LockstepLog
 import LockstepRedis
 import LockstepSettings
 import LockstepStore
+import LockstepStreams
 import Logging
 
 /// Runs a node of the store, or a whole cluster on this machine.
 struct StoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "store", abstract: "Run a replicated, durable key-value store for Redis clients.",
+        commandName: "store", abstract: "Run a replicated, durable store for Redis and Kafka clients.",
         discussion: """
             With --nodes, the command starts that many nodes on this machine, on consecutive ports, and starts a node again when it \
             ends. Without it, the command is one node. That node joins others by the settings LOCKSTEP_CLUSTER, LOCKSTEP_NAME, \
@@ -34,12 +36,24 @@ struct StoreCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
+            "The port for Kafka clients. Further nodes take the following ports. Give it to all nodes or to none.",
+            valueName: "port"))
+    var kafkaPort: Int?
+
+    @Option(
+        help: ArgumentHelp(
+            "The number of partitions of a topic that a Kafka client creates by using it.", valueName: "count"))
+    var kafkaPartitions = 1
+
+    @Option(
+        help: ArgumentHelp(
             "The address at which clients connect. Beyond loopback, a password is required.", valueName: "host"))
     var bind = "127.0.0.1"
 
     @Option(
         help: ArgumentHelp(
-            "The host name that cluster clients get for this node, if it is not that of --bind.", valueName: "host"))
+            "The host name that Kafka clients and Redis cluster clients get for this node, if it is not that of --bind.",
+            valueName: "host"))
     var announce: String?
 
     @Option(help: "The number of shards of a new store. 'lockstep shards resize store --to N' changes it later.")
@@ -82,6 +96,9 @@ struct StoreCommand: AsyncParsableCommand {
         guard !directory.isEmpty else { throw ValidationError("Name a directory for the data with --data.") }
         try ValidationError.check(nodes ?? 1, in: 1...64, named: "--nodes")
         try ValidationError.check(port, in: (nodes == nil ? 0 : 1)...65536 - (nodes ?? 1), named: "--port")
+        try ValidationError.check(
+            kafkaPort ?? 1, in: (nodes == nil ? 0 : 1)...65536 - (nodes ?? 1), named: "--kafka-port")
+        try ValidationError.check(kafkaPartitions, in: 1...1024, named: "--kafka-partitions")
         try ValidationError.check(shards, in: 1...1024, named: "--shards")
         try ValidationError.check(replicas ?? 1, in: 1...(nodes ?? 64), named: "--replicas")
         guard (tlsCertificate == nil) == (tlsKey == nil) else {
@@ -101,8 +118,8 @@ struct StoreCommand: AsyncParsableCommand {
         }
     }
 
-    private func serverConfiguration() throws -> RedisServer.Configuration {
-        var configuration = RedisServer.Configuration(listen: NodeAddress(bind, port: port))
+    private func serverConfiguration() throws -> PortConfiguration {
+        var configuration = PortConfiguration(listen: NodeAddress(bind, port: port))
         configuration.announcedHost = announce
         configuration.password = try passwordFile.map(Self.firstLine) ?? Self.variable("LOCKSTEP_STORE_PASSWORD")
         if let tlsCertificate, let tlsKey { configuration.tls = (tlsCertificate, tlsKey) }
@@ -132,7 +149,7 @@ struct StoreCommand: AsyncParsableCommand {
 
     // MARK: - One node
 
-    private func runNode(_ server: RedisServer.Configuration) async throws {
+    private func runNode(_ server: PortConfiguration) async throws {
         if let parent, lockstep_die_with_parent(parent) != 0 { throw ProgramExit.failure }
         guard LocalStore.nodeCount(in: directory) == 0 else {
             throw ProgramFailure(
@@ -150,12 +167,22 @@ struct StoreCommand: AsyncParsableCommand {
         guard configuration.role != .witness else { return try await node.run() }
         let namespace = try await node.namespace(
             shards: shards, placement: try rememberedReplicas().map { .replicas($0, atLeast: 1) } ?? .everyone)
+        let streams = kafkaPort == nil ? nil : try await node.streams()
         var settings = server
-        settings.connectionsMax = min(server.connectionsMax, Int(clamping: limit.rlim_max / 4 * 3))
-        let server = try await RedisServer(serving: namespace, on: node, settings)
-        Terminal.writeLine("\(configuration.name) \(LocalStore.readyText) \(server.address) (process \(getpid())).")
+        settings.connectionsMax = min(
+            server.connectionsMax, Int(clamping: limit.rlim_max / 8 * (streams == nil ? 6 : 3)))
+        let redis = try await RedisServer(serving: namespace, on: node, settings)
+        settings.listen = NodeAddress(bind, port: kafkaPort ?? 0)
+        let kafka: KafkaServer? =
+            if let streams {
+                try await KafkaServer(serving: streams, on: node, settings, partitions: kafkaPartitions)
+            } else { nil }
+        let further = kafka.map { " and Kafka clients at \($0.address)" } ?? ""
+        Terminal.writeLine(
+            "\(configuration.name) \(LocalStore.readyText) \(redis.address)\(further) (process \(getpid())).")
         try await node.run()
-        await server.close()
+        await redis.close()
+        await kafka?.close()
     }
 
     /// Returns `--replicas`, or else the value of the last start. Without it, a restart would copy every shard to every node.

@@ -17,7 +17,9 @@ extension MetricFamily {
         guard values.contains(where: { $0 != nil }) else { return }
         text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n"
         for case (let index, let value?) in values.enumerated() {
-            let pair = label.map { "\($0.name)=\"\(Self.escaped($0.values[index]))\"" }
+            let pair = label.map { _ in
+                dimensions(at: index).map { "\($0)=\"\(Self.escaped($1))\"" }.joined(separator: ",")
+            }
             let labels = pair.map { "{\($0)}" } ?? ""
             switch value {
             case .number(let number):

@@ -19,6 +19,13 @@ struct MetricFamily {
     var label: Label?
     /// One entry for each value of the label; nil where the metric has none, such as the log of a group in memory.
     let values: [Value?]
+    /// Further labels, each with as many values as ``label``.
+    var furtherLabels: [Label] = []
+
+    /// Returns the names and the values of the labels of one value.
+    func dimensions(at index: Int) -> [(String, String)] {
+        ([label].compactMap(\.self) + furtherLabels).map { ($0.name, $0.values[index]) }
+    }
 }
 
 extension NodeReport {
@@ -90,7 +97,36 @@ extension NodeReport {
                 index in
                 groups[index].log.map { Double($0.bytes) }
             },
-        ]
+        ] + actorMetrics
+    }
+
+    /// The gauges of the actors. Groups of one type of actor share their families.
+    private var actorMetrics: [MetricFamily] {
+        var tables: [(table: GaugeTable, rows: [(group: String, row: GaugeTable.Row)])] = []
+        for group in groups {
+            for table in group.replica.gauges {
+                let rows = table.rows.map { (group: group.name, row: $0) }
+                if let index = tables.firstIndex(where: {
+                    $0.table.columns == table.columns && $0.table.labels == table.labels
+                }) {
+                    tables[index].rows += rows
+                } else {
+                    tables.append((table, rows))
+                }
+            }
+        }
+        return tables.flatMap { table, rows in
+            let labels: [MetricFamily.Label] = table.labels.enumerated().map { index, name in
+                (name, rows.map { $0.row.labels[index] })
+            }
+            return table.columns.enumerated().map { index, column in
+                var family = family(column.name, column.help, by: ("group", rows.map(\.group))) {
+                    rows[$0].row.values[index]
+                }
+                family.furtherLabels = labels
+                return family
+            }
+        }
     }
 
     /// Returns the metrics that replicas and histograms pass to swift-metrics themselves.

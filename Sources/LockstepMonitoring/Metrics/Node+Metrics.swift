@@ -27,7 +27,7 @@ private struct MetricsPublisher {
         var former = exchange(&gauges, with: [:])
         for family in families {
             for case (let index, .number(let value)?) in family.values.enumerated() {
-                let dimensions = family.label.map { [($0.name, $0.values[index])] } ?? []
+                let dimensions = family.dimensions(at: index)
                 let key = [family.name] + dimensions.map(\.1)
                 if family.kind == .gauge {
                     gauges[key] = former.removeValue(forKey: key) ?? Gauge(label: family.name, dimensions: dimensions)

@@ -308,6 +308,16 @@ function showLocks({ locks }) {
   show("locks", table("Locks", ["Lock", "Held by", "Waiting"], rows, "This node knows of no held lock."));
 }
 
+// The tables that actors report, such as those of streams.
+function showGauges({ gauges }) {
+  show("gauges", gauges.filter(({ table }) => table.rows.length).map(({ group, table: { title, labels, columns, rows } }) => {
+    const heads = [...labels.map(label => label[0].toUpperCase() + label.slice(1)), ...columns.map(column => column.heading)];
+    const amount = (value, index) => columns[index].name.endsWith("_bytes") ? bytes(value) : whole(value);
+    const content = table(title, heads, rows.map(row => [...row.labels, ...row.values.map(amount)]));
+    return element("section", {}, element("h2", {}, dotted(title, group)), element("div", { class: "panel" }, content));
+  }));
+}
+
 function render() {
   const status = answers.at(-1), [tone, text] = verdict(status);
   const title = dotted(text, status?.cluster, "Lockstep");
@@ -322,7 +332,7 @@ function render() {
   show("source", dotted(`Seen from ${status.node}`, status.view && `view ${status.view}`, clock(answeredAt)));
   $("data").hidden = false;
   for (const id of ["problems", "more", "data"]) $(id).classList.toggle("stale", failure !== null);
-  for (const section of [showProblems, showMembers, showTotals, showGroups, showViews, showResources, showLocks]) {
+  for (const section of [showProblems, showMembers, showTotals, showGroups, showViews, showResources, showGauges, showLocks]) {
     section(status);
   }
 }

@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepServing
 import LockstepStore
 
 /// The commands that concern a connection or a node, and no key.
@@ -131,14 +132,7 @@ extension Session {
                 "AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
             )
         }
-        let expected = server.configuration.password.map { Array($0.utf8) }
-        // The time of the comparison depends on the length of the guess alone.
-        let difference = expected.map { expected in
-            password.enumerated().reduce(password.count ^ expected.count) {
-                $0 | Int($1.element ^ expected[$1.offset % expected.count])
-            }
-        }
-        guard difference ?? 0 == 0, user ?? "default" == "default" else {
+        guard server.configuration.accepts(password: password), user ?? "default" == "default" else {
             throw CommandError(code: "WRONGPASS", "invalid username-password pair or user is disabled.")
         }
         isAuthenticated = true

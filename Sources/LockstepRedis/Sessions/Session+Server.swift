@@ -1,5 +1,6 @@
 import Glibc
 import Lockstep
+import LockstepServing
 import LockstepShards
 import LockstepStore
 

@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepServing
 import LockstepStore
 import NIOCore
 

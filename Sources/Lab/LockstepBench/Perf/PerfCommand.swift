@@ -9,7 +9,8 @@ package struct PerfCommand: ParsableCommand {
         subcommands: [
             FabricCommand.self, MulticastCommand.self, CallsCommand.self, FailoverCommand.self, TransferCommand.self,
             CoordinationCommand.self, DurableCommand.self, StateCommand.self, ShardsCommand.self,
-            BulkCommand.self, CollectivesCommand.self, StorePerfCommand.self, BulkMember.self,
+            BulkCommand.self, CollectivesCommand.self, StorePerfCommand.self, StreamsCommand.self, StreamsMember.self,
+            BulkMember.self,
             IdleCommand.self, FabricMember.self, MulticastMember.self, CallsMember.self, TransferMember.self,
             CoordinationMember.self, DurableMember.self, StateMember.self, ShardsMember.self,
             IdleMember.self,

@@ -6,7 +6,8 @@ extension ActorReplica {
             updates: updates, calls: updates + UInt64(metrics.totals.value.batched), entries: entryCount,
             queries: metrics.totals.value.queries, slowUpdates: metrics.totals.value.slow,
             divergence: divergence,
-            locks: (actor as? any LockReporting)?.readLocks(among: epoch?.view.members ?? []) ?? [])
+            locks: (actor as? any LockReporting)?.readLocks(among: epoch?.view.members ?? []) ?? [],
+            gauges: (actor as? any GaugeReporting)?.readGauges() ?? [])
     }
 
     private var entryCount: Int {

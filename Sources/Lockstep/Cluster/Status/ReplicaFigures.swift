@@ -14,6 +14,8 @@ public struct ReplicaFigures: Sendable {
     /// The first difference that an audit has found between replicas.
     public internal(set) var divergence: Divergence?
     var locks: [LockStatus] = []
+    /// The numbers of an actor that is ``GaugeReporting``.
+    public internal(set) var gauges: [GaugeTable] = []
 }
 
 /// A lock, a semaphore or an election that is held.

@@ -3,8 +3,8 @@ import Lockstep
 import LockstepConsole
 import LockstepTesting
 
-/// The servers of one measurement: three nodes of the store, or one or three servers of Valkey or Redis.
-final class RedisServers {
+/// The servers of one measurement: three nodes of the store, or the servers of a peer.
+final class Servers {
     let addresses: [NodeAddress]
     private let folder: TemporaryFolder
     private let commands: [[String]]
@@ -23,9 +23,9 @@ final class RedisServers {
 
     deinit { ChildProcess.end(processes, grace: .zero) }
 
-    static func store(in directory: String?) throws -> RedisServers {
+    static func store(in directory: String?) throws -> Servers {
         let (program, cluster) = (try ExecutableFolder.path(of: "lockstep"), "perf-store-\(getpid())")
-        return try RedisServers(count: 3, in: directory) { number, address, folder in
+        return try Servers(count: 3, in: directory) { number, address, folder in
             [
                 "env", "LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=n\(number)", "LOCKSTEP_EXPECTING=3", program,
                 "store",
@@ -35,8 +35,8 @@ final class RedisServers {
     }
 
     /// Starts a lone server without persistence, or a primary and two replicas that sync every write.
-    static func peer(_ program: String, isReplicated: Bool, in directory: String?) throws -> RedisServers {
-        try RedisServers(count: isReplicated ? 3 : 1, in: directory) { number, address, folder in
+    static func peer(_ program: String, isReplicated: Bool, in directory: String?) throws -> Servers {
+        try Servers(count: isReplicated ? 3 : 1, in: directory) { number, address, folder in
             [
                 program, "--dir", folder, "--bind", address.host, "--port", "\(address.port)", "--save", "",
                 "--protected-mode", "no",
@@ -44,6 +44,18 @@ final class RedisServers {
                 + (isReplicated
                     ? ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"] : [])
                 + (number > 0 ? ["--replicaof", address.host, "\(address.port - number)"] : [])
+        }
+    }
+
+    /// Starts three NATS servers with JetStream, which sync every write to a stream on their disks. Server `n` has the name `n`.
+    static func jetStream(_ program: String, in directory: String?) throws -> Servers {
+        try Servers(count: 3, in: directory) { number, address, folder in
+            let routes = (0..<3).map { "nats://\(address.host):\(17379 + $0)" }.joined(separator: ",")
+            let settings = """
+                server_name: "\(number)", listen: "\(address)", jetstream { store_dir: "\(folder)", sync_interval: always }
+                cluster { name: perf, listen: "\(address.host):\(17379 + number)", routes: [\(routes)] }
+                """
+            return ["sh", "-c", #"echo "$2" >"$1" && exec "$0" --config "$1""#, program, "\(folder).conf", settings]
         }
     }
 

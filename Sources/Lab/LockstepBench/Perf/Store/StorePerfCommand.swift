@@ -47,10 +47,10 @@ struct StorePerfCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         var report = GoalReport()
-        let store = try RedisServers.store(in: directory)
+        let store = try Servers.store(in: directory)
         try fill(store, upTo: keyCount)
         try measureWrites(store, &report)
-        let lone = try peer.map { try RedisServers.peer($0, isReplicated: false, in: directory) }
+        let lone = try peer.map { try Servers.peer($0, isReplicated: false, in: directory) }
         try lone.map { try fill($0, upTo: keyCount) }
         let reads = batches(of: 16) { $0.add(["GET", $1], lines: 2) }
         try compare(
@@ -73,15 +73,15 @@ struct StorePerfCommand: ParsableCommand {
         batches(of: length) { $0.add(["SET", $1, Self.value]) }
     }
 
-    private func fill(_ servers: RedisServers, upTo count: Int) throws {
+    private func fill(_ servers: Servers, upTo count: Int) throws {
         let batches = stride(from: 0, to: count, by: 100).lazy.map { start in
             RedisLoad.Batch((start..<min(start + 100, count)).map { ["SET", Self.key($0), Self.value] })
         }
         try RedisLoad(servers.addresses[0], connections: 4).run(batches)
     }
 
-    private func measureWrites(_ store: RedisServers, _ report: inout GoalReport) throws {
-        let durable = try peer.map { try RedisServers.peer($0, isReplicated: true, in: directory) }
+    private func measureWrites(_ store: Servers, _ report: inout GoalReport) throws {
+        let durable = try peer.map { try Servers.peer($0, isReplicated: true, in: directory) }
         try durable.map { try fill($0, upTo: keyCount) }
         for (connections, length, bound) in Self.writeLoads {
             let ours = writes(of: length)
@@ -120,7 +120,7 @@ struct StorePerfCommand: ParsableCommand {
     }
 
     /// Kills each node twice, and takes the longest write of another node's client after each kill.
-    private func measureFailover(_ store: RedisServers, _ report: inout GoalReport) throws {
+    private func measureFailover(_ store: Servers, _ report: inout GoalReport) throws {
         let writes = writes(of: 1)
         let pauses = try (0..<6).map { round in
             let (victim, load, watch) = (round % 3, try RedisLoad(store.addresses[(round + 1) % 3]), Stopwatch())
@@ -136,7 +136,7 @@ struct StorePerfCommand: ParsableCommand {
         report.goals.append(Goal("milliseconds of waiting after a kill", pauses.median, to: 1_000_000, atMost: 20))
     }
 
-    private func measureMemory(_ store: RedisServers, _ lone: RedisServers?, _ report: inout GoalReport) throws {
+    private func measureMemory(_ store: Servers, _ lone: Servers?, _ report: inout GoalReport) throws {
         try fill(store, upTo: values)
         try lone.map { try fill($0, upTo: values) }
         let own = [("a node", store), ("the peer", lone)].compactMap { name, servers -> UInt64? in

@@ -1,0 +1,86 @@
+import ArgumentParser
+import Glibc
+import Lockstep
+import LockstepFleet
+import LockstepKafka
+import LockstepStreams
+
+/// A part of `lockstep-lab perf streams` that the parent asks of a member.
+enum StreamsStep: String { case follow, produce, collect, pipeline }
+
+/// One member of a measurement, started by `lockstep-lab perf streams`. It serves one set of streams in memory, and one durable set.
+struct StreamsMember: AsyncParsableCommand {
+    static let name = "streams-member"
+    static let configuration = CommandConfiguration(
+        commandName: name, abstract: "Be a member of a measurement. Started by 'lockstep-lab perf streams'.",
+        shouldDisplay: false)
+
+    @OptionGroup var member: MemberOptions
+    @Option var folder: String
+    @Option var milliseconds: Int
+
+    func run() async throws {
+        let signals = ProgramSignals.sequence(SIGUSR1)
+        let node = try await member.join(regionBytes: 1 << 28, dataDirectory: "\(folder)/\(member.name)")
+        let (quick, durable) = (
+            try await node.streams("quick", options: GroupOptions()), try await node.streams("durable")
+        )
+        var (servers, ports) = ([KafkaServer](), SteppedMembers.Figures())
+        for (name, streams) in [("quick", quick), ("durable", durable)] {
+            _ = try await streams.stream(KafkaLoad.topic, of: [UInt8].self)
+            servers.append(try await KafkaServer(serving: streams, on: node, PortConfiguration(listen: "127.0.0.1:0")))
+            ports[name] = servers.last.map { UInt64($0.address.port) }
+        }
+        let (timed, pipelined) = (
+            try await quick.stream("swift", of: [UInt8].self), try await durable.stream("swift", of: [UInt8].self)
+        )
+        var reader: Task<[UInt64], any Error>?
+        SteppedMembers.say(ports)
+        for await _ in signals {
+            var figures = SteppedMembers.Figures()
+            switch try SteppedMembers.step(in: folder) as StreamsStep {
+            case .follow:
+                let records = try await timed.records(from: .latest)
+                reader = Task { try await Self.read(records) }
+            case .produce: try await produce(to: timed)
+            case .collect:
+                for (rank, time) in try await (reader?.value ?? []).quantiles.enumerated() {
+                    figures["q\(rank)"] = time
+                }
+            case .pipeline: figures["rate"] = try await pipeline(to: pipelined)
+            }
+            SteppedMembers.say(figures)
+        }
+        withExtendedLifetime(servers) {}
+    }
+
+    private static func read(_ records: Records<[UInt8]>) async throws -> [UInt64] {
+        var times: [UInt64] = []
+        for try await case .record(let record) in records {
+            guard let age = TimedValue.age(of: record.value[...]) else { break }
+            times.append(age)
+        }
+        return times
+    }
+
+    private func produce(to stream: RecordStream<[UInt8]>) async throws {
+        let end = ContinuousClock.now + .milliseconds(milliseconds)
+        while .now < end {
+            try await stream.append(TimedValue.present)
+            usleep(TimedValue.pauseMicroseconds)
+        }
+        try await stream.append(TimedValue.last)
+    }
+
+    /// Returns the records a second.
+    private func pipeline(to stream: RecordStream<[UInt8]>) async throws -> UInt64 {
+        let (watch, value, seconds) = (Stopwatch(), TimedValue.present, Double(milliseconds) / 1000)
+        let before = try await stream.offsets()[0].upperBound
+        try await withThrowingDiscardingTaskGroup { tasks in
+            for _ in 0..<TimedValue.window {
+                tasks.addTask { while watch.seconds < seconds { try await stream.append(value) } }
+            }
+        }
+        return UInt64(Double(try await stream.offsets()[0].upperBound - before) / watch.seconds)
+    }
+}

@@ -1,0 +1,52 @@
+import Lockstep
+@_exported import LockstepServing
+import LockstepStreams
+import NIOCore
+
+/// Serves a set of streams to Kafka clients, on one node.
+///
+/// ```swift
+/// let node = try await Node.join(NodeSettings().configuration())
+/// let server = try await KafkaServer(serving: node.streams(), on: node, PortConfiguration(listen: "127.0.0.1:9092"))
+/// try await node.run()
+/// await server.close()
+/// ```
+///
+/// Every member but witnesses starts a server, because the servers form a group in which they learn each other's addresses.
+public final class KafkaServer: Sendable {
+    /// The address at which the server listens.
+    public let address: NodeAddress
+    private let port: any Channel
+    private let broker: Broker
+    private let tasks: [Task<Void, Never>]
+
+    /// Starts a server, which serves until ``close()``. The port opens when the node has loaded its replica, and has a quorum.
+    ///
+    /// - Parameters:
+    ///   - streams: Streams that `node` hosts.
+    ///   - node: The node.
+    ///   - configuration: The address, the password and the limits.
+    ///   - partitions: The number of partitions of a topic that a client creates by using it.
+    /// - Throws: `invalidConfiguration` if the settings are wrong or the port is taken; otherwise the errors of hosting a group.
+    public init(serving streams: Streams, on node: Node, _ configuration: PortConfiguration, partitions: Int = 1)
+        async throws
+    {
+        try configuration.check()
+        let broker = try await Broker(streams, on: node, configuration, partitions: partitions)
+        try await broker.waitUntilServing()
+        (port, address) = try await configuration.open(on: Broker.loop.eventLoop) { try broker.accept($0) }
+        let announced = configuration.announced(address, of: node)
+        self.broker = broker
+        tasks = [
+            Task(executorPreference: Broker.loop) { await broker.arrivals.follow(streams.log) },
+            Task { await broker.keepAnnouncing(announced) },
+        ]
+    }
+
+    /// Closes the port and all connections.
+    public func close() async {
+        try? await port.close()
+        for task in tasks { task.cancel() }
+        broker.connections.closeAll()
+    }
+}

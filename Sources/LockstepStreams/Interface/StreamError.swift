@@ -1,0 +1,83 @@
+/// An error of a stream. Failures of the cluster are reported as `LockstepError`.
+public enum StreamError: Error, Codable, Sendable, Hashable, CustomStringConvertible {
+    /// No stream has this name, or the stream was deleted while it was read.
+    case noSuchStream(String)
+    /// A stream of this name exists already.
+    case streamExists(String)
+    /// The stream has no partition with this index.
+    case noSuchPartition(Int, stream: String)
+    /// The name is not valid for a stream.
+    case invalidName(String)
+    /// The number of partitions is not between 1 and 1,024.
+    case invalidPartitionCount(Int)
+    /// A limit of a retention is not positive.
+    case invalidRetention
+    /// The partition has not reached this offset, or no longer keeps it.
+    case offsetOutOfRange(Int)
+    /// The records of one call take more than 16 MiB in one partition.
+    case batchTooLarge(bytes: Int)
+    /// A batch of a Kafka client is damaged, for the given reason.
+    case corruptBatch(String)
+    /// The batch of an idempotent Kafka producer does not follow that producer's last batch.
+    case outOfOrder(sequence: Int, expected: Int)
+    /// A Kafka producer has sent a batch after it had begun a later epoch.
+    case staleEpoch
+    /// The producer has stored a later sequence number, and this one is not among its last five. The call has stored nothing.
+    case sequencePassed(last: Int)
+    /// The name of a consumer group is empty, or longer than 1,000 bytes.
+    case invalidGroupName
+    /// No consumer group has this name.
+    case noSuchGroup(String)
+    /// The consumer group has members.
+    case groupInUse(String)
+    /// The consumer group has removed the member.
+    case unknownMember
+    /// The consumer group has begun a later generation.
+    case staleGeneration
+    /// The consumer group is assigning its partitions anew.
+    case rebalancing
+    /// The member has no strategy for assigning partitions in common with the other members.
+    case incompatibleMember
+    /// The session timeout of a member is not between a second and an hour.
+    case invalidSessionTimeout
+    /// The note of a position is longer than 4,096 bytes.
+    case noteTooLong
+    /// There are as many of the named things as there can be.
+    case limitReached(String, limit: Int)
+
+    /// The cause and the fix, in sentences.
+    public var description: String {
+        switch self {
+        case .noSuchStream(let name):
+            "The stream \"\(name)\" does not exist, or was deleted after it was opened. Open it again."
+        case .streamExists(let name): "The stream \"\(name)\" exists already. Open it, or choose another name."
+        case .noSuchPartition(let index, let stream):
+            "The stream \"\(stream)\" has no partition \(index). Its partitions count from 0."
+        case .invalidName(let name):
+            "\"\(name.prefix(300))\" is no name for a stream. Use 1 to 249 ASCII letters, digits, dots, underscores and hyphens."
+        case .invalidPartitionCount(let count): "A stream cannot have \(count) partitions. Choose 1 to 1,024."
+        case .invalidRetention: "A limit of the retention is not positive. Leave it out to keep all records."
+        case .offsetOutOfRange(let offset):
+            "The partition does not have the offset \(offset). Read from its earliest or its latest offset."
+        case .batchTooLarge(let bytes):
+            "The batch has \(bytes) bytes; the limit is \(RecordBatch.bytesMax). Send fewer or smaller records."
+        case .corruptBatch(let reason): "The batch was not stored, because \(reason)."
+        case .outOfOrder(let sequence, let expected):
+            "The batch has the sequence number \(sequence). Send the batch with \(expected) first."
+        case .staleEpoch: "The producer has begun a later epoch. Send the records in that epoch."
+        case .sequencePassed(let last):
+            "The producer has reached the sequence number \(last), so this write was not stored now. Send the writes of a producer one after the other."
+        case .invalidGroupName: "The name of a consumer group must have 1 to 1,000 bytes."
+        case .noSuchGroup(let name): "The consumer group \"\(name)\" does not exist."
+        case .groupInUse(let name): "The consumer group \"\(name)\" has members. Stop them first."
+        case .unknownMember, .staleGeneration, .rebalancing:
+            "The members of the consumer group have changed. Join the group again."
+        case .incompatibleMember:
+            "The members of the consumer group have no assignment strategy in common. Give all members the strategy \"range\"."
+        case .invalidSessionTimeout: "The session timeout must be between a second and an hour."
+        case .noteTooLong: "The metadata of a position may have at most 4,096 bytes."
+        case .limitReached(let things, let limit):
+            "The limit of \(limit) \(things) is reached. Remove some, or use further streams under another name."
+        }
+    }
+}

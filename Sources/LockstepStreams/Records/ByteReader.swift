@@ -1,0 +1,69 @@
+/// Reads the big-endian numbers, strings and arrays of Kafka's formats.
+package struct ByteReader {
+    /// The error for bytes that end early, or have an impossible length.
+    package struct Malformed: Error { package init() {} }
+
+    /// The bytes that have not been read.
+    package private(set) var rest: ArraySlice<UInt8>
+    /// A limit for all arrays together, because an element takes far more memory than bytes.
+    private var elementsLeft = 200_000
+
+    package init(_ bytes: ArraySlice<UInt8>) { rest = bytes }
+
+    package mutating func take(_ count: Int) throws(Malformed) -> ArraySlice<UInt8> {
+        guard count >= 0, count <= rest.count else { throw Malformed() }
+        defer { rest = rest.dropFirst(count) }
+        return rest.prefix(count)
+    }
+
+    private mutating func byte() throws(Malformed) -> UInt8 {
+        guard let byte = rest.popFirst() else { throw Malformed() }
+        return byte
+    }
+
+    package mutating func int8() throws(Malformed) -> Int { Int(Int8(bitPattern: try byte())) }
+    package mutating func int16() throws(Malformed) -> Int { try int8() << 8 | Int(byte()) }
+    package mutating func int32() throws(Malformed) -> Int { try int16() << 16 | int16() & 0xFFFF }
+    package mutating func int64() throws(Malformed) -> Int { try int32() << 32 | int32() & 0xFFFF_FFFF }
+
+    /// Reads a number in zigzag encoding, with seven bits in each byte.
+    mutating func varint() throws(Malformed) -> Int {
+        var bits: UInt = 0
+        for shift in stride(from: 0, to: 70, by: 7) {
+            let byte = try byte()
+            bits |= UInt(byte & 127) << shift
+            if byte < 128 { return Int(bits >> 1) ^ -Int(bits & 1) }
+        }
+        throw Malformed()
+    }
+
+    /// Reads the bytes after a length; nil for the length −1.
+    private mutating func take(orNull count: Int) throws(Malformed) -> ArraySlice<UInt8>? {
+        count == -1 ? nil : try take(count)
+    }
+
+    mutating func varintBytes() throws(Malformed) -> ArraySlice<UInt8>? { try take(orNull: varint()) }
+
+    /// Reads bytes. Null is read as no bytes.
+    package mutating func bytes() throws(Malformed) -> [UInt8] { Array(try take(orNull: int32()) ?? []) }
+
+    package mutating func optionalString() throws(Malformed) -> String? {
+        try take(orNull: int16()).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// Reads a string. Null is read as the empty string.
+    package mutating func string() throws(Malformed) -> String { try optionalString() ?? "" }
+
+    package mutating func optionalArray<Element>(_ element: (inout ByteReader) throws -> Element) throws -> [Element]? {
+        let count = try int32()
+        guard count != -1 else { return nil }
+        guard count >= 0, count <= elementsLeft else { throw Malformed() }
+        elementsLeft -= count
+        return try (0..<count).map { _ in try element(&self) }
+    }
+
+    /// Reads an array. Null is read as the empty array.
+    package mutating func array<Element>(_ element: (inout ByteReader) throws -> Element) throws -> [Element] {
+        try optionalArray(element) ?? []
+    }
+}

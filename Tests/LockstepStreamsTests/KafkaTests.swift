@@ -1,0 +1,324 @@
+import Dispatch
+import Glibc
+import Lockstep
+import LockstepTesting
+import Testing
+
+@testable import LockstepKafka
+@testable import LockstepStreams
+
+/// A field of a request.
+private enum Field {
+    case int8(Int), int16(Int), int32(Int), int64(Int), string(String?), bytes([UInt8])
+
+    /// One topic with one partition.
+    static func partition(_ index: Int = 0, of topic: String = "a") -> [Field] {
+        [.int32(1), .string(topic), .int32(1), .int32(index)]
+    }
+
+    static func frame(_ key: Int, _ version: Int, _ fields: [Field]) -> [UInt8] {
+        var writer = ByteWriter()
+        for field in [.int16(key), .int16(version), .int32(7), .string("test")] + fields {
+            switch field {
+            case .int8(let number): writer.int8(number)
+            case .int16(let number): writer.int16(number)
+            case .int32(let number): writer.int32(number)
+            case .int64(let number): writer.int64(number)
+            case .string(let text): writer.string(text)
+            case .bytes(let bytes): writer.bytes(bytes)
+            }
+        }
+        return writer.written
+    }
+}
+
+/// A client that never repeats a request.
+private final class KafkaClient: Sendable {
+    private let queue = DispatchQueue(label: "kafka-client")
+    private let file = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+
+    init(_ server: KafkaServer) {
+        var address = sockaddr_in()
+        (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), UInt16(server.address.port).bigEndian)
+        address.sin_addr.s_addr = inet_addr("127.0.0.1")
+        _ = withUnsafeBytes(of: address) {
+            connect(file, $0.assumingMemoryBound(to: sockaddr.self).baseAddress, socklen_t($0.count))
+        }
+    }
+
+    deinit { close(file) }
+
+    /// Sends a request, and returns its response after the header; nil if the server closes the connection.
+    func exchange(_ frame: [UInt8], isLast: Bool = false) async -> ByteReader? {
+        let response: [UInt8]? = await withCheckedContinuation { [file] done in
+            queue.async {
+                var (request, length) = (ByteWriter(), UInt32(0))
+                request.bytes(frame)
+                _ = send(file, request.written, request.written.count, Int32(MSG_NOSIGNAL))
+                if isLast { shutdown(file, Int32(SHUT_WR)) }
+                guard recv(file, &length, 4, Int32(MSG_WAITALL)) == 4 else { return done.resume(returning: nil) }
+                var response = [UInt8](repeating: 0, count: Int(length.bigEndian))
+                _ = recv(file, &response, response.count, Int32(MSG_WAITALL))
+                done.resume(returning: response)
+            }
+        }
+        return response.map { ByteReader($0.dropFirst(4)) }
+    }
+
+    /// Returns the response to a request, without its first bytes.
+    func ask(_ api: API, _ version: Int, _ fields: [Field], skipping count: Int = 0) async throws -> ByteReader {
+        var response = try #require(await exchange(Field.frame(api.rawValue, version, fields)))
+        _ = try response.take(count)
+        return response
+    }
+
+    func code(_ api: API, _ version: Int, _ fields: [Field], skipping count: Int = 0) async throws -> ErrorCode? {
+        var response = try await ask(api, version, fields, skipping: count)
+        return ErrorCode(rawValue: try response.int16())
+    }
+
+    /// Returns the batch's offset, or the name of the error.
+    func produce(_ batch: [UInt8], partition: Int = 0, transaction: String? = nil) async throws -> String {
+        var response = try await ask(
+            .produce, 3, [.string(transaction), .int16(-1), .int32(0)] + Field.partition(partition) + [.bytes(batch)],
+            skipping: 15)
+        let code = try #require(ErrorCode(rawValue: try response.int16()))
+        return code == .none ? "\(try response.int64())" : "\(code)"
+    }
+}
+
+/// Returns a batch of two records, with some fields of its header replaced.
+private func batch(_ changes: (Range<Int>, Int)...) -> [UInt8] {
+    var bytes = RecordBatch.bytes(
+        of: ["1", "2"].map {
+            RawRecord(time: 5, key: [107], value: Array($0.utf8), headers: [RecordHeader("h", value: nil)])
+        })
+    for (places, number) in changes { bytes.overwrite(places, with: number) }
+    return sealed(bytes)
+}
+
+/// Gives a batch its CRC-32C, computed bit by bit.
+private func sealed(_ batch: [UInt8]) -> [UInt8] {
+    var bytes = batch
+    let sum = bytes[21...].reduce(UInt32.max) { sum, byte in
+        (0..<8).reduce(sum ^ UInt32(byte)) { sum, _ in sum >> 1 ^ (sum & 1) * 0x82F6_3B78 }
+    }
+    bytes.overwrite(17..<21, with: Int(~sum))
+    return bytes
+}
+
+@Suite("The Kafka port", .timeLimit(.minutes(3)))
+struct KafkaTests {
+    /// Runs a test with two servers and the stream `a`.
+    private func withServers(password: String? = nil, _ body: ([KafkaServer], RecordStream<Int>) async throws -> Void)
+        async throws
+    {
+        var configuration = PortConfiguration(listen: "127.0.0.1:0")
+        configuration.password = password
+        try await withCluster(of: 2) { nodes in
+            let streams = try await hostStreams(on: nodes)
+            let tasks = zip(streams, nodes).map { streams, node in
+                Task { [configuration] in try await KafkaServer(serving: streams, on: node, configuration) }
+            }
+            let servers = [try await tasks[0].value, try await tasks[1].value]
+            defer { Task { for server in servers { await server.close() } } }
+            try await body(servers, streams[0].stream("a"))
+            for node in nodes { #expect(await node.report().groups.allSatisfy { $0.replica.divergence == nil }) }
+        }
+    }
+
+    @Test(
+        "A batch that an idempotent producer repeats at another node is stored once, and a batch out of order is not stored"
+    )
+    func idempotence() async throws {
+        try await withServers { servers, stream in
+            var response = try await KafkaClient(servers[0]).ask(
+                .initProducerID, 0, [.string(nil), .int32(0)], skipping: 6)
+            let producer = try response.int64()
+            _ = try await stream.streams.stream("other", of: Int.self)
+            try await stream.streams.delete("other")
+            let steps = [
+                (0, 2, "outOfOrderSequenceNumber"), (0, 0, "0"), (0, 2, "2"), (0, 0, "0"),
+                (0, 6, "outOfOrderSequenceNumber"),
+                (1, 4, "outOfOrderSequenceNumber"), (1, 0, "4"), (0, 4, "invalidProducerEpoch"),
+            ]
+            for (index, (epoch, sequence, expected)) in steps.enumerated() {
+                #expect(
+                    try await KafkaClient(servers[index % 2]).produce(
+                        batch((43..<51, producer), (51..<53, epoch), (53..<57, sequence))) == expected)
+            }
+            #expect(try await stream.offsets() == [0..<6])
+        }
+    }
+
+    @Test("A damaged, oversized or transactional batch gets Kafka's error, and stores nothing")
+    func badBatches() async throws {
+        try await withServers { servers, stream throws in
+            let client = KafkaClient(servers[0])
+            let damaged = [
+                batch().dropLast() + [9], batch((23..<27, 2), (57..<61, 3)), batch((23..<27, 5)), batch((16..<17, 1)),
+                batch() + batch(), [],
+            ]
+            for bytes in damaged { #expect(try await client.produce(bytes) == "corruptMessage") }
+            #expect(
+                try await client.produce(RecordBatch.bytes(ofValue: Array(repeating: 0, count: 16 << 20)))
+                    == "messageTooLarge")
+            #expect(try await client.produce(batch(), partition: 1) == "unknownTopicOrPartition")
+            #expect(try await client.produce(batch(), transaction: "t") == "transactionalIDAuthorizationFailed")
+            #expect(
+                try await client.code(.initProducerID, 0, [.string("t"), .int32(0)], skipping: 4)
+                    == .transactionalIDAuthorizationFailed)
+            #expect(try await stream.offsets() == [0..<0])
+        }
+    }
+
+    @Test(
+        "An unknown request or version gets Kafka's error, and only ApiVersions may be repeated",
+        arguments: [(18, 3), (999, 0), (0, 2), (1, 12)])
+    func versions(key: Int, version: Int) async throws {
+        try await withServers { servers, _ in
+            let client = KafkaClient(servers[0])
+            var response = try #require(await client.exchange(Field.frame(key, version, [])))
+            #expect(try response.int16() == ErrorCode.unsupportedVersion.rawValue)
+            #expect(await (client.exchange(Field.frame(18, 0, [])) != nil) == (key == 18))
+        }
+    }
+
+    @Test("A fetch waits for a record of Swift, and Swift reads the records of Kafka, apart from compressed batches")
+    func bothSides() async throws {
+        try await withServers { servers, stream in
+            let fields =
+                [.int32(-1), .int32(30_000), .int32(1), .int32(1), .int8(0)] + Field.partition() + [
+                    .int64(0), .int32(1),
+                ]
+            let frame = Field.frame(1, 4, fields)
+            let fetch = Task { await KafkaClient(servers[1]).exchange(frame).map { Array($0.rest.dropFirst(45)) } }
+            try await stream.append(7)
+            let fetched = try RecordBatch(#require(await fetch.value))
+            _ = try fetched.checked()
+            #expect(fetched.deliveries(from: 0, of: 0).map { $0.event(as: Int.self).text } == ["0 7"])
+            for bytes in [batch((21..<23, 1)), batch()] { _ = try await KafkaClient(servers[0]).produce(bytes) }
+            #expect(try await stream.first(4) == ["0 7", "1..<3 compressed", "3 1", "4 2"])
+        }
+    }
+
+    @Test("A search by time finds a batch whose producer has left the latest time to the broker")
+    func missingTime() async throws {
+        try await withServers { servers, stream in
+            _ = try await KafkaClient(servers[0]).produce(batch((35..<43, -1)))
+            #expect(try await stream.records(from: .time(Timestamp(nanoseconds: 1))).offsets == [0: 0])
+        }
+    }
+
+    @Test("A compacted topic keeps its records whatever its retention says, until its policy changes")
+    func compaction() async throws {
+        try await withServers { servers, stream in
+            for (name, value, kept) in [
+                ("cleanup.policy", "compact", 0..<1), ("retention.records", "1", 0..<2),
+                ("cleanup.policy", "delete", 2..<3),
+            ] {
+                try await stream.append(1)
+                let fields: [Field] = [
+                    .int32(1), .int8(2), .string("a"), .int32(1), .string(name), .int8(0), .string(value), .int8(0),
+                ]
+                #expect(
+                    try await KafkaClient(servers[0]).code(.incrementalAlterConfigs, 0, fields, skipping: 8)
+                        == ErrorCode.none)
+                #expect(try await stream.offsets() == [kept])
+            }
+        }
+    }
+
+    @Test("With a password, no request but the login is answered before it")
+    func passwords() async throws {
+        try await withServers(password: "secret") { servers, _ throws in
+            #expect(await KafkaClient(servers[0]).exchange(Field.frame(3, 0, [.int32(0)])) == nil)
+            #expect(
+                try await KafkaClient(servers[0]).code(.saslHandshake, 1, [.string("GSSAPI")])
+                    == .unsupportedSaslMechanism)
+            for guess in ["default\0secre", "admin\0secret", "default\0secret"] {
+                let (client, isRight) = (KafkaClient(servers[0]), guess == "default\0secret")
+                #expect(try await client.code(.saslHandshake, 1, [.string("PLAIN")]) == ErrorCode.none)
+                #expect(
+                    try await client.code(.saslAuthenticate, 1, [.bytes([0] + guess.utf8)])
+                        == (isRight ? ErrorCode.none : .saslAuthenticationFailed))
+                #expect(await (client.exchange(Field.frame(3, 0, [.int32(0)])) != nil) == isRight)
+            }
+        }
+    }
+
+    @Test("No damaged request ends a node, or makes the replicas differ", arguments: 0..<2 as Range<UInt64>)
+    func fuzzing(seed: UInt64) async throws {
+        let member: [Field] = [.string("g"), .int32(-1), .string("")]
+        let valid: [(API, Int, [Field])] = [
+            (
+                .fetch, 4,
+                [.int32(-1), .int32(0), .int32(0), .int32(1000), .int8(0)] + Field.partition() + [
+                    .int64(0), .int32(1000),
+                ]
+            ),
+            (.listOffsets, 1, [.int32(-1)] + Field.partition() + [.int64(5)]),
+            (.metadata, 4, [.int32(1), .string("a"), .int8(1)]),
+            (.offsetCommit, 5, member + Field.partition() + [.int64(1), .string("")]),
+            (.offsetFetch, 3, [.string("g")] + Field.partition()),
+            (.findCoordinator, 1, [.string("g"), .int8(0)]), (.heartbeat, 0, member),
+            (.leaveGroup, 0, [.string("g"), .string("m")]),
+            (
+                .joinGroup, 4,
+                [
+                    .string("j"), .int32(1000), .int32(1000), .string("m-0"), .string("c"), .int32(1), .string("r"),
+                    .bytes([1]),
+                ]
+            ),
+            (.syncGroup, 0, member + [.int32(1), .string("m"), .bytes([1])]),
+            (.describeGroups, 3, [.int32(1), .string("g")]), (.listGroups, 0, []),
+            (
+                .createTopics, 1,
+                [
+                    .int32(1), .string("b"), .int32(2), .int16(1), .int32(0), .int32(1), .string("retention.ms"),
+                    .string("9"), .int32(0), .int8(0),
+                ]
+            ),
+            (.deleteTopics, 0, [.int32(1), .string("b")]), (.deleteRecords, 0, Field.partition() + [.int64(1)]),
+            (.deleteGroups, 0, [.int32(1), .string("g")]),
+            (.describeConfigs, 1, [.int32(1), .int8(2), .string("a"), .int32(-1)]),
+            (
+                .incrementalAlterConfigs, 0,
+                [
+                    .int32(1), .int8(2), .string("a"), .int32(1), .string("retention.bytes"), .int8(0), .string("9999"),
+                    .int8(0),
+                ]
+            ),
+        ]
+        var random = SeededRandom(seed: seed)
+        func damaged(_ intact: [UInt8]) -> [UInt8] {
+            var bytes = intact
+            for _ in 0..<Int.random(in: 1...2, using: &random) {
+                let (place, first) = (
+                    Int.random(in: bytes.indices, using: &random),
+                    [0, 1, 127, 128, 255, 255].randomElement(using: &random) ?? 0
+                )
+                let run = (place..<bytes.count).prefix([1, 1, 2, 4, 8].randomElement(using: &random) ?? 1)
+                for index in run { bytes[index] = index == place ? UInt8(first) : first & 1 == 0 ? 0 : 255 }
+            }
+            return bytes
+        }
+        try await withServers { servers, stream in
+            for round in 0..<60 {
+                let produce: [Field] = [.string(nil), .int16(-1), .int32(0)] + Field.partition()
+                // A member that joins beside another would wait for that member, so one is enough for each session timeout.
+                let requests = valid.filter { $0.0 != .joinGroup || round % 20 == 0 }
+                let frames =
+                    requests.map { Field.frame($0.rawValue, $1, $2) }.map { round == 0 ? $0 : damaged($0) }
+                    + (0..<10).map { _ in Field.frame(0, 3, produce + [.bytes(sealed(damaged(batch())))]) }
+                for frame in frames {
+                    let response = await KafkaClient(servers[round % 2]).exchange(frame, isLast: true)
+                    #expect(round > 0 || response != nil)
+                }
+            }
+            let kept = try await stream.offsets()[0]
+            #expect(try await stream.append(1).offset == kept.upperBound)
+            #expect(try await stream.first(1).count == 1)
+        }
+    }
+}

@@ -1,0 +1,305 @@
+import Lockstep
+import LockstepTesting
+import Synchronization
+import Testing
+
+@testable import LockstepMonitoring
+@testable import LockstepStreams
+
+/// Hosts streams in memory on some nodes. Each replica is often rebuilt from its own snapshot, and compared with the others.
+func hostStreams(on nodes: [Node], durability: Durability = .inMemory) async throws -> [Streams] {
+    var options = GroupOptions(durability: durability)
+    (options.restoresOneIn, options.auditInterval) = (50, 10)
+    var all: [Streams] = []
+    for task in nodes.map({ node in Task { [options] in try await node.streams(options: options) } }) {
+        all.append(try await task.value)
+    }
+    return all
+}
+
+func eventually(_ condition: () async throws -> Bool) async throws {
+    while try await !condition() { try await Task.sleep(for: .milliseconds(10)) }
+}
+
+extension StreamEvent {
+    var text: String {
+        switch self {
+        case .record(let record): "\(record.id.offset) \(record.value)"
+        case .missed(let gap): "\(gap.offsets) \(gap.reason)"
+        }
+    }
+}
+
+extension RecordStream {
+    func first(_ count: Int, from start: StreamStart = .earliest) async throws -> [String] {
+        try await records(from: start).prefix(count).reduce(into: []) { $0.append($1.text) }
+    }
+}
+
+/// Records the events of a stream.
+@Replicated
+distributed actor Ledger {
+    private var events: [Int: [String]] = [:]
+    private var count = 0
+
+    distributed func note(_ delivery: StreamDelivery) {
+        events[delivery.partition, default: []].append(delivery.event(as: Int.self).text)
+        count += 1
+    }
+
+    @Query distributed func all(after least: Int) -> [Int: [String]]? { count >= least ? events : nil }
+}
+
+@Suite("Streams", .timeLimit(.minutes(2)))
+struct StreamTests {
+    private struct Order: Codable, Equatable { let item: String }
+
+    @Test("Members and clients read the records of each key in their order, from the past and as they arrive")
+    func order() async throws {
+        try await withCluster(of: 3) { nodes in
+            let streams = try await hostStreams(on: nodes)
+            var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
+            configuration.key = nodes[0].configuration.key
+            let client = try await Client.connect(configuration)
+            let writer = try await streams[0].stream("orders", of: Order.self, partitions: 4)
+            let orders = (0..<200).map {
+                (
+                    key: Optional("key\($0 % 7)"),
+                    value: Order(item: "\($0)" + String(repeating: " ", count: $0 % 50 == 0 ? 40_000 : 0))
+                )
+            }
+            var places = try await writer.append(contentsOf: Array(orders[..<100]))
+            var readers = [
+                try await streams[1].stream("orders", of: Order.self).records(),
+                try await client.streams().stream("orders").records(),
+            ]
+            .map { $0.makeAsyncIterator() }
+            var seen = readers.map { _ in [Record<Order>]() }
+            for count in 100...orders.count {
+                for index in readers.indices {
+                    while seen[index].count < count, case .record(let record) = try await readers[index].next() {
+                        seen[index].append(record)
+                    }
+                }
+                if count < orders.count {
+                    places.append(try await writer.append(orders[count].value, key: orders[count].key))
+                }
+            }
+            for records in seen {
+                for partition in 0..<4 {
+                    let (own, written) = (
+                        records.filter { $0.id.partition == partition },
+                        zip(places, orders).filter { $0.0.partition == partition }
+                    )
+                    #expect(own.map(\.id) == written.map(\.0) && own.map(\.id.offset) == Array(own.indices))
+                    #expect(own.map(\.value) == written.map(\.1.value) && own.map(\.key) == written.map(\.1.key))
+                }
+            }
+            await client.close()
+        }
+    }
+
+    @Test("A key has the partition that Kafka's Java client gives it")
+    func partitioning() async throws {
+        try await withCluster(of: 1) { nodes in
+            let stream = try await hostStreams(on: nodes)[0].stream("a", of: Int.self, partitions: 1000)
+            #expect(["", "a", "ab", "abc", "123456789"].map(stream.partition) == [681, 524, 434, 107, 566])
+        }
+    }
+
+    @Test("A reader begins at an offset, at a time or at the end, and a value of another type is a gap")
+    func starts() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int.self)
+            let batches = [10, 30, 20, 40].map {
+                RecordBatch.bytes(of: [RawRecord(time: $0, key: nil, value: Array("\($0)".utf8), headers: [])])
+            }
+            _ = try await streams.log.append(batches.map { Append($0, to: PartitionName("a", 0)) })
+            for (milliseconds, expected) in [(0, "0 10"), (15, "1 30"), (30, "1 30"), (31, "3 40")] {
+                #expect(
+                    try await stream.first(1, from: .time(Timestamp(nanoseconds: Int64(milliseconds) * 1_000_000))) == [
+                        expected
+                    ])
+            }
+            var later = try await stream.records(from: .latest).makeAsyncIterator()
+            try await streams.stream("a", of: String.self).append("text")
+            #expect(try await later.next()?.text == "4..<5 undecodable")
+            #expect(try await stream.first(2, from: .offsets([0: 2])) == ["2 20", "3 40"])
+            await #expect(throws: StreamError.offsetOutOfRange(6)) { try await stream.records(from: .offsets([0: 6])) }
+            try await streams.delete("a")
+            _ = try await streams.stream("a", of: Int.self)
+            await #expect(throws: StreamError.noSuchStream("a")) { try await later.next() }
+            await #expect(throws: StreamError.noSuchStream("a")) { try await stream.append(1) }
+        }
+    }
+
+    @Test("A write that is repeated with its identity is stored once")
+    func repeats() async throws {
+        try await withCluster(of: 2) { nodes in
+            let streams = try await hostStreams(on: nodes)
+            for sequence in [1, 1, 5, 1, 6, 7, 8, 9, 9] {
+                let stream = try await streams[sequence % 2].stream("a", of: Int.self, partitions: 3)
+                let place = try await stream.append(sequence, id: WriteID(producer: "sensor", sequence: sequence))
+                #expect(place.offset == max(0, sequence - 4))
+            }
+            let stream = try await streams[0].stream("a", of: Int.self)
+            await #expect(throws: StreamError.sequencePassed(last: 9)) {
+                try await stream.append(1, id: WriteID(producer: "sensor", sequence: 1))
+            }
+            #expect(try await stream.offsets().map(\.count).reduce(0, +) == 6)
+        }
+    }
+
+    @Test(
+        "A reader that has fallen behind the retention is told which offsets it has missed",
+        arguments: [(Retention(records: 3), 7), (Retention(bytes: 150), 8), (Retention(age: .milliseconds(200)), 10)])
+    func retention(retention: Retention, start: Int) async throws {
+        try await withCluster(of: 2) { nodes in
+            let stream = try await hostStreams(on: nodes)[0].stream("a", of: Int.self, retention: retention)
+            let records = try await stream.records()
+            for value in stride(from: 0, to: 10, by: 2) {
+                try await stream.append(contentsOf: [(nil, value), (nil, value + 1)])
+            }
+            try await eventually { try await stream.offsets() == [start..<10] }
+            let expected = ["0..<\(start) removed"] + (start..<10).map { "\($0) \($0)" }
+            #expect(try await records.prefix(expected.count).reduce(into: []) { $0.append($1.text) } == expected)
+        }
+    }
+
+    @Test("Removing or deleting many batches frees them all, and the metrics show a stream and its lag")
+    func removal() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int.self)
+            _ = try await streams.log.append(
+                Array(repeating: Append(RecordBatch.bytes(ofValue: [49]), to: PartitionName("a", 0)), count: 9000))
+            _ = try await streams.log.commit(
+                [Position(PartitionName("a", 0), offset: 8000)], as: .init(group: "g", member: "", generation: -1),
+                stream: nil)
+            try await stream.setRetention(Retention(records: 4500))
+            for line in [
+                #"stream_bytes{group="streams",stream="a"} 310500"#,
+                #"consumer_lag_records{group="streams",consumer="g",stream="a"} 1000"#,
+            ] {
+                try await eventually { await nodes[0].report().prometheusText.contains("lockstep_\(line)\n") }
+            }
+            try await streams.delete("a")
+            try await eventually { await nodes[0].report().groups.first { $0.name == "streams" }?.replica.entries == 0 }
+        }
+    }
+
+    @Test("Wrong names and settings are refused")
+    func refusals() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            await #expect(throws: StreamError.invalidName("a b")) { try await streams.stream("a b", of: Int.self) }
+            await #expect(throws: StreamError.invalidPartitionCount(0)) {
+                try await streams.stream("a", of: Int.self, partitions: 0)
+            }
+            await #expect(throws: StreamError.invalidRetention) {
+                try await streams.stream("a", of: Int.self, retention: Retention(records: 0))
+            }
+            #expect(try await streams.list().isEmpty)
+        }
+    }
+
+    @Test("The members of a group share the partitions, and a member that leaves hands over its exact positions")
+    func consumerGroups() async throws {
+        try await withCluster(of: 2) { nodes in
+            let streams = try await hostStreams(on: nodes)
+            let stream = try await streams[0].stream("a", of: Int.self, partitions: 4)
+            let seen = Seen()
+            func member(_ number: Int) -> Task<Void, any Error> {
+                Task {
+                    try await streams[number].stream("a", of: Int.self).consume(in: "g") { event in
+                        if case .record(let record) = event {
+                            seen.values.withLock { $0.append((number, record.value)) }
+                        }
+                    }
+                }
+            }
+            func write(_ values: Range<Int>, members count: Int) async throws {
+                try await eventually {
+                    try await streams[0].log.group("g").map { $0.phase == .stable && $0.members.count == count } == true
+                }
+                try await stream.append(contentsOf: values.map { ("\($0)", $0) })
+                try await eventually { seen.values.withLock { $0.count } >= values.upperBound }
+            }
+            let first = member(0)
+            try await write(0..<100, members: 1)
+            let second = member(1)
+            try await write(100..<200, members: 2)
+            first.cancel()
+            try await write(200..<300, members: 1)
+            await #expect(throws: StreamError.groupInUse("g")) { try await streams[0].deleteGroup("g") }
+            second.cancel()
+            _ = await second.result
+            let values = seen.values.withLock { $0 }
+            #expect(values.map(\.value).sorted() == Array(0..<300) && Set(values[100..<200].map(\.member)) == [0, 1])
+            #expect(try await stream.positions(of: "g").values.reduce(0, +) == 300)
+        }
+    }
+
+    @Test("A member whose stream is deleted and created again leaves no position in the new stream")
+    func recreation() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            let stream = try await streams.stream("a", of: Int.self)
+            try await stream.append(1)
+            await #expect(throws: StreamError.noSuchStream("a")) {
+                try await stream.consume(in: "g") { _ in
+                    try await streams.delete("a")
+                    try await streams.stream("a", of: Int.self).append(2)
+                }
+            }
+            #expect(try await streams.stream("a", of: Int.self).positions(of: "g").isEmpty)
+        }
+    }
+
+    @Test("Members that join at the same time all get a generation, and no error")
+    func joiningTogether() async throws {
+        try await withCluster(of: 1) { nodes in
+            let log = try await hostStreams(on: nodes)[0].log
+            var ids: [String] = []
+            for _ in 0..<10 { ids.append(try await log.newMember(for: "test")) }
+            try await withThrowingDiscardingTaskGroup { tasks in
+                for id in ids {
+                    let member = ConsumerGroup.Member(
+                        id: id, client: "", host: "", kind: "c", strategies: [.init("r", subscription: [])],
+                        sessionTimeout: 60_000, rebalanceTimeout: 0)
+                    tasks.addTask {
+                        _ = try await log.joinAndWait("g", as: member)
+                        try await log.leave("g", member: id)
+                    }
+                }
+            }
+        }
+    }
+
+    private final class Seen: Sendable { let values = Mutex<[(member: Int, value: Int)]>([]) }
+
+    @Test("An actor gets each record exactly once, through the death of a member and a restart of all")
+    func actors() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            func host() async throws -> RecordStream<Int> {
+                try await hostStreams(on: cluster.names.map { try cluster[$0] }, durability: .everyMember)[1].stream(
+                    "a", partitions: 2)
+            }
+            let ledger = try await cluster.host("ledger") { Ledger(actorSystem: $0) }
+            var stream = try await host()
+            var places = try await stream.append(contentsOf: (0..<700).map { ("\($0)", $0) })
+            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            try await cluster.crash(["a"])
+            places += try await stream.append(contentsOf: (700..<1400).map { ("\($0)", $0) })
+            try await cluster.restart()
+            stream = try await host()
+            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            places.append(try await stream.append(1400))
+            let expected = Dictionary(grouping: places.enumerated(), by: \.element.partition).mapValues {
+                $0.map { "\($1.offset) \($0)" }
+            }
+            #expect(try await ledger["c"].group.wait(timeout: .seconds(60)) { $0.all(after: 1401) } == expected)
+        }
+    }
+}
