@@ -9,6 +9,7 @@ There is one producer and one consumer of each of confluent-kafka, kafka-python 
 import argparse
 import asyncio
 import collections
+import contextlib
 import itertools
 import logging
 import random
@@ -16,6 +17,7 @@ import signal
 import sys
 import threading
 import time
+import traceback
 
 import aiokafka
 import confluent_kafka as confluent
@@ -84,8 +86,10 @@ def confluent_consumer(address):
 def python_consumer(address):
     consumer = kafka.KafkaConsumer(TOPIC, bootstrap_servers=address, group_id="billing", auto_offset_reset="earliest")
     while consuming.is_set():
-        for message in itertools.chain(*consumer.poll(200).values()):
-            note(consumed, "kafka-python read", message.partition, message.offset, message.value)
+        # See findings/kafka-python-poll-raises-at-a-dead-broker.sh.
+        with contextlib.suppress(kafka.errors.KafkaConnectionError):
+            for message in itertools.chain(*consumer.poll(200).values()):
+                note(consumed, "kafka-python read", message.partition, message.offset, message.value)
 
 
 async def async_consumer(address):
@@ -100,8 +104,8 @@ def start(client, address):
         try:
             if coroutine := client(address):
                 asyncio.run(coroutine)
-        except Exception as error:
-            faults.append(f"{client.__name__} has ended: {error!r}")
+        except Exception:
+            faults.append(f"{client.__name__} has ended: {traceback.format_exc()}")
 
     thread = threading.Thread(target=run, daemon=True)
     thread.start()
