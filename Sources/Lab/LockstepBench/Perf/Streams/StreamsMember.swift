@@ -41,8 +41,8 @@ struct StreamsMember: AsyncParsableCommand {
             switch try SteppedMembers.step(in: folder) as StreamsStep {
             case .follow:
                 let records = try await timed.records(from: .latest)
-                reader = Task { try await Self.read(records) }
-            case .produce: try await produce(to: timed)
+                reader = Task(executorPreference: node.executor) { try await Self.read(records) }
+            case .produce: try await produce(to: timed, on: node.executor)
             case .collect:
                 for (rank, time) in try await (reader?.value ?? []).quantiles.enumerated() {
                     figures["q\(rank)"] = time
@@ -63,10 +63,10 @@ struct StreamsMember: AsyncParsableCommand {
         return times
     }
 
-    private func produce(to stream: RecordStream<[UInt8]>) async throws {
+    private func produce(to stream: RecordStream<[UInt8]>, on executor: any TaskExecutor) async throws {
         let end = ContinuousClock.now + .milliseconds(milliseconds)
         while .now < end {
-            try await stream.append(TimedValue.present)
+            _ = try await withTaskExecutorPreference(executor) { try await stream.append(TimedValue.present) }
             usleep(TimedValue.pauseMicroseconds)
         }
         try await stream.append(TimedValue.last)
