@@ -7,9 +7,22 @@ actor RedisLoop {
     static let shared = RedisLoop()
     private static let tasks = EventLoopTasks()
     static let eventLoop = tasks.eventLoop
-    private static let executor = eventLoop.executor
+    private static let executor = Executor()
 
     nonisolated var unownedExecutor: UnownedSerialExecutor { Self.executor.asUnownedSerialExecutor() }
+
+    /// Runs the actor's jobs as those of ``tasks``. Otherwise each `await` of a task that prefers `tasks` would go through the queue.
+    private final class Executor: SerialExecutor {
+        func enqueue(_ job: consuming ExecutorJob) {
+            let job = UnownedJob(job)
+            eventLoop.execute {
+                job.runSynchronously(
+                    isolatedTo: self.asUnownedSerialExecutor(), taskExecutor: tasks.asUnownedTaskExecutor())
+            }
+        }
+
+        func checkIsolated() { eventLoop.preconditionInEventLoop() }
+    }
 
     /// Runs `body` at once, for a callback of SwiftNIO on the loop's thread.
     static func assumeIsolated<Value>(_ body: @RedisLoop () throws -> Value) rethrows -> Value {
@@ -36,9 +49,13 @@ actor RedisLoop {
 @RedisLoop
 final class Signal {
     private var waiting: UnsafeContinuation<Void, Never>?
+    /// True if a signal has come while no task waited. A task may be suspended between its look at a condition and its wait.
+    var isPending = false
 
-    func wait() async { await withUnsafeContinuation { waiting = $0 } }
+    /// Waits for the next signal, unless one is pending.
+    func wait() async {
+        await withUnsafeContinuation { if exchange(&isPending, with: false) { $0.resume() } else { waiting = $0 } }
+    }
 
-    /// Resumes the task, if it waits.
-    func send() { waiting.take()?.resume() }
+    func send() { if let task = waiting.take() { task.resume() } else { isPending = true } }
 }

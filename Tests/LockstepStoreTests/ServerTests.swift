@@ -27,6 +27,18 @@ struct ServerTests {
         }
     }
 
+    @Test("A command that blocks for a millisecond always returns, also while its node is busy")
+    func shortestBlock() async throws {
+        try await withStore { store in
+            let blocking = try RedisClient(store.servers[0])
+            for _ in 0..<300 {
+                await blocking.send("BRPOP jobs 0.001")
+                try await store.clients[0]("INFO")
+                #expect(try await blocking.reply() == "nil")
+            }
+        }
+    }
+
     @Test("A blocked XREAD with $ gets the first entry after it began")
     func blockingRead() async throws {
         try await withStore { store in

@@ -176,7 +176,7 @@ extension Session {
         let (writes, start) = (command.flags.contains(.write), NIODeadline.now())
         var (request, asUpdate) = (request([words]), writes)
         while true {
-            waiter.isWoken = false
+            (waiter.isWoken, waiter.signal.isPending) = (false, false)
             let route = server.dispatcher.route(for: command.positions(in: words))
             let response = try await perform(request, by: route, asUpdate: asUpdate)
             guard case .blocked(let arguments, let timeout) = response.stop else {
