@@ -101,6 +101,8 @@ let package = Package(
         .library(name: "LockstepCollectives", targets: ["LockstepCollectives"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
         .library(name: "LockstepKafka", targets: ["LockstepKafka"]),
+        // The shared library for C and Python.
+        .library(name: "LockstepLibrary", type: .dynamic, targets: ["LockstepLibrary"]),
         .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
         .library(name: "LockstepRedis", targets: ["LockstepRedis"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
@@ -264,6 +266,16 @@ let package = Package(
             resources: ["index.html", "page.css", "page.js"].map { .embedInCode("Page/\($0)") },
             swiftSettings: swiftSettings
         ),
+        .target(name: "CLockstepLibrary", cSettings: cSettings),
+        .target(
+            name: "LockstepLibrary",
+            dependencies: [
+                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepMonitoring",
+                "LockstepNetwork",
+                "LockstepSettings", "LockstepShards", .product(name: "DequeModule", package: "swift-collections"),
+            ],
+            swiftSettings: swiftSettings
+        ),
         .target(name: "LockstepProcesses", dependencies: ["CLockstep", "LockstepLog"], swiftSettings: swiftSettings),
         .target(name: "CLockstepTesting", cSettings: cSettings),
         .target(
@@ -277,8 +289,8 @@ let package = Package(
         .executableTarget(
             name: "LockstepCommand",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepConsole", "LockstepFabric", "LockstepKafka",
-                "LockstepLog",
+                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollectives", "LockstepConsole",
+                "LockstepCoordination", "LockstepFabric", "LockstepKafka", "LockstepLog",
                 "LockstepMonitoring", "LockstepNetwork", "LockstepProcesses", "LockstepRedis", "LockstepSettings",
                 "LockstepShards", "LockstepStore", "LockstepStreams", argumentParser,
                 .product(name: "Logging", package: "swift-log"),
@@ -324,12 +336,14 @@ let package = Package(
                 "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepKafka", "LockstepLog",
                 "LockstepMonitoring",
-                "LockstepNetwork", "LockstepProtocol", "LockstepShards", "LockstepStreams", "LockstepTesting",
+                "LockstepNetwork", "LockstepProtocol", "LockstepSettings", "LockstepShards", "LockstepStreams",
+                "LockstepTesting",
                 argumentParser,
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
             ],
             path: "Sources/Lab/LockstepBench",
+            resources: [.embedInCode("Perf/Python/measure.py")],
             swiftSettings: swiftSettings
         ),
         .executableTarget(

@@ -49,20 +49,28 @@ extension Team {
         -> Agreed<[[Element]]>
     {
         try await operate {
-            let (signature, count, rank) = (
-                Signature(.allToAll, Element.elementType, count: parts.count), roster.count, rank
-            )
-            guard parts.count == count else {
-                // The round tells the other participants.
-                _ = try await round(signature)
-                throw CollectiveError(
-                    .mismatch,
-                    "`allToAll` has \(parts.count) parts, and \"\(name)\" has \(count) participants. Pass one for each."
-                )
-            }
-            let others = parts.enumerated().map { ($1, $0 == rank ? 0..<0 : $1.indices) }
-            return try await round(signature, contribution(parts: others)).elements(own: parts[rank], of: me)
+            let outcome = try await exchangeParts(
+                parts.map { ($0, $0.indices) }, Signature(.allToAll, Element.elementType, count: parts.count))
+            return outcome.elements(own: parts[outcome.place(of: me)], of: me)
         }
+    }
+
+    /// Runs the round of an `allToAll`.
+    nonisolated(nonsending) func exchangeParts<Part: Elements>(
+        _ parts: [(elements: Part, range: Range<Int>)], _ signature: Signature
+    )
+        async throws -> Outcome
+    {
+        guard case let count = roster.count, parts.count != count else {
+            var others = parts
+            others[rank].range = 0..<0
+            return try await round(signature, contribution(parts: others))
+        }
+        // The round tells the other participants.
+        _ = try await round(signature)
+        throw CollectiveError(
+            .mismatch,
+            "`allToAll` has \(parts.count) parts, and \"\(name)\" has \(count) participants. Pass one for each.")
     }
 
     /// Admits the newcomers that wait, and gives them a state.
@@ -83,15 +91,30 @@ extension Team {
     /// - Throws: As ``allReduce(_:_:)``. A newcomer gets ``CollectiveError/Code/participantLost`` if all former participants are lost,
     ///   and ``CollectiveError/Code/invalid`` if their state cannot be encoded. It has left the team after any error.
     public nonisolated(nonsending) func synchronize<State: Codable & Sendable>(_ state: State) async throws -> State {
-        try await operate(isSynchronizing: true) {
-            if let veterans {
-                let given: State = try WireReader.value(in: try await giveState(state, from: veterans))
-                self.veterans = nil
-                return given
-            }
+        guard let veterans = isNewcomer ? veterans : try await admit() else { return state }
+        return try await transfer(state, from: veterans) ?? state
+    }
+
+    /// Runs the first half of ``synchronize(_:)``. Returns the participants that have the state; nil if there are no newcomers.
+    package nonisolated(nonsending) func admit() async throws -> [Participant]? {
+        try await operate {
             let admitted = try await round(Signature(.synchronize)).receipt.decision.admitted
-            if admitted > 0 { _ = try await giveState(state, from: participants.dropLast(admitted)) }
-            return state
+            return admitted > 0 ? participants.dropLast(admitted) : nil
+        }
+    }
+
+    /// Runs the second half of ``synchronize(_:)``. Returns the state at a newcomer, and nil at the others.
+    package nonisolated(nonsending) func transfer<State: Codable & Sendable>(
+        _ state: State, from veterans: [Participant]
+    )
+        async throws -> State?
+    {
+        try await operate(isSynchronizing: true) {
+            let bytes = try await giveState(state, from: veterans)
+            guard isNewcomer else { return nil }
+            let given: State = try WireReader.value(in: bytes)
+            self.veterans = nil
+            return given
         }
     }
 
@@ -149,18 +172,19 @@ extension Team {
             .participantLost, "All participants that had the state of \"\(name)\" are gone. Form the team anew.")
     }
 
-    private func contribution<Element: CollectiveElement>(ofAll input: [Element]) throws -> Contribution {
-        try contribution(count: input.count * Element.elementType.size) { input.copy(input.indices, to: $0) }
+    func contribution(ofAll input: some Elements) throws -> Contribution {
+        try contribution(count: input.count * input.elementType.size) { input.copy(input.all, to: $0) }
     }
 
     /// Returns a contribution that gives each participant some elements of an array.
-    func contribution<Element: CollectiveElement>(parts: [(elements: [Element], range: Range<Int>)]) throws
+    func contribution<Part: Elements>(parts: [(elements: Part, range: Range<Int>)]) throws
         -> Contribution
     {
         var end = 0
         let shares = parts.map { part in
-            defer { end += part.range.count * Element.elementType.size }
-            return end..<end + part.range.count * Element.elementType.size
+            let size = part.range.count * part.elements.elementType.size
+            defer { end += size }
+            return end..<end + size
         }
         return try contribution(count: end, shares: shares) {
             _ = parts.reduce($0) { $1.elements.copy($1.range, to: $0) }
@@ -175,7 +199,10 @@ extension Team {
 }
 
 extension Team.Outcome {
-    fileprivate func share(from contributor: Participant) -> Blob? {
+    /// Returns the position of this participant, which is in the roster of each of its rounds.
+    func place(of me: Participant) -> Int { roster.firstIndex { $0.participant == me } ?? 0 }
+
+    func share(from contributor: Participant) -> Blob? {
         zip(roster, receipt.shares).first { $0.0.participant == contributor }?.1
     }
 

@@ -73,13 +73,13 @@ extension Team {
     ///
     /// A small input goes to all participants. Of a large one, each participant reduces a chunk and passes that on in a second round. If a
     /// participant is lost before it has done so, the survivors begin again.
-    private nonisolated(nonsending) func reducedChunks<Element: CollectiveElement>(
-        of input: [Element], _ reduction: Reduction
+    nonisolated(nonsending) func reducedChunks(
+        of input: some Elements, _ reduction: Reduction
     )
         async throws -> Agreed<[Blob]>
     {
         let (size, signature) = (
-            Element.elementType.size, Signature(.allReduce, Element.elementType, reduction, count: input.count)
+            input.elementType.size, Signature(.allReduce, of: input, reduction, count: input.count)
         )
         while input.count * size * max(1, roster.count - 1) > collectives.tuning.oneRoundBytesMax {
             let chunk: Contribution
@@ -95,15 +95,15 @@ extension Team {
             }
         }
         let outcome = try await round(
-            signature, contribution(count: input.count * size) { input.copy(input.indices, to: $0) })
+            signature, contribution(count: input.count * size) { input.copy(input.all, to: $0) })
         let result = try contribution(count: input.count * size) {
-            combine(input, input.indices, outcome, reduction, into: $0)
+            combine(input, input.all, outcome, reduction, into: $0)
         }
         return Agreed(value: [result.data], contributors: outcome.contributors)
     }
 
     /// Sends each participant its chunk of the input, until a round has lost no participant. Returns the positions of the own chunk.
-    private nonisolated(nonsending) func scatter<Element: CollectiveElement>(_ input: [Element], _ signature: Signature)
+    nonisolated(nonsending) func scatter(_ input: some Elements, _ signature: Signature)
         async throws -> (Outcome, Range<Int>)
     {
         while true {
@@ -116,7 +116,7 @@ extension Team {
     }
 
     /// Returns a contribution that gives each other participant the elements at some positions.
-    private func contribution<Element: CollectiveElement>(of input: [Element], _ ranges: [Range<Int>]) throws
+    private func contribution(of input: some Elements, _ ranges: [Range<Int>]) throws
         -> Contribution
     {
         var ranges = ranges
@@ -125,15 +125,15 @@ extension Team {
     }
 
     /// Combines some positions of the own input with the shares of the other contributors.
-    private func combine<Element: CollectiveElement>(
-        _ input: [Element], _ range: Range<Int>, _ outcome: Outcome, _ reduction: Reduction,
+    func combine(
+        _ input: some Elements, _ range: Range<Int>, _ outcome: Outcome, _ reduction: Reduction,
         into output: UnsafeMutableRawBufferPointer
     ) {
-        input[range].withUnsafeBytes { own in
+        input.withBytes(in: range) { own in
             let operands = zip(outcome.roster, outcome.receipt.shares).compactMap { seat, share in
                 seat.participant.id == me.id ? Operand.own(own) : share.map(Operand.blob)
             }
-            reduction.combine(operands, as: Element.elementType, into: output)
+            reduction.combine(operands, as: input.elementType, into: output)
         }
     }
 }

@@ -94,7 +94,10 @@ public final class Team: Sendable {
 
     var roster: [Seat] { state.withLock(\.roster) }
 
-    var veterans: [Participant]? {
+    /// True if this participant has joined a running team, until ``synchronize(_:)`` has given it the state.
+    public var isNewcomer: Bool { veterans != nil }
+
+    package internal(set) var veterans: [Participant]? {
         get { state.withLock(\.veterans) }
         set { state.withLock { $0.veterans = newValue } }
     }

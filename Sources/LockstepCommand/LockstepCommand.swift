@@ -22,7 +22,7 @@ struct LockstepCommand: AsyncParsableCommand {
         subcommands: [
             StoreCommand.self, StatusCommand.self, MembersCommand.self, DrainCommand.self, RemoveCommand.self,
             GroupCommand.self,
-            ShardsCommand.self, LogCommand.self, DoctorCommand.self, CertificateCommand.self,
+            ShardsCommand.self, SchemaCommand.self, LogCommand.self, DoctorCommand.self, CertificateCommand.self,
         ]
     )
 }

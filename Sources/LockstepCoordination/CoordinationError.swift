@@ -62,7 +62,7 @@ extension CoordinationError {
         CoordinationError(.broken, "A party that waited at \"\(key)\" is gone. All parties must wait again.")
     }
 
-    static func lost(_ key: String) -> CoordinationError {
+    package static func lost(_ key: String) -> CoordinationError {
         CoordinationError(
             .lost,
             """

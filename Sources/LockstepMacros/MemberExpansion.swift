@@ -67,11 +67,15 @@ extension MethodDescription {
         let thrown = failure.map { ", throwing: (\($0)).self" } ?? ""
         let renamed = oldName.map { ", renamedFrom: \($0.quoted)" } ?? ""
         let kind = kind == .update ? "" : ", kind: .\(kind.rawValue)"
+        let names = self.parameters.isEmpty ? "" : ", named: \(Self.list(self.parameters.map(\.name.withoutBackticks)))"
+        let keyed = keys.map { ", keys: \(Self.list($0))" } ?? ""
         let code =
             "schema.add(\(number), \(fullName.quoted)\(renamed)\(kind), taking: [\(parameters)], "
-            + "returning: \(types.last ?? "Void.self")\(thrown))"
+            + "returning: \(types.last ?? "Void.self")\(thrown)\(names)\(keyed))"
         return place?.reporting(code) ?? [code]
     }
+
+    private static func list(_ names: [String]) -> String { "[\(names.map(\.quoted).joined(separator: ", "))]" }
 }
 
 extension PropertyDescription {

@@ -44,6 +44,16 @@ extension NodeSettings {
         }
     }
 
+    /// Overrides a variable by a text of the form `LOCKSTEP_…=VALUE`.
+    package mutating func override(with line: String) {
+        let (variable, text) = line.assignment ?? (line, "")
+        // A key of either kind replaces the environment's key of the other kind.
+        for key in ["LOCKSTEP_KEY", "LOCKSTEP_KEY_FILE"] where variable.hasPrefix("LOCKSTEP_KEY") {
+            if values[key]?.origin != "the program" { values[key] = nil }
+        }
+        set(variable, to: Value(text: text, origin: "the program"))
+    }
+
     private mutating func set(_ variable: String, to value: Value) {
         let known = Setting.all.map(\.variable)
         guard !known.contains(variable) else { return values[variable] = value }

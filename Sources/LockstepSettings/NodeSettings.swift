@@ -36,20 +36,39 @@ public struct NodeSettings: Sendable {
     /// - Throws: `LockstepError` with the code `invalidConfiguration`, and a line for each variable that is unknown, missing or
     ///   malformed. Bounds are checked after that, one at a time.
     public func configuration() throws(LockstepError) -> NodeConfiguration {
+        let configuration = try apply(Setting.all)
+        do {
+            try configuration.check()
+        } catch {
+            throw LockstepError(
+                error.code, Setting.all.reduce(error.message) { $0.replacing("`\($1.key)`", with: $1.variable) })
+        }
+        return configuration
+    }
+
+    /// Returns the configuration of a client. It takes the cluster, the name, the seeds, the security, the key, and the timeouts for
+    /// joining, calls and failures from these settings. Only the cluster must be set.
+    ///
+    /// - Throws: `LockstepError` with the code `invalidConfiguration`, as ``configuration()`` does.
+    public func clientConfiguration() throws(LockstepError) -> ClientConfiguration {
+        let node = try apply(Setting.all.filter { $0.key == "cluster" || isSet($0.variable) })
+        var client = ClientConfiguration(cluster: node.cluster)
+        (client.seeds, client.security, client.key) = (node.seeds, node.fabric.security ?? client.security, node.key)
+        (client.connectTimeout, client.callTimeout) = (node.joinTimeout, node.callTimeout)
+        if isSet("LOCKSTEP_NAME") { client.name = node.name }
+        if isSet("LOCKSTEP_FAILURE_TIMEOUT") { client.failureTimeout = node.failureTimeout }
+        return client
+    }
+
+    private func apply(_ settings: [Setting]) throws(LockstepError) -> NodeConfiguration {
         var configuration = NodeConfiguration(cluster: "", name: "", expecting: 0)
-        var mistakes = mistakes + Setting.all.compactMap { apply($0, to: &configuration) }
+        var mistakes = mistakes + settings.compactMap { apply($0, to: &configuration) }
         if values["LOCKSTEP_KEY"] != nil, values["LOCKSTEP_KEY_FILE"] != nil {
             mistakes.append(
                 LockstepError(.invalidConfiguration, "LOCKSTEP_KEY and LOCKSTEP_KEY_FILE are both set; remove one."))
         }
         guard mistakes.isEmpty else {
             throw LockstepError(.invalidConfiguration, mistakes.map(\.message).joined(separator: "\n"))
-        }
-        do {
-            try configuration.check()
-        } catch {
-            throw LockstepError(
-                error.code, Setting.all.reduce(error.message) { $0.replacing("`\($1.key)`", with: $1.variable) })
         }
         return configuration
     }

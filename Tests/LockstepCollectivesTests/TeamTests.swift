@@ -74,6 +74,25 @@ struct TeamTests {
         try await withTestCluster(of: 4) { cluster in try await check(cluster.names.map { try cluster[$0] }) }
     }
 
+    @Test("A participant with foreign memory and one with an array can be in one team, unless the rows have a shape")
+    func buffers() async throws {
+        try await withCluster(of: 2) { nodes in
+            let teams = try await each(of: nodes) { try await $0.team("team", size: 2) }
+            let memory = UnsafeMutableBufferPointer<Int32>.allocate(capacity: 4)
+            defer { memory.deallocate() }
+            memory.initialize(repeating: 1)
+            async let sum = teams[0].allReduce([1, 2, 3, 4] as [Int32], .sum)
+            try await teams[1].allReduce(inPlace: ElementBuffer(borrowing: memory.baseAddress, of: .int32, shape: [4]), .sum)
+            #expect(try await [sum.value, Array(memory)] == [[2, 3, 4, 5], [2, 3, 4, 5]])
+
+            let square = try ElementBuffer(borrowing: memory.baseAddress, of: .int32, shape: [2, 2])
+            async let refusal = error { try await teams[0].allReduce([1, 2, 3, 4] as [Int32], .sum) }
+            #expect(await error { try await teams[1].allReduce(inPlace: square, .sum) }?.message.contains("(…, 2)") == true)
+            #expect(await refusal?.code == .mismatch)
+            #expect(throws: CollectiveError.self) { try ElementBuffer(borrowing: memory.baseAddress, of: .int32, shape: [.max, 3]) }
+        }
+    }
+
     @Test("Clients take part with members, also with large inputs")
     func clients() async throws {
         try await withCluster(of: 3) { nodes in

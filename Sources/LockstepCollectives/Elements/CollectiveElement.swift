@@ -18,7 +18,7 @@ public enum ElementType: Int, Sendable, Codable {
     case float16, bfloat16, float32, float64
 
     /// The bytes of one element.
-    var size: Int {
+    public var size: Int {
         switch self {
         case .int8, .uint8: 1
         case .int16, .uint16, .float16, .bfloat16: 2
@@ -71,7 +71,36 @@ extension Double: CollectiveElement {
     public static var elementType: ElementType { .float64 }
 }
 
-// With ``Fold`` and the code that feeds it, these are the only functions of this module that touch memory.
+/// The input of an operation: an array, or an ``ElementBuffer``.
+protocol Elements: Sendable {
+    var elementType: ElementType { get }
+    var count: Int { get }
+    /// The lengths of all dimensions but the first.
+    var rowShape: [Int] { get }
+
+    func withBytes<Value>(in range: Range<Int>, _ body: (UnsafeRawBufferPointer) -> Value) -> Value
+}
+
+extension Elements {
+    var all: Range<Int> { 0..<count }
+
+    /// Copies some elements to memory, and returns the rest of that memory.
+    @discardableResult
+    func copy(_ range: Range<Int>, to memory: UnsafeMutableRawBufferPointer) -> UnsafeMutableRawBufferPointer {
+        withBytes(in: range, memory.fill)
+    }
+}
+
+extension Array: Elements where Element: CollectiveElement {
+    var elementType: ElementType { Element.elementType }
+    var rowShape: [Int] { [] }
+
+    func withBytes<Value>(in range: Range<Int>, _ body: (UnsafeRawBufferPointer) -> Value) -> Value {
+        self[range].withUnsafeBytes(body)
+    }
+}
+
+// With ``ElementBuffer``, ``Fold`` and the code that feeds it, these are the only functions of this module that touch memory.
 extension Array where Element: CollectiveElement {
     /// Creates an array whose bytes `fill` writes.
     init(count: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
@@ -87,17 +116,11 @@ extension Array where Element: CollectiveElement {
     init(joining blobs: [Blob]) {
         self.init(count: blobs.reduce(0) { $0 + $1.count } / MemoryLayout<Element>.size) { $0.fill(with: blobs) }
     }
-
-    /// Copies some elements to memory, and returns the rest of that memory.
-    @discardableResult
-    func copy(_ range: Range<Int>, to memory: UnsafeMutableRawBufferPointer) -> UnsafeMutableRawBufferPointer {
-        self[range].withUnsafeBytes(memory.fill)
-    }
 }
 
 extension UnsafeMutableRawBufferPointer {
     /// Copies bytes to the start, as far as they fit, and returns the rest of the memory.
-    fileprivate func fill(with bytes: UnsafeRawBufferPointer) -> UnsafeMutableRawBufferPointer {
+    func fill(with bytes: UnsafeRawBufferPointer) -> UnsafeMutableRawBufferPointer {
         copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes.prefix(count)))
         return UnsafeMutableRawBufferPointer(rebasing: dropFirst(bytes.count))
     }

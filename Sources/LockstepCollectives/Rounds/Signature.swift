@@ -17,6 +17,8 @@ struct Signature: Sendable, Hashable, Codable, CustomStringConvertible {
     var count: Int?
     /// The ID of the root.
     var root: UInt64?
+    /// The lengths of all dimensions but the first.
+    var rowShape: [Int] = []
 
     init(
         _ operation: Operation, _ element: ElementType? = nil, _ reduction: Reduction? = nil, count: Int? = nil,
@@ -25,6 +27,14 @@ struct Signature: Sendable, Hashable, Codable, CustomStringConvertible {
         (self.operation, self.element, self.reduction, self.count, self.root) = (
             operation, element, reduction, count, root?.id
         )
+    }
+
+    init(
+        _ operation: Operation, of input: some Elements, _ reduction: Reduction? = nil, count: Int? = nil,
+        root: Participant? = nil
+    ) {
+        self.init(operation, input.elementType, reduction, count: count, root: root)
+        rowShape = input.rowShape
     }
 
     var description: String { "\(operation)" }
@@ -38,11 +48,12 @@ struct Signature: Sendable, Hashable, Codable, CustomStringConvertible {
             return [
                 "\(signature.operation)", signature.element.map { "\($0)" } ?? "",
                 signature.reduction.map { "\($0)" } ?? "",
-                "\(signature.count ?? 0)", root,
+                "(\((["…"] + signature.rowShape.map(String.init)).joined(separator: ", ")))", "\(signature.count ?? 0)",
+                root,
             ]
         }
         guard self != other else { return nil }
-        let names = ["operation", "element type", "reduction", "count", "root"]
+        let names = ["operation", "element type", "reduction", "shape", "count", "root"]
         return zip(names, zip(values(self), values(other))).first { $1.0 != $1.1 }.map { ($0, $1.0, $1.1) }
             ?? ("root", "a former participant", "another one")
     }
@@ -54,11 +65,11 @@ extension Signature: WireCodable {
         [
             operation.rawValue, element.map { $0.rawValue + 1 } ?? 0, reduction.map { $0.rawValue + 1 } ?? 0,
             count.map { $0 + 1 } ?? 0, Int(truncatingIfNeeded: root ?? 0),
-        ]
+        ] + rowShape
     }
 
     private init(_ numbers: [Int]) throws {
-        guard numbers.count == 5, let operation = Operation(rawValue: numbers[0]) else {
+        guard numbers.count >= 5, let operation = Operation(rawValue: numbers[0]) else {
             throw CollectiveError(
                 .invalid, "An operation is unknown to this release. Run one release on all participants.")
         }
@@ -66,6 +77,7 @@ extension Signature: WireCodable {
         (count, root) = (
             numbers[3] > 0 ? numbers[3] - 1 : nil, numbers[4] == 0 ? nil : UInt64(truncatingIfNeeded: numbers[4])
         )
+        rowShape = Array(numbers[5...])
     }
 
     init(wire reader: inout WireReader) throws { try self.init(reader.read([Int].self)) }

@@ -2,7 +2,9 @@ import ArgumentParser
 import CLockstep
 import Glibc
 import Lockstep
+import LockstepCollectives
 import LockstepConsole
+import LockstepCoordination
 import LockstepKafka
 import LockstepLog
 import LockstepRedis
@@ -167,6 +169,8 @@ struct StoreCommand: AsyncParsableCommand {
         guard configuration.role != .witness else { return try await node.run() }
         let namespace = try await node.namespace(
             shards: shards, placement: try rememberedReplicas().map { .replicas($0, atLeast: 1) } ?? .everyone)
+        // For the locks and the teams of clients.
+        _ = try await (node.coordination(), node.collectives())
         let streams = kafkaPort == nil ? nil : try await node.streams()
         var settings = server
         settings.connectionsMax = min(

@@ -59,16 +59,29 @@ extension Client {
     ///   the calls throw `schemaMismatch`.
     public func shards<Replica: ReplicatedActor>(_ type: Replica.Type, _ name: GroupID) async throws -> Replica.Sharded
     where Replica.Sharded: ShardedHandle<Replica> {
+        Replica.Sharded(try await open(name, Replica.schema, keepingSessions: type is any ClientAware.Type))
+    }
+
+    /// Returns the shards of an actor that this program knows only by its schema. The sessions with the shards stay open.
+    ///
+    /// - Throws: As ``shards(_:_:)``.
+    public func shards(_ name: GroupID, schema: ActorSchema) async throws -> Shards<DynamicActor> {
+        try await open(name, schema, keepingSessions: true)
+    }
+
+    private func open<Replica>(_ name: GroupID, _ schema: ActorSchema, keepingSessions: Bool) async throws -> Shards<
+        Replica
+    > {
         let openMap = { @Sendable in try await self.group(ShardMap.self, name) }
         let groups = ShardGroups<Replica>(map: try await openMap(), openMap: openMap) { shard in
-            try await self.group(Replica.self, name.shard(shard), through: .key(name.shard(shard).name)).group
+            try await self.open(name.shard(shard), schema, through: .key(name.shard(shard).name))
         }
-        if !(type is any ClientAware.Type) {
+        if !keepingSessions {
             Task.detached { [weak groups] in
                 repeat { try await sleep(for: .seconds(5)) } while groups?.closeUnused() != nil
             }
         }
-        return Replica.Sharded(Shards(name, groups, timeout: configuration.callTimeout))
+        return Shards(name, groups, timeout: configuration.callTimeout)
     }
 }
 

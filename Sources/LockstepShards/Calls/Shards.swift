@@ -44,6 +44,20 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
         get async throws { try await groups.withControl(within: timeout) { try await $0.summary().groupCount } }
     }
 
+    /// Returns the shards with another consistency for their queries.
+    public func reading(_ consistency: Consistency) -> Shards {
+        var shards = self
+        shards.consistency = consistency
+        return shards
+    }
+
+    /// Returns the shards with another time limit for their calls.
+    public func within(_ timeout: Duration) -> Shards {
+        var shards = self
+        shards.timeout = min(max(timeout, .zero).nanoseconds, .max - 1)
+        return shards
+    }
+
     // MARK: - Administration
 
     /// Changes the number of shards while calls go on, and returns when all slots have moved.
@@ -252,16 +266,8 @@ public protocol ShardedHandle<Replica>: Sendable {
 
 extension ShardedHandle {
     /// Returns a handle whose queries are answered with the given consistency.
-    public func reading(_ consistency: Consistency) -> Self {
-        var shards = shards
-        shards.consistency = consistency
-        return Self(shards)
-    }
+    public func reading(_ consistency: Consistency) -> Self { Self(shards.reading(consistency)) }
 
     /// Returns a handle whose calls have the time limit `timeout`, in place of the node's or the client's `callTimeout`.
-    public func within(_ timeout: Duration) -> Self {
-        var shards = shards
-        shards.timeout = min(max(timeout, .zero).nanoseconds, .max - 1)
-        return Self(shards)
-    }
+    public func within(_ timeout: Duration) -> Self { Self(shards.within(timeout)) }
 }

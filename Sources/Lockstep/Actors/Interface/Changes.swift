@@ -17,7 +17,7 @@ public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     public func makeAsyncIterator() -> Iterator { Iterator(feed: feed, position: start, known: start.version) }
 
     /// An iterator over the published changes, in order.
-    public struct Iterator: AsyncIteratorProtocol {
+    public struct Iterator: AsyncIteratorProtocol, Sendable {
         fileprivate let feed: ChangeFeed
         fileprivate var position: ChangeFeed.Position
         fileprivate let known: UInt64

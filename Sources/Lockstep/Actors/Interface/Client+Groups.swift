@@ -21,14 +21,33 @@ extension Client {
     public func group<Replica: ReplicatedActor>(
         _ type: Replica.Type, _ group: GroupID, through policy: MemberPolicy = .first
     ) async throws -> Replica.Handle {
+        Replica.Handle(try await open(group, Replica.schema, through: policy))
+    }
+
+    /// Opens a session with a group whose actor this program knows only by its schema, as a binding for another language does.
+    ///
+    /// ```swift
+    /// let group = try await client.group("inventory", schema: schema)
+    /// let total: EncodedValue = try await group.update(schema.methods[0].number) { try $0.add(5) }
+    /// ```
+    ///
+    /// - Throws: As ``group(_:_:through:)``.
+    public func group(
+        _ group: GroupID, schema: ActorSchema, through policy: MemberPolicy = .first
+    ) async throws -> Group<DynamicActor> {
+        try await open(group, schema, through: policy)
+    }
+
+    package func open<Replica>(
+        _ group: GroupID, _ schema: ActorSchema, through policy: MemberPolicy
+    ) async throws -> Group<Replica> {
         try group.check()
-        let channel = ClientChannel(
-            core, group, Replica.schema, policy, changes: ChangeFeed(kept: configuration.changesKept)
-        ) { bytes in
+        let channel = ClientChannel(core, group, schema, policy, changes: ChangeFeed(kept: configuration.changesKept)) {
+            bytes in
             let change: Replica.Change = try WireReader.value(in: bytes)
             return change
         }
         try await channel.open()
-        return Replica.Handle(Group(channel))
+        return Group(channel)
     }
 }

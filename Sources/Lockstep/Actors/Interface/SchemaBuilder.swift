@@ -3,6 +3,7 @@ public struct SchemaBuilder {
     private let type: String
     private let level: Int
     private let isViewAware: Bool
+    private let change: Any.Type?
     private let describer = TypeDescriber()
     private var methods: [ActorSchema.Method] = []
     private var properties: [String: String] = [:]
@@ -12,6 +13,7 @@ public struct SchemaBuilder {
         self.type = "\(type)"
         self.level = level
         isViewAware = type is any ViewAware.Type
+        change = (type as? any ReplicatedActor.Type)?.publishedType
     }
 
     /// Adds a method.
@@ -24,15 +26,19 @@ public struct SchemaBuilder {
     ///   - parameters: The types of the parameters.
     ///   - result: The type of the result.
     ///   - failure: The type of the errors, if the method names one.
+    ///   - names: The names of the parameters.
+    ///   - keys: The names of the parameters that are keys.
     public mutating func add(
         _ number: UInt32, _ name: String, renamedFrom oldName: String? = nil, kind: ActorSchema.Method.Kind = .update,
-        taking parameters: [any Sendable.Type], returning result: any Sendable.Type, throwing failure: Any.Type? = nil
+        taking parameters: [any Sendable.Type], returning result: any Sendable.Type, throwing failure: Any.Type? = nil,
+        named names: [String]? = nil, keys: [String]? = nil
     ) {
         var method = ActorSchema.Method(
             number: number, name: name, oldName: oldName, kind: kind,
             signature: (parameters + [result]).map { describer.describe($0) },
-            failure: failure.map { describer.describe($0) })
+            failure: failure.map { describer.describe($0) }, keys: keys)
         method.parameters.types = parameters.compactMap { $0 as? any (Decodable & Sendable).Type }
+        method.parameterNames = names
         methods.append(method)
     }
 
@@ -43,8 +49,15 @@ public struct SchemaBuilder {
 
     /// The schema collected so far.
     public var schema: ActorSchema {
-        ActorSchema(
+        let change = change.map { describer.describe($0) }
+        var schema = ActorSchema(
             type: type, level: level, methods: methods, properties: properties, types: describer.shapes,
             isViewAware: isViewAware)
+        (schema.change, schema.caseNames) = (change, describer.caseNames.isEmpty ? nil : describer.caseNames)
+        return schema
     }
+}
+
+extension ReplicatedActor {
+    fileprivate static var publishedType: Any.Type? { Change.self == Never.self ? nil : Change.self }
 }

@@ -69,7 +69,7 @@ package enum EncodedOutcome: Codable, Sendable, Hashable {
         switch self {
         case .result(let bytes): .success(bytes)
         case .failed(let code, let message): .failure(LockstepError(LockstepError.Code(code), message))
-        case .threw(let error, let message): .failure(LockstepError(.methodThrew, message, cause: error.value))
+        case .threw(let error, let message): .failure(error.lockstepError(message))
         case .redirected(let redirection): EncodedAnswer(failure: redirection)
         }
     }
@@ -125,6 +125,13 @@ package struct ThrownError: Codable, Sendable, Hashable {
     }
 
     init(type: String, bytes: [UInt8]) { (self.type, self.bytes) = (type, bytes) }
+
+    /// Returns a `methodThrew` error that has this error: as its cause if the type is known here, and encoded otherwise.
+    fileprivate func lockstepError(_ message: String) -> LockstepError {
+        var error = LockstepError(.methodThrew, message, cause: value)
+        if error.cause == nil { error.encodedError = (type, bytes) }
+        return error
+    }
 
     /// The error; nil if this program lacks its type, or has a different type of that name.
     var value: (any Error)? {

@@ -10,6 +10,9 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
     public let cause: (any Error)?
     /// The call whose outcome is unknown, for ``Group/outcome(of:)``.
     public internal(set) var callID: CallID?
+    /// For ``Code/methodThrew``, the method's error if it is `Codable`, and this program lacks its type: the mangled name of the type,
+    /// and the error's encoding.
+    public internal(set) var encodedError: (type: String, bytes: [UInt8])?
 
     package init(_ code: Code, _ message: String, cause: (any Error)? = nil) {
         self.code = code

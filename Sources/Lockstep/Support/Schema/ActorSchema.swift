@@ -13,6 +13,10 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     public let types: [String: TypeShape]
     /// True if the actor is ``ViewAware``, and so is told of view changes.
     public let isViewAware: Bool
+    /// The name of the type of the published changes; nil if the actor publishes none. Members do not compare it.
+    public internal(set) var change: String?
+    /// The names of the cases of each enum with raw values, in the order of those values.
+    public internal(set) var caseNames: [String: [String]]?
 
     /// Describes an actor.
     public init(
@@ -45,10 +49,16 @@ public struct ActorSchema: Sendable, Hashable, Codable {
         public let signature: [String]
         /// The name of the type of the errors, if the method names one.
         public let failure: String?
+        /// The names that the parameters have inside the method; nil if there is none.
+        public internal(set) var parameterNames: [String]?
+        /// The names of the parameters that choose the shard; nil unless the method is marked `@Keyed`.
+        public let keys: [String]?
         /// The types of the parameters, in the process that has the actor; none in a schema that was received.
         var parameters = ParameterTypes()
 
-        private enum CodingKeys: CodingKey { case number, name, oldName, kind, signature, failure }
+        private enum CodingKeys: CodingKey {
+            case number, name, oldName, kind, signature, failure, parameterNames, keys
+        }
 
         /// The ways in which a method's calls run.
         public enum Kind: String, Sendable, Hashable, Codable {
@@ -63,7 +73,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
         /// Describes a method.
         public init(
             number: UInt32, name: String, oldName: String? = nil, kind: Kind, signature: [String],
-            failure: String? = nil
+            failure: String? = nil, keys: [String]? = nil
         ) {
             self.number = number
             self.name = name
@@ -71,6 +81,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
             self.kind = kind
             self.signature = signature
             self.failure = failure
+            self.keys = keys
         }
     }
 

@@ -3,6 +3,8 @@ final class TypeDescriber {
     private(set) var shapes: [String: TypeShape] = [:]
     /// An encoded sample of each type for which one could be made.
     private(set) var samples: [String: [UInt8]] = [:]
+    /// The names of the cases of each enum with raw values.
+    private(set) var caseNames: [String: [String]] = [:]
     private var names: [ObjectIdentifier: String] = [:]
 
     /// Describes a type and returns its name.
@@ -28,7 +30,14 @@ final class TypeDescriber {
         } else if let decodable = type as? any Decodable.Type {
             if !describeCases(of: decodable, named: name) { record(decodable, named: name) }
         }
+        if case .rawValues? = shapes[name], let enumeration = type as? any RawRepresentable.Type {
+            caseNames[name] = Self.caseNames(of: enumeration)
+        }
         return name
+    }
+
+    private static func caseNames<T: RawRepresentable>(of type: T.Type) -> [String]? {
+        EnumCases.values(of: type)?.map { "\($0)" }
     }
 
     /// Describes a type by the types inside it; nil unless it is an optional or a collection.
@@ -129,11 +138,11 @@ final class TypeDescriber {
             if record.isWhole { break }
         }
         shapes[name] = best?.shape
-        if samples[name] == nil, Self.reads(type, Self.emptyArray) { samples[name] = Self.emptyArray }
+        samples[name] = samples[name] ?? Self.arrays.first { Self.reads(type, $0) }
     }
 
-    /// An encoded empty array, which a collection type, such as Foundation's `Data`, can read.
-    private static let emptyArray = [WireTag.array.rawValue, 0]
+    /// An empty array, which a collection such as `Data` can read, and a pair of zeros for `Duration` and ranges.
+    private static let arrays = [[WireTag.array.rawValue, 0], [WireTag.array.rawValue, 2, 0, 0]]
 
     private static func reads<T: Decodable>(_ type: T.Type, _ bytes: [UInt8]) -> Bool {
         bytes.withUnsafeBytes { bytes in

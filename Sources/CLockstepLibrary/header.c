@@ -1,0 +1,2 @@
+// The header is the whole target. `LockstepLibrary` defines its functions in Swift.
+#include "lockstep.h"

@@ -1,0 +1,285 @@
+// The C interface of Lockstep: clients of replicated actors, locks, barriers, elections and collective operations.
+//
+// Operations
+//
+//   Nearly every function begins an operation, returns its handle at once, and never fails by itself. `lockstep_wait` returns the
+//   operation's result or error. `lockstep_free` must be called once for every handle.
+//
+//   An operation that opens something, such as `lockstep_client`, also stands for the thing that it has opened. When it has succeeded,
+//   pass its handle to other functions.
+//
+//       const char *settings[] = {"LOCKSTEP_CLUSTER=shop", NULL};
+//       lockstep_handle client = lockstep_client(settings, 30);
+//       lockstep_result result;
+//       lockstep_wait(client, LOCKSTEP_FOREVER, &result);
+//       if (result.error_code) fprintf(stderr, "%s\n", result.error_message);
+//       lockstep_free(client);
+//
+// Rules for all functions
+//
+//   Any thread may call any function. Arguments are copied before the function returns; only the elements of a `lockstep_array` are
+//   not. Texts are UTF-8 and end with a zero byte. Times are in seconds. A handle of the wrong kind, or one that has been freed, gives
+//   an operation that fails with the code "invalid".
+//
+//   The library's threads do not survive `fork`. In the child of a process that has used the library, every operation fails with the
+//   code "forked", and `lockstep_free` does nothing.
+//
+// Values
+//
+//   The arguments and results of actors are in Lockstep's encoding, which docs/internals/encoding.md specifies. `lockstep schema`
+//   prints the methods and types of the running actors.
+
+#ifndef LOCKSTEP_H
+#define LOCKSTEP_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+// MARK: - Operations
+
+/// An operation, and the thing that it has opened. A handle is never 0, and is never used twice.
+typedef uint64_t lockstep_handle;
+
+/// The timeout of a wait without a limit. Any negative number has this meaning.
+#define LOCKSTEP_FOREVER (-1.0)
+/// The timeout of a call that has the limit of its client or member, which is LOCKSTEP_CALL_TIMEOUT.
+#define LOCKSTEP_USUAL (-1.0)
+
+/// Some bytes. `data` may be NULL if `size` is 0.
+typedef struct {
+    const void *data;
+    size_t size;
+} lockstep_bytes;
+
+/// The end of an operation. Its pointers are valid until the operation is freed. Each function says which fields it sets.
+typedef struct {
+    /// NULL after a success. Otherwise the kind of the error: "cancelled", "invalid", "forked", or a code of docs/operating/errors.md.
+    const char *error_code;
+    /// The cause of the error, and what to do about it.
+    const char *error_message;
+    /// For the code "methodThrew", the mangled name of the error's Swift type, and `value` has the encoded error. NULL if the error
+    /// cannot be encoded.
+    const char *error_type;
+    /// An encoded value. For the code "outcomeUnknown" it is the identity of the call, if there is one: see `lockstep_outcome`.
+    lockstep_bytes value;
+    /// Bytes that are not encoded, such as the elements of an array. They are aligned for any element, and may be changed.
+    lockstep_bytes payload;
+    /// A number, such as a fencing token.
+    uint64_t number;
+} lockstep_result;
+
+/// Waits for the end of an operation. Returns 1 and sets `result` if it has ended, or 0 if the timeout has passed first.
+int lockstep_wait(lockstep_handle operation, double timeout, lockstep_result *result);
+
+/// Asks an operation to end early, usually with the code "cancelled". An update that has been sent ends with "outcomeUnknown".
+void lockstep_cancel(lockstep_handle operation);
+
+/// Closes a client, a member, a hold or a team, and ends when the cluster knows that.
+lockstep_handle lockstep_close(lockstep_handle opened);
+
+/// Forgets a handle. A running operation is cancelled, and the thing that it has opened is closed in the background. When the function
+/// returns, the library no longer uses the elements of the operation's array.
+void lockstep_free(lockstep_handle handle);
+
+/// Opens a completion queue, through which an event loop learns of the ends of operations. The operation has ended when the function
+/// returns. Its `number` is a file descriptor that is readable when `lockstep_take` has work. Do not read or close that descriptor.
+lockstep_handle lockstep_queue(void);
+
+/// Puts an operation into a queue when it has ended. The operation may need calls of `lockstep_take` to get there.
+void lockstep_notify(lockstep_handle operation, lockstep_handle queue);
+
+/// Removes an operation that has ended from a queue. Returns 0 if there is none; call the function until then.
+lockstep_handle lockstep_take(lockstep_handle queue);
+
+// MARK: - Clients and members
+
+/// Connects to a cluster as a client.
+///
+/// `settings` has texts such as "LOCKSTEP_CLUSTER=shop", and ends with NULL. They override the environment; see
+/// docs/operating/settings.md. The cluster ends the sessions of a client that is silent for `session_timeout`, which frees its locks.
+lockstep_handle lockstep_client(const char *const *settings, double session_timeout);
+
+/// Joins or founds a cluster as a member, which hosts the groups for coordination and collectives. So a job needs no server.
+///
+/// The settings must have LOCKSTEP_CLUSTER, LOCKSTEP_NAME and LOCKSTEP_EXPECTING. `number` is that of the member's first view: 1 if
+/// the member has founded the cluster. LOCKSTEP_FAILURE_TIMEOUT is 2 seconds by default, because computations often fill all cores.
+lockstep_handle lockstep_member(const char *const *settings);
+
+// MARK: - Actors
+
+/// Opens a client's session with a group, or with the shards of an actor if `is_sharded` is not 0.
+///
+/// `schema` has the bytes that `lockstep schema` prints as "encoded". The operation fails with "schemaMismatch" if the running actor
+/// does not fit them.
+lockstep_handle lockstep_open(lockstep_handle client, const char *name, lockstep_bytes schema, int is_sharded);
+
+/// Opens one shard of a sharded actor as a group, for its changes.
+lockstep_handle lockstep_open_shard(lockstep_handle shards, size_t index);
+
+/// The updates that a query may miss.
+typedef enum {
+    /// The query sees every update that was answered before it began.
+    LOCKSTEP_LINEARIZABLE,
+    /// The same without a round among the members, as long as their clocks run at nearly the same rate.
+    LOCKSTEP_LEASED,
+    /// The query sees the updates that one member has run so far.
+    LOCKSTEP_LOCAL,
+} lockstep_consistency;
+
+/// The call of an update or a query.
+typedef struct {
+    /// The method's number in the schema.
+    uint32_t method;
+    /// A `lockstep_consistency`, for a query.
+    int consistency;
+    /// The time limit of the call, or LOCKSTEP_USUAL.
+    double timeout;
+    /// The encoded arguments, one after the other.
+    lockstep_bytes arguments;
+    /// For a keyed method of a sharded actor, an encoded array with the bytes of each key: the UTF-8 of a string, the decimal digits
+    /// of an integer, or the encoding of any other key.
+    lockstep_bytes keys;
+} lockstep_call;
+
+/// Calls a method. `value` is its encoded result, and is empty if it has none. An update runs exactly once, also through a failover.
+///
+/// A method of a sharded actor that has no keys runs in every shard. `value` is then an encoded array of the results.
+lockstep_handle lockstep_invoke(lockstep_handle group, const lockstep_call *call);
+
+/// Asks a group whether an update has run, after the code "outcomeUnknown". `call` is the `value` of that error.
+///
+/// `value` is the encoded text "executed", "pending", "notExecuted" or "unknown".
+lockstep_handle lockstep_outcome(lockstep_handle group, lockstep_bytes call, double timeout);
+
+/// Opens a watch of the changes that a group publishes: after a version, or from now on if `after` is NULL.
+lockstep_handle lockstep_watch(lockstep_handle group, const uint64_t *after);
+
+/// Waits for the next change of a watch, of which there may be one such operation at a time. `number` is the version, and `value` is
+/// the encoded change. If `value` is empty, some changes up to that version are missing. The change counts as read when
+/// `lockstep_wait` has returned it, so an operation that is freed earlier loses no change.
+lockstep_handle lockstep_next(lockstep_handle watch, double timeout);
+
+// MARK: - Coordination
+//
+// `process` is a client or a member. All members of the cluster must host coordination, as those of `lockstep_member` and of
+// `lockstep store` do.
+
+/// Waits for a lock, and opens a hold on it. `number` is the fencing token, which is greater than that of every earlier holder.
+///
+/// `lockstep_close` releases the hold. It fails with the code "lost" if another process may have had the lock meanwhile.
+lockstep_handle lockstep_lock(lockstep_handle process, const char *name, double timeout);
+
+/// Waits to be elected, and opens a hold on the office. `number` is the term. See `lockstep_lock`.
+lockstep_handle lockstep_campaign(lockstep_handle process, const char *office, const char *candidate, double timeout);
+
+/// Ends when a hold ends: with the code "lost" before another process can have it, or without an error when it is released.
+lockstep_handle lockstep_until_ended(lockstep_handle hold);
+
+/// Asks for the leader of an office. `value` is its encoded name, or nil; `number` is its term.
+lockstep_handle lockstep_leader(lockstep_handle process, const char *office);
+
+/// Waits until `parties` operations have arrived at a barrier. `number` is the barrier's generation. If a party that waits is
+/// cancelled or dies, the operations of the others fail with the code "broken".
+lockstep_handle lockstep_barrier(lockstep_handle process, const char *name, size_t parties, double timeout);
+
+// MARK: - Collectives
+//
+// The participants of a team make the same operations in the same order, one at a time. A participant whose operation is cancelled
+// leaves the team. The `value` of every operation, also of one that fails while the participant stays in the team, is an
+// encoded map with these keys:
+//
+//   "contributors"   the names of the participants whose inputs the result has, in their order
+//   "participants"   the names of the participants of the next operation
+//   "rank"           this participant's position among those
+//   "sizes"          the sizes of the parts of `payload`, in elements
+
+/// The options of a participant. All participants must have the same `minimum_size` and `fails_on_loss`.
+typedef struct {
+    /// The participant's name, by which the first participants are ordered; NULL for the name of the process.
+    const char *name;
+    /// The number of participants that form the team.
+    size_t size;
+    /// The least number of contributors, at least 1. With fewer, an operation fails with the code "participantLost".
+    size_t minimum_size;
+    /// 0 if an operation returns the survivors' result when a participant is lost. Otherwise it fails with "participantLost".
+    int fails_on_loss;
+    /// The longest wait for the other participants. Those that are later are removed from the team.
+    double timeout;
+} lockstep_team_options;
+
+/// Joins a team. `number` is 1 for a newcomer, whose first operation must be `lockstep_transfer_state`. A newcomer waits here until
+/// the other participants call `lockstep_admit`.
+lockstep_handle lockstep_team(lockstep_handle process, const char *name, const lockstep_team_options *options);
+
+/// The types of elements.
+typedef enum {
+    LOCKSTEP_INT8,
+    LOCKSTEP_INT16,
+    LOCKSTEP_INT32,
+    LOCKSTEP_INT64,
+    LOCKSTEP_UINT8,
+    LOCKSTEP_UINT16,
+    LOCKSTEP_UINT32,
+    LOCKSTEP_UINT64,
+    LOCKSTEP_FLOAT16,
+    LOCKSTEP_BFLOAT16,
+    LOCKSTEP_FLOAT32,
+    LOCKSTEP_FLOAT64,
+} lockstep_element;
+
+/// The ways to combine elements. They are combined in the order of the participants, so all participants get the same bits.
+typedef enum {
+    LOCKSTEP_SUM,
+    /// The sum divided by the number of contributors.
+    LOCKSTEP_AVERAGE,
+    LOCKSTEP_PRODUCT,
+    LOCKSTEP_MINIMUM,
+    LOCKSTEP_MAXIMUM,
+} lockstep_reduction;
+
+/// Elements without gaps, in row-major order. The elements are not copied: leave them alone until the operation has ended or is freed.
+typedef struct {
+    void *elements;
+    /// A `lockstep_element`.
+    int type;
+    /// The number of dimensions, at most 64.
+    size_t dimensions;
+    /// The length of each dimension. The participants must agree on all lengths but the first, or get the code "mismatch".
+    const size_t *shape;
+} lockstep_array;
+
+/// Replaces the elements by their combination over all participants. They stay unchanged after an error.
+lockstep_handle lockstep_all_reduce(lockstep_handle team, const lockstep_array *array, int reduction);
+
+/// Combines the elements of all participants. `payload` is this participant's chunk of the result, and `number` is the position of
+/// the chunk's first element.
+lockstep_handle lockstep_reduce_scatter(lockstep_handle team, const lockstep_array *array, int reduction);
+
+/// Replaces the elements by those of the participant at the position `root`.
+lockstep_handle lockstep_broadcast(lockstep_handle team, const lockstep_array *array, size_t root);
+
+/// Gathers the elements of all contributors in `payload`. The first dimensions of their arrays may differ.
+lockstep_handle lockstep_all_gather(lockstep_handle team, const lockstep_array *array);
+
+/// Cuts the array into `parts` parts, one for each participant, of which part i has `sizes[i]` elements. `payload` has the parts
+/// that the contributors have for this participant.
+lockstep_handle lockstep_all_to_all(lockstep_handle team, const lockstep_array *array, const size_t *sizes, size_t parts);
+
+/// Waits until all participants have called this function, or are gone.
+lockstep_handle lockstep_team_barrier(lockstep_handle team);
+
+/// Admits the newcomers that wait. `number` is 1 if there were any, and then the next operation must be `lockstep_transfer_state`.
+lockstep_handle lockstep_admit(lockstep_handle team);
+
+/// Gives the `state` of one former participant to the newcomers, which get it as `payload`. The `state` of a newcomer is ignored.
+lockstep_handle lockstep_transfer_state(lockstep_handle team, lockstep_bytes state);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

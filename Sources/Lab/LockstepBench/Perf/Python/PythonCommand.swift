@@ -1,0 +1,62 @@
+import ArgumentParser
+import Lockstep
+import LockstepConsole
+import LockstepTesting
+
+/// Measures the Python package beside gloo and redis-py. `measure.py` takes the times.
+struct PythonCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "python",
+        abstract: "Measure all_reduce and elastic training beside gloo, and a call from Python beside redis-py.",
+        discussion: "There are three ranks and three members. The figures are medians of nanoseconds.")
+
+    @Option(help: ArgumentHelp("The interpreter that has the packages lockstep, torch and redis.", valueName: "path"))
+    var python = "python3"
+
+    @Option(
+        help: ArgumentHelp(
+            "The program valkey-server or redis-server. Without it, calls have no peer.", valueName: "path"))
+    var peer: String?
+
+    @Option(help: "The seconds of each measurement.")
+    var seconds = 2.0
+
+    @Flag(help: "Print the result as one line of JSON.")
+    var json = false
+
+    func validate() throws { try ValidationError.check(seconds: seconds) }
+
+    func run() async throws {
+        let server = try peer.map { try Servers.peer($0, isReplicated: false, in: nil) }
+        defer { withExtendedLifetime(server) {} }
+        let arguments = [ExecutableFolder.runningProgram, "\(seconds)", server?.addresses[0].description ?? ""]
+        let script = try ChildProcess(
+            "/usr/bin/env", [python, "-c", String(decoding: PackageResources.measure_py, as: UTF8.self)] + arguments)
+        let (status, lines) = try await script.finish(within: PerfLimits.answer * 10 + .seconds(seconds * 20))
+        guard status == .code(0) else {
+            throw ProgramFailure("The measurement has failed:\n\(lines.suffix(30).joined(separator: "\n"))")
+        }
+        var (report, figures) = (GoalReport(), [String: UInt64]())
+        for case let words in lines.map({ $0.split(separator: "\t") }) where words.count == 2 {
+            figures[String(words[0])] = UInt64(words[1])
+            report.add(String(words[0]), UInt64(words[1]) ?? 0)
+        }
+        for (size, bound) in [("8 B", 10.0), ("1 MB", 2), ("64 MB", 2)] {
+            guard let ours = figures["all_reduce of \(size), lockstep"],
+                let theirs = figures["all_reduce of \(size), gloo"]
+            else { continue }
+            report.goals.append(Goal("speed of all_reduce of \(size) / gloo", theirs, to: ours, atLeast: bound))
+        }
+        if let killed = figures["from a kill to the end of the step"], let usual = figures["an ordinary step"] {
+            report.goals.append(
+                Goal("milliseconds that a kill adds to a step", killed - min(killed, usual), to: 1_000_000, atMost: 50))
+        }
+        for kind in ["asyncio", "blocking"] {
+            guard let ours = figures["\(kind) call, lockstep"], let theirs = figures["\(kind) call, redis-py"] else {
+                continue
+            }
+            report.goals.append(Goal("time of the \(kind) call / redis-py", ours, to: theirs, atMost: 1))
+        }
+        try report.print(asJSON: json)
+    }
+}

@@ -1,0 +1,123 @@
+import Lockstep
+import LockstepCoordination
+
+/// A lock or an office that the caller has. A task waits inside the scoped form, because only that form notices a loss.
+private final class OpenHold: Resource {
+    typealias Scope =
+        @Sendable (Coordination, _ body: @escaping @Sendable (FencingToken) async throws -> Void) async throws -> Void
+
+    private let name: String
+    private let granted = PendingReply(onCancel: .ends)
+    /// The body waits for this reply, so the reply fails when a loss cancels the body.
+    private let released = PendingReply(onCancel: .ends)
+    private let task: Task<Void, any Error>
+
+    private init(_ name: String, _ process: any Process, _ scope: @escaping Scope) {
+        self.name = name
+        task = Task.detached { [granted, released] in
+            do {
+                try await process.withCoordination { coordination in
+                    try await scope(coordination) { token in
+                        granted.succeed(token.value)
+                        try await released.value(as: Void.self)
+                    }
+                }
+            } catch {
+                granted.fail(error)
+                throw error
+            }
+        }
+    }
+
+    static func acquire(_ name: String, _ handle: UInt64, _ scope: @escaping Scope) throws -> Operation.Body {
+        let process: any Process = try Handles.opened(handle, as: "client or member")
+        return {
+            let hold = OpenHold(name, process, scope)
+            do {
+                return Outcome(opened: hold, number: try await hold.granted.value())
+            } catch {
+                hold.task.cancel()
+                throw error
+            }
+        }
+    }
+
+    /// Returns when the hold is released, and throws as soon as it is lost.
+    func untilEnded() async throws {
+        // A task of its own waits, because cancelling a wait for `released` would end the hold.
+        let reply = PendingReply(onCancel: .ends)
+        Task.detached { [released, name] in
+            do { reply.succeed(try await released.value(as: Void.self)) } catch {
+                reply.fail(CoordinationError.lost(name))
+            }
+        }
+        try await reply.value(as: Void.self)
+    }
+
+    func close() async throws {
+        released.succeed(())
+        try await task.value
+    }
+}
+
+@_cdecl("lockstep_lock")
+package func acquireLock(_ process: UInt64, _ name: UnsafePointer<CChar>?, _ timeout: Double) -> UInt64 {
+    Handles.begin {
+        let name = try String(text: name)
+        return try OpenHold.acquire(name, process) {
+            try await $0.lock(name).withLock(timeout: Duration(timeout: timeout), $1)
+        }
+    }
+}
+
+@_cdecl("lockstep_campaign")
+package func campaign(
+    _ process: UInt64, _ office: UnsafePointer<CChar>?, _ candidate: UnsafePointer<CChar>?, _ timeout: Double
+) -> UInt64 {
+    Handles.begin {
+        let (office, candidate) = (try String(text: office), try String(text: candidate))
+        return try OpenHold.acquire(office, process) {
+            try await $0.election(office).whileLeader(as: candidate, timeout: Duration(timeout: timeout), $1)
+        }
+    }
+}
+
+@_cdecl("lockstep_until_ended")
+package func awaitEndOfHold(_ handle: UInt64) -> UInt64 {
+    Handles.begin {
+        let hold: OpenHold = try Handles.opened(handle, as: "hold")
+        return {
+            try await hold.untilEnded()
+            return Outcome()
+        }
+    }
+}
+
+@_cdecl("lockstep_leader")
+package func askForLeader(_ handle: UInt64, _ office: UnsafePointer<CChar>?) -> UInt64 {
+    Handles.begin {
+        let (process, office): (any Process, _) = (
+            try Handles.opened(handle, as: "client or member"), try String(text: office)
+        )
+        return {
+            let leader = try await process.withCoordination { try await $0.election(office).leader }
+            return Outcome(value: try WireWriter.bytes(of: leader?.name), number: leader?.term.value ?? 0)
+        }
+    }
+}
+
+@_cdecl("lockstep_barrier")
+package func waitAtBarrier(_ handle: UInt64, _ name: UnsafePointer<CChar>?, _ parties: Int, _ timeout: Double) -> UInt64
+{
+    Handles.begin {
+        let (process, name): (any Process, _) = (
+            try Handles.opened(handle, as: "client or member"), try String(text: name)
+        )
+        return {
+            Outcome(
+                number: try await process.withCoordination {
+                    try await $0.barrier(name, parties: parties).wait(timeout: Duration(timeout: timeout))
+                })
+        }
+    }
+}

@@ -1,0 +1,165 @@
+"""The functions of `lockstep.h`. This module and `_arrays` are the only ones that touch memory."""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import os
+from ctypes import POINTER, c_char_p, c_double, c_int, c_size_t, c_uint32, c_uint64, c_void_p
+from pathlib import Path
+
+from . import errors
+
+
+def binary(name: str) -> Path:
+    """Returns the path of the library or the command. The project's own tests take them from a build folder."""
+    return Path(os.environ.get("LOCKSTEP_TEST_BINARIES") or Path(__file__).with_name("_binaries"), name)
+
+
+class Handle(c_uint64):
+    """A `lockstep_handle`. ctypes creates the object itself, so an interrupt cannot lose a handle."""
+
+    def free(self) -> None:
+        number, self.value = self.value, 0
+        if number:
+            library().lockstep_free(number)
+
+    def __del__(self) -> None:
+        # The globals may be gone while the interpreter ends.
+        if self.value and library is not None:
+            self.free()
+
+
+class Bytes(ctypes.Structure):
+    """A `lockstep_bytes` for arguments. It keeps the Python object alive."""
+
+    _fields_ = (("data", c_char_p), ("size", c_size_t))
+
+
+class Result(ctypes.Structure):
+    """A `lockstep_result`."""
+
+    _fields_ = (
+        ("error_code", c_char_p),
+        ("error_message", c_char_p),
+        ("error_type", c_char_p),
+        ("value_data", c_void_p),
+        ("value_size", c_size_t),
+        ("payload_data", c_void_p),
+        ("payload_size", c_size_t),
+        ("number", c_uint64),
+    )
+
+    @property
+    def value(self) -> bytes:
+        return ctypes.string_at(self.value_data, self.value_size) if self.value_size else b""
+
+    def payload(self, owner: Handle) -> memoryview:
+        """Returns the payload without a copy. The view keeps the operation alive."""
+        if not self.payload_size:
+            return memoryview(bytearray())
+        memory = (ctypes.c_ubyte * self.payload_size).from_address(self.payload_data)
+        vars(memory)["owner"] = owner
+        return memoryview(memory).cast("B")
+
+
+class Call(ctypes.Structure):
+    """A `lockstep_call`."""
+
+    _fields_ = (
+        ("method", c_uint32),
+        ("consistency", c_int),
+        ("timeout", c_double),
+        ("arguments_data", c_char_p),
+        ("arguments_size", c_size_t),
+        ("keys_data", c_char_p),
+        ("keys_size", c_size_t),
+    )
+
+
+class TeamOptions(ctypes.Structure):
+    """A `lockstep_team_options`."""
+
+    _fields_ = (("name", c_char_p), ("size", c_size_t), ("minimum_size", c_size_t), ("fails_on_loss", c_int), ("timeout", c_double))
+
+
+class Array(ctypes.Structure):
+    """A `lockstep_array`."""
+
+    _fields_ = (("elements", c_void_p), ("type", c_int), ("dimensions", c_size_t), ("shape", POINTER(c_size_t)))
+
+
+SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
+    "wait": (c_int, c_uint64, c_double, POINTER(Result)),
+    "cancel": (None, c_uint64),
+    "close": (Handle, c_uint64),
+    "free": (None, c_uint64),
+    "queue": (Handle,),
+    "notify": (None, c_uint64, c_uint64),
+    "take": (c_uint64, c_uint64),
+    "client": (Handle, POINTER(c_char_p), c_double),
+    "member": (Handle, POINTER(c_char_p)),
+    "open": (Handle, c_uint64, c_char_p, Bytes, c_int),
+    "open_shard": (Handle, c_uint64, c_size_t),
+    "invoke": (Handle, c_uint64, POINTER(Call)),
+    "outcome": (Handle, c_uint64, Bytes, c_double),
+    "watch": (Handle, c_uint64, POINTER(c_uint64)),
+    "next": (Handle, c_uint64, c_double),
+    "lock": (Handle, c_uint64, c_char_p, c_double),
+    "campaign": (Handle, c_uint64, c_char_p, c_char_p, c_double),
+    "until_ended": (Handle, c_uint64),
+    "leader": (Handle, c_uint64, c_char_p),
+    "barrier": (Handle, c_uint64, c_char_p, c_size_t, c_double),
+    "team": (Handle, c_uint64, c_char_p, POINTER(TeamOptions)),
+    "all_reduce": (Handle, c_uint64, POINTER(Array), c_int),
+    "reduce_scatter": (Handle, c_uint64, POINTER(Array), c_int),
+    "broadcast": (Handle, c_uint64, POINTER(Array), c_size_t),
+    "all_gather": (Handle, c_uint64, POINTER(Array)),
+    "all_to_all": (Handle, c_uint64, POINTER(Array), POINTER(c_size_t), c_size_t),
+    "team_barrier": (Handle, c_uint64),
+    "admit": (Handle, c_uint64),
+    "transfer_state": (Handle, c_uint64, Bytes),
+}
+
+
+@functools.cache
+def library() -> ctypes.CDLL:
+    """Loads the library at its first use, so that a process may fork until then. ctypes releases the GIL during each call."""
+    path = binary("libLockstepLibrary.so")
+    try:
+        loaded = ctypes.CDLL(str(path))
+    except OSError as error:
+        raise errors.LockstepError("unsupportedHost", f"{error}. Install the wheel that `scripts/wheel` builds.") from None
+    for name, (result, *parameters) in SIGNATURES.items():
+        function = getattr(loaded, f"lockstep_{name}")
+        function.restype, function.argtypes = result, parameters
+    return loaded
+
+
+def text(value: str, what: str) -> bytes:
+    """Returns a text for C, which would end it at a zero."""
+    if not isinstance(value, str):
+        raise TypeError(f"`{what}` is {value!r}; it must be a str.")
+    if "\0" in value:
+        raise ValueError(f"`{what}` is {value!r}; it must not contain a zero character.")
+    return value.encode()
+
+
+def count(value: int, what: str) -> int:
+    """Returns a number for a `size_t` or a `uint64_t`. ctypes would wrap a negative or larger number around."""
+    if isinstance(value, bool) or not hasattr(value, "__index__"):
+        raise TypeError(f"`{what}` is {value!r}; it must be an int.")
+    if not 0 <= value < 1 << 63:
+        raise ValueError(f"`{what}` is {value}; it must be from 0 to 2**63 - 1.")
+    return int(value)
+
+
+def seconds(value: float | None, what: str = "timeout") -> float:
+    """Returns a timeout for C, where a negative number stands for None."""
+    if value is None:
+        return -1
+    if not hasattr(value, "__float__"):
+        raise TypeError(f"`{what}` is {value!r}; it must be a number of seconds.")
+    if not value >= 0:
+        raise ValueError(f"`{what}` is {value}; it must not be negative.")
+    return float(value)

@@ -1,0 +1,118 @@
+"""The exceptions of Lockstep."""
+
+from __future__ import annotations
+
+from typing import Any
+
+
+class Error(Exception):
+    """The base of all exceptions of this package."""
+
+
+class LockstepError(Error):
+    """A failure of the cluster, or of a call to it. The message names the cause and the fix.
+
+    Attributes:
+        code: The kind of failure, such as `groupNotHosted`. The page of errors lists the codes.
+    """
+
+    def __init__(self, code: str, message: str) -> None:
+        super().__init__(code, message)
+        self.code = code
+
+    def __str__(self) -> str:
+        return str(self.args[1])
+
+
+class TimedOut(LockstepError, TimeoutError):
+    """A wait for a cluster, a lock, a barrier or a team has reached its deadline."""
+
+
+class NotExecuted(LockstepError):
+    """A call has changed nothing and has no result, so it is safe to make the call again."""
+
+
+class OutcomeUnknown(LockstepError):
+    """An update was sent, and had no answer before its deadline. It may have run: ask `Group.outcome`."""
+
+    call_id = b""
+
+
+class SchemaMismatch(LockstepError):
+    """A generated module does not fit the running actor."""
+
+
+class SessionExpired(LockstepError):
+    """A group has ended the session of this client. Open the group again."""
+
+
+class HoldLost(LockstepError):
+    """A lock or an office may have passed to another process while this process had it."""
+
+
+class BarrierBroken(LockstepError):
+    """A party that waited at a barrier is gone."""
+
+
+class Mismatch(LockstepError, ValueError):
+    """The participants of a team have made different operations, or have passed different types or shapes."""
+
+
+class ParticipantLost(LockstepError):
+    """An operation of a team has no result, because a participant is gone. The team goes on without it."""
+
+
+class Removed(LockstepError):
+    """This participant is no longer in its team."""
+
+
+class Forked(LockstepError):
+    """This process is a fork of a process that has used Lockstep."""
+
+
+class MethodError(Error):
+    """An error that an actor's method has thrown. A generated module has a subclass for each `throws(E)`."""
+
+    def __str__(self) -> str:
+        return repr(self)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return (Exception.__new__, (type(self), *self.args), self.__dict__)
+
+
+class UntypedMethodError(MethodError):
+    """The error of a method that does not name the type of its errors.
+
+    Attributes:
+        value: The error as plain dictionaries, lists and numbers; None unless its Swift type is `Codable`.
+    """
+
+    def __init__(self, message: str, value: Any = None) -> None:
+        super().__init__(message)
+        self.value = value
+
+    def __str__(self) -> str:
+        return str(self.args[0])
+
+
+_BY_CODE: dict[str, type[LockstepError]] = {
+    "timedOut": TimedOut,
+    "joinTimedOut": TimedOut,
+    "notExecuted": NotExecuted,
+    "outcomeUnknown": OutcomeUnknown,
+    "schemaMismatch": SchemaMismatch,
+    "sessionExpired": SessionExpired,
+    "lost": HoldLost,
+    "broken": BarrierBroken,
+    "mismatch": Mismatch,
+    "participantLost": ParticipantLost,
+    "removed": Removed,
+    "forked": Forked,
+}
+
+GENERATE_AGAIN = "Generate the module again with `lockstep schema --python`."
+
+
+def from_code(code: str, message: str) -> LockstepError:
+    """Returns the exception for an error of the C library."""
+    return _BY_CODE.get(code, LockstepError)(code, f"{message} {GENERATE_AGAIN}" if code == "schemaMismatch" else message)

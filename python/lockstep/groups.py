@@ -1,0 +1,223 @@
+"""The bases of the classes that `lockstep schema --python` writes."""
+
+from __future__ import annotations
+
+import base64
+import copy
+import ctypes
+import dataclasses
+import operator
+import typing
+from collections.abc import Coroutine, Iterable
+from typing import Any, ClassVar, Generic, Literal, Self, TypeVar
+
+from . import errors, wire
+from ._library import Bytes, Call, Handle, count, library, seconds, text
+from ._operations import Steps, awaitable, blocking, check, finish, run, run_async
+
+T = TypeVar("T")
+C = TypeVar("C")
+G = TypeVar("G", bound="_Group[Any]")
+
+Consistency = Literal["linearizable", "leased", "local"]
+Outcome = Literal["executed", "pending", "notExecuted", "unknown"]
+
+
+@dataclasses.dataclass(frozen=True)
+class Actor:
+    """The description of an actor in a generated module.
+
+    Attributes:
+        group: The group that is opened unless the caller names another one.
+        schema: The encoded schema, in base64.
+        change: The annotation of the published changes.
+        is_sharded: True if the actor is hosted in shards.
+    """
+
+    group: str
+    schema: str
+    change: object = Any
+    is_sharded: bool = False
+
+
+class Method(Generic[T]):
+    """The description of a method in a generated module. `keys` has the names of the parameters that choose the shard."""
+
+    def __init__(
+        self, name: str, number: int, parameters: dict[str, object], result: object, error: object = None, keys: Iterable[str] = ()
+    ) -> None:
+        self.name, self.number, self._result, self._error = name, number, result, error
+        self._parameters = [(wire.codec(annotation), f"In {name}, {parameter}") for parameter, annotation in parameters.items()]
+        self._keys = [(list(parameters).index(key), parameters[key]) for key in keys]
+
+    def encode(self, arguments: tuple[object, ...]) -> tuple[bytes, bytes]:
+        """Returns the encoded arguments and keys."""
+        output = bytearray()
+        for argument, (codec, subject) in zip(arguments, self._parameters, strict=True):
+            wire.write(output, argument, codec, subject)
+        if not self._keys:
+            return bytes(output), b""
+        keys = [key for index, annotation in self._keys for key in _key_bytes(arguments[index], annotation)]
+        return bytes(output), wire.encode(keys, list[bytes])
+
+    def decode(self, data: bytes) -> T:
+        """Returns the result."""
+        return None if self._result is None else _decode(data, self._result, f"{self.name} has run, but its result")  # type: ignore[return-value]
+
+    def error(self, data: bytes, message: str) -> errors.MethodError:
+        """Returns the exception for an error that the method has thrown."""
+        error = _decode(data, self._error or Any, f"The error of {self.name}") if data else None
+        return error if isinstance(error, errors.MethodError) else errors.UntypedMethodError(message, error)
+
+
+def _key_bytes(key: Any, annotation: Any) -> list[bytes]:
+    """Returns the bytes that decide the slots of a key, or of several keys, as Swift's `ShardKey.keyBytes` does."""
+    origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
+    if origin in (list, set):
+        return [data for each in key for data in _key_bytes(each, arguments[0])]
+    if annotation is str:
+        return [key.encode()]
+    return [b"%d" % operator.index(key) if int in (annotation, *arguments[:1]) else wire.encode(key, annotation)]
+
+
+def _decode(data: bytes, annotation: object, subject: str) -> Any:
+    try:
+        return wire.decode(data, annotation)
+    except wire.DecodingError as error:
+        raise errors.SchemaMismatch("schemaMismatch", f"{subject} cannot be read. {error} {errors.GENERATE_AGAIN}") from None
+
+
+@dataclasses.dataclass(frozen=True)
+class Change(Generic[C]):
+    """A change that the update of a version has published."""
+
+    value: C
+    version: int
+
+
+@dataclasses.dataclass(frozen=True)
+class Lagged:
+    """The notice that some changes up to a version are missing. A query made now sees their effect."""
+
+    version: int
+
+
+class _Changes(Generic[C]):
+    def __init__(self, watch: Handle, group: _Group[C]) -> None:
+        self._watch, self._group = watch, group
+
+    def _next(self, timeout: float | None = None) -> Steps[Change[C] | Lagged]:
+        """Waits for the next change. Raises `TimedOut` after `timeout` seconds."""
+        operation = library().lockstep_next(self._watch, seconds(timeout))
+        result = yield from finish(operation)
+        if not result.value_size:
+            return Lagged(result.number)
+        return Change(_decode(result.value, self._group._actor.change, "A change"), result.number)
+
+
+class Changes(_Changes[C]):
+    """The changes of a group, each once and in order, also through a failover. The iteration never ends by itself."""
+
+    def next(self, timeout: float | None = None) -> Change[C] | Lagged:
+        """Waits for the next change. Raises `TimedOut` after `timeout` seconds."""
+        return run(self._next(timeout))
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Change[C] | Lagged:
+        return self.next()
+
+
+class AsyncChanges(_Changes[C]):
+    """`Changes` for asyncio. A wait that is cancelled loses no change."""
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Change[C] | Lagged:
+        return await run_async(self._next())
+
+
+class _Group(Generic[C]):
+    _actor: ClassVar[Actor]
+
+    def __init__(self, handle: Handle, client: object) -> None:
+        if not isinstance(handle, Handle):
+            raise TypeError(f"Open the group with `client.group({type(self).__name__})`.")
+        self._handle, self._client = handle, client
+        self._timeout, self._consistency = -1.0, 0
+
+    @classmethod
+    def _open(cls: type[G], client: Handle, owner: object, name: str | None) -> Steps[G]:
+        schema, group = base64.b64decode(cls._actor.schema), text(cls._actor.group if name is None else name, "name")
+        handle = library().lockstep_open(client, group, Bytes(schema, len(schema)), cls._actor.is_sharded)
+        yield from finish(handle)
+        return cls(handle, owner)
+
+    def within(self, timeout: float) -> Self:
+        """Returns a handle whose calls have a time limit of `timeout` seconds, in place of the client's `call_timeout`."""
+        other = copy.copy(self)
+        other._timeout = seconds(timeout)
+        return other
+
+    def reading(self, consistency: Consistency) -> Self:
+        """Returns a handle whose queries have another consistency than "linearizable"."""
+        if consistency not in (known := typing.get_args(Consistency)):
+            raise ValueError(f"The consistency is {consistency!r}; it must be one of {known}.")
+        other = copy.copy(self)
+        other._consistency = known.index(consistency)
+        return other
+
+    def _invoke(self, method: Method[T], arguments: tuple[object, ...]) -> Steps[T]:
+        data, keys = method.encode(arguments)
+        call = Call(method.number, self._consistency, self._timeout, data, len(data), keys, len(keys))
+        operation = library().lockstep_invoke(self._handle, call)
+        result = yield operation
+        if result.error_code == b"methodThrew":
+            raise method.error(result.value, result.error_message.decode(errors="replace"))
+        return method.decode(check(result).value)
+
+    def _outcome(self, error: errors.OutcomeUnknown) -> Steps[Outcome]:
+        """Returns whether the update of an error has run. After "notExecuted" the update never runs, so it is safe to repeat it."""
+        if not error.call_id:
+            return "unknown"
+        operation = library().lockstep_outcome(self._handle, Bytes(error.call_id, len(error.call_id)), self._timeout)
+        return typing.cast(Outcome, wire.decode((yield from finish(operation)).value))
+
+    def _watch(self, after: int | None, shard: int | None) -> Steps[Handle]:
+        if (shard is not None) != self._actor.is_sharded:
+            raise ValueError("Give `shard` if the actor has shards, and only then. Each shard has its own changes.")
+        group = self._handle
+        if shard is not None:
+            group = library().lockstep_open_shard(group, count(shard, "shard"))
+            yield from finish(group)
+        watch = library().lockstep_watch(group, None if after is None else ctypes.c_uint64(count(after, "after")))
+        yield from finish(watch)
+        return watch  # type: ignore[no-any-return]
+
+
+class Group(_Group[C]):
+    """A client's session with a group. Threads may share it. The session ends when the object is no longer referenced."""
+
+    def _call(self, method: Method[T], *arguments: object) -> T:
+        return run(self._invoke(method, arguments))
+
+    outcome = blocking(_Group._outcome)
+
+    def changes(self, *, after: int | None = None, shard: int | None = None) -> Changes[C]:
+        """Returns the changes that the group publishes from now on, or after a version that was read before."""
+        return Changes(run(self._watch(after, shard)), self)
+
+
+class AsyncGroup(_Group[C]):
+    """A `Group` for asyncio. The updates of many tasks are on their way together. An update whose task is cancelled may still run."""
+
+    def _call(self, method: Method[T], *arguments: object) -> Coroutine[Any, Any, T]:
+        return run_async(self._invoke(method, arguments))
+
+    outcome = awaitable(_Group._outcome)
+
+    async def changes(self, *, after: int | None = None, shard: int | None = None) -> AsyncChanges[C]:
+        """Returns the changes that the group publishes from now on, or after a version that was read before."""
+        return AsyncChanges(await run_async(self._watch(after, shard)), self)

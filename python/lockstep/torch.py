@@ -1,0 +1,405 @@
+"""The backend "lockstep" for `torch.distributed`, and data-parallel training that survives the death of a rank.
+
+    import lockstep.torch
+
+    torch.distributed.init_process_group("lockstep", init_method="lockstep://digits")
+    model = lockstep.torch.ElasticDDP(network, optimizer)
+
+Importing this module registers the backend.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import io
+import os
+import uuid
+from collections.abc import Callable, Iterator
+from typing import Any, Protocol
+from urllib.parse import parse_qsl, urlparse
+
+import torch
+import torch.distributed as dist
+from torch import Tensor
+from torch._C._distributed_c10d import Backend, GradBucket, HashStore, Store
+from torch.distributed.rendezvous import register_rendezvous_handler
+from torch.futures import Future
+from torch.nn.parallel import DistributedDataParallel
+
+from . import errors
+from .processes import Member, join
+from .teams import Reduction, Team
+
+__all__ = ["ElasticDDP", "Stateful"]
+
+_CLUSTER_KEY = "lockstep-cluster"
+_REDUCTIONS: dict[Any, Reduction] = {
+    dist.ReduceOp.SUM: "sum",
+    dist.ReduceOp.AVG: "average",
+    dist.ReduceOp.PRODUCT: "product",
+    dist.ReduceOp.MIN: "minimum",
+    dist.ReduceOp.MAX: "maximum",
+}
+
+
+class _Job:
+    """This process as a member of its job's cluster, from `init_process_group` until `destroy_process_group`."""
+
+    present: _Job | None = None
+    # The name in the address `lockstep://NAME`, between the rendezvous and the backend's creation.
+    address: str | None = None
+
+    def __init__(self, store: Store, rank: int, size: int, timeout: float) -> None:
+        # The first rank that comes names the cluster, unless the address or the environment has.
+        named, _Job.address = os.environ.get("LOCKSTEP_CLUSTER") or _Job.address, None
+        cluster = named or store.compare_set(_CLUSTER_KEY, "", f"torch-{uuid.uuid4().hex[:16]}").decode()
+        # The zeros let the names sort as the ranks do.
+        self.member: Member = join(cluster, f"rank-{rank:03}", size, join_timeout=timeout)
+        self.rank, self.size, self.timeout, self.models = rank, size, timeout, 0
+        self.last_backend: _Backend | None = None
+
+
+def _rendezvous(url: str, **options: object) -> Iterator[tuple[Store, int, int]]:
+    """Handles the address `lockstep://JOB`, with which the ranks need no server for torch's store."""
+    address = urlparse(url)
+    given = {"rank": os.environ.get("RANK"), "world_size": os.environ.get("WORLD_SIZE"), **dict(parse_qsl(address.query))}
+    if not (address.netloc and (rank := given["rank"]) and (size := given["world_size"])):
+        raise ValueError("Name the job, as in lockstep://digits, and pass `rank` and `world_size`, or set RANK and WORLD_SIZE.")
+    _Job.address = address.netloc
+    yield HashStore(), int(rank), int(size)
+
+
+def _make_backend(options: Any, _: object) -> _Backend:
+    timeout, is_default = options.timeout.total_seconds(), not dist.is_initialized()
+    if is_default:
+        _Job.present = _Job(options.store, options.group_rank, options.group_size, timeout)
+    if not (job := _Job.present):
+        raise ValueError('A group can have the backend "lockstep" only if `init_process_group` has it.')
+    job.last_backend = _Backend(job, f"torch-{options.group_id}", options.group_rank, options.group_size, timeout, is_default)
+    return job.last_backend
+
+
+def _finished(work: Callable[[], Any]) -> tuple[Future[Any], Exception | None]:
+    """Runs some work, and returns a future with its result or its error, and that error."""
+    future: Future[Any] = Future()
+    try:
+        future.set_result(work())
+    except Exception as error:
+        # The C++ code of DDP sees an error only in a future that `then` has made.
+        future.set_exception(error)
+        return future.then(lambda failed: failed.value()), error
+    return future, None
+
+
+class _Work(dist.Work):
+    """An operation that has ended. The `Work` that torch makes of a future would hide the error."""
+
+    def __init__(self, work: Callable[[], Any]) -> None:
+        super().__init__()
+        self._future, self._error = _finished(work)
+
+    def wait(self, timeout: datetime.timedelta | None = None) -> bool:
+        if self._error:
+            raise self._error
+        return True
+
+    def is_completed(self) -> bool:
+        return True
+
+    def get_future(self) -> Future[Any]:
+        return self._future
+
+
+def _operation(body: Callable[..., Any]) -> Callable[..., _Work]:
+    """Makes a method of a backend. Its result is the first argument, which has the outputs."""
+
+    def method(self: _Backend, outputs: Any, *arguments: Any) -> _Work:
+        def work() -> Any:
+            with torch.no_grad():
+                body(self, outputs, *arguments)
+            return outputs if isinstance(outputs, list) else [outputs]
+
+        return _Work(work)
+
+    return method
+
+
+def _reduction(options: Any) -> Reduction:
+    if (known := _REDUCTIONS.get(options.reduceOp.op)) is None:
+        raise ValueError(f'The backend "lockstep" has no {options.reduceOp.op}. Use SUM, AVG, PRODUCT, MIN or MAX.')
+    return known
+
+
+def _fill(outputs: list[Tensor], parts: list[Tensor]) -> None:
+    if (sizes := [each.numel() for each in outputs]) != (given := [each.numel() for each in parts]):
+        raise errors.Mismatch("mismatch", f"The outputs have {sizes} elements, and the ranks have sent {given}. Give them these sizes.")
+    for output, part in zip(outputs, parts, strict=True):
+        output.copy_(part.reshape(output.shape))
+
+
+class _Backend(Backend):
+    """A process group of a fixed size. After the loss of a rank its operations fail, because callers divide by that size."""
+
+    def __init__(self, job: _Job, name: str, rank: int, size: int, timeout: float, is_default: bool) -> None:
+        super().__init__(rank, size)
+        self._job, self._is_default, self._team = job, is_default, None
+        # For the group of one rank that an `ElasticDDP` has, the team in which DDP counts the uses of parameters.
+        self.elastic_team: Team | None = None
+        self._is_late = size > 1 and not job.member.is_founder
+        if size > 1 and not self._is_late:
+            self._team = job.member.team(name, size, name=f"rank-{rank:03}", on_loss="fail", minimum_size=size, timeout=timeout)
+
+    def getBackendName(self) -> str:
+        return "lockstep"
+
+    def shutdown(self) -> None:
+        if self._team:
+            self._team.leave()
+        if self._is_default:
+            _Job.present = None
+            self._job.member.close()
+
+    abort = shutdown
+
+    @contextlib.contextmanager
+    def _using(self) -> Iterator[Team | None]:
+        advice = "A process group has a fixed size. With `ElasticDDP`, use the collectives of `model.team`, which go on after a death."
+        if self._is_late:
+            raise errors.ParticipantLost("participantLost", f"This rank has been restarted, and so is in no process group. {advice}")
+        try:
+            yield self._team
+        except errors.ParticipantLost as error:
+            raise errors.ParticipantLost(error.code, f"A rank of the process group has been lost. {advice}") from None
+
+    def _reduced(self, tensor: Tensor, options: Any) -> Tensor:
+        with self._using() as team:
+            if team := team or self.elastic_team:
+                team.all_reduce(tensor, _reduction(options))
+        return tensor
+
+    def _gathered(self, tensor: Tensor) -> list[Tensor]:
+        with self._using() as team:
+            return team.all_gather(tensor).value if team else [tensor]
+
+    def _exchanged(self, tensor: Tensor, rows: list[int]) -> list[Tensor]:
+        with self._using() as team:
+            return team.all_to_all(tensor, rows).value if team else [tensor]
+
+    def _sent(self, tensors: list[Tensor]) -> list[Tensor]:
+        return self._exchanged(torch.cat([each.reshape(-1) for each in tensors]), [each.numel() for each in tensors])
+
+    @_operation
+    def allreduce(self, tensors: list[Tensor], options: Any) -> None:
+        for tensor in tensors:
+            self._reduced(tensor, options)
+
+    allreduce_coalesced = allreduce
+
+    @_operation
+    def reduce(self, tensors: list[Tensor], options: Any) -> None:
+        self._reduced(tensors[0] if self.rank() == options.rootRank else tensors[0].clone(), options)
+
+    @_operation
+    def broadcast(self, tensors: list[Tensor], options: Any) -> None:
+        with self._using() as team:
+            if team:
+                team.broadcast(tensors[0], options.rootRank)
+
+    @_operation
+    def allgather(self, outputs: list[list[Tensor]], inputs: list[Tensor], options: Any) -> None:
+        _fill(outputs[0], self._gathered(inputs[0]))
+
+    @_operation
+    def all_gather_single(self, output: Tensor, tensor: Tensor, options: Any) -> None:
+        _fill([output], [torch.cat([each.reshape(-1) for each in self._gathered(tensor)])])
+
+    @_operation
+    def gather(self, outputs: list[list[Tensor]], inputs: list[Tensor], options: Any) -> None:
+        parts = self._sent([inputs[0] if rank == options.rootRank else inputs[0].new_empty(0) for rank in range(self.size())])
+        if self.rank() == options.rootRank:
+            _fill(outputs[0], parts)
+
+    @_operation
+    def scatter(self, outputs: list[Tensor], inputs: list[list[Tensor]], options: Any) -> None:
+        given = inputs[0] if self.rank() == options.rootRank else [outputs[0].new_empty(0)] * self.size()
+        _fill(outputs, [self._sent(given)[options.rootRank]])
+
+    def _reduce_scatter(self, output: Tensor, tensor: Tensor, options: Any) -> None:
+        with self._using() as team:
+            _fill([output], [team.reduce_scatter(tensor, _reduction(options)).value[1] if team else tensor])
+
+    reduce_scatter_single = _operation(_reduce_scatter)
+
+    @_operation
+    def reduce_scatter(self, outputs: list[Tensor], inputs: list[list[Tensor]], options: Any) -> None:
+        # The parts may differ in size, unlike the chunks of a team.
+        whole = self._reduced(torch.cat([each.reshape(-1) for each in inputs[0]]), options)
+        _fill(outputs, [whole.split_with_sizes([each.numel() for each in inputs[0]])[self.rank()]])
+
+    @_operation
+    def alltoall(self, outputs: list[Tensor], inputs: list[Tensor], options: Any) -> None:
+        _fill(outputs, self._sent(inputs))
+
+    @_operation
+    def all_to_all_single(self, output: Tensor, tensor: Tensor, output_rows: list[int], rows: list[int], options: Any) -> None:
+        parts = self._exchanged(tensor, rows or [len(tensor) // self.size()] * self.size())
+        _fill(list(output.split_with_sizes(output_rows) if output_rows else output.tensor_split(self.size())), parts)
+
+    def barrier(self, options: Any) -> _Work:
+        def work() -> list[Tensor]:
+            # The other ranks have passed the barriers at the start of the program long before a restarted rank.
+            if not self._is_late:
+                with self._using() as team:
+                    if team:
+                        team.barrier()
+            return []
+
+        return _Work(work)
+
+
+class Stateful(Protocol):
+    """An object whose state a restarted rank needs, such as a scheduler of the learning rate."""
+
+    def state_dict(self) -> Any: ...
+
+    def load_state_dict(self, state: Any, /) -> Any: ...
+
+
+class ElasticDDP(DistributedDataParallel):
+    """A `DistributedDataParallel` that goes on when a rank dies, and takes the rank back when it is restarted.
+
+    The gradients are the average over the ranks that have contributed to the step, and are bit-equal on all ranks. At the first forward
+    pass of each step, the ranks admit the restarted ranks. The constructor of a restarted rank returns then, with the present state.
+    So derive the loop and the batches from `step`:
+
+        model = ElasticDDP(network, optimizer)
+        while model.step < 1000:
+            optimizer.zero_grad()
+            loss(model(batch(model.step, rank))).backward()
+            optimizer.step()
+
+    Attributes:
+        step: The number of times that the optimizer has stepped. Set it after loading a checkpoint.
+        contributors: The ranks whose gradients the last backward pass has averaged.
+        team: The team of the live ranks, for further collectives such as an average of the loss.
+    """
+
+    def __init__(
+        self, module: torch.nn.Module, optimizer: torch.optim.Optimizer, *further: Stateful, minimum_size: int = 1, **options: Any
+    ) -> None:
+        """Joins the other ranks, and takes the state of the first of them.
+
+        Args:
+            module: The model, with dense parameters on the CPU.
+            optimizer: The optimizer of the model's parameters. Each of its steps ends a step of the training.
+            *further: Other objects whose state must be the same on all ranks. `torch.load` must read it with `weights_only`.
+            minimum_size: The least number of ranks with which the training goes on. With fewer, `backward` raises.
+            **options: The options of `DistributedDataParallel`, except `process_group` and `static_graph`.
+
+        Raises:
+            Mismatch: The parameters of this rank differ from those of the others in their names, shapes or types.
+        """
+        if not (job := _Job.present):
+            raise ValueError('Call `torch.distributed.init_process_group("lockstep")` before `ElasticDDP`.')
+        if options.get("process_group") is not None or options.get("static_graph"):
+            raise ValueError("`ElasticDDP` has no `process_group` and no `static_graph`. Leave them out.")
+        # DDP itself sees only this rank, because its own collectives could not take a newcomer.
+        alone = dist.new_group([job.rank], backend="lockstep", use_local_synchronization=True)
+        backend = job.last_backend
+        super().__init__(module, **{**options, "process_group": alone})
+        self.step, self._is_at_boundary = 0, True
+        self.contributors: tuple[int, ...] = ()
+        self._stateful: list[Stateful] = [module, optimizer, *further]
+        self._places = {id(parameter): place for place, parameter in enumerate(module.parameters())}
+        self._buckets: list[tuple[GradBucket, Future[Any]]] = []
+        self._shares_buffers = options.get("broadcast_buffers") is not False
+        job.models += 1
+        self.team = job.member.team(f"elastic-{job.models}", job.size, minimum_size=minimum_size, timeout=job.timeout)
+        try:
+            self._begin()
+        except BaseException:
+            self.team.leave()
+            raise
+        assert backend
+        backend.elastic_team = self.team
+        self.register_comm_hook(self, _hold_bucket)
+        optimizer.register_step_post_hook(lambda *_: self._end_step())
+
+    def forward(self, *inputs: Any, **keywords: Any) -> Any:
+        """Admits the restarted ranks if a step begins, and runs the model."""
+        if self._is_at_boundary and torch.is_grad_enabled():
+            self._is_at_boundary = False
+            self.team.synchronize(self._save)
+        return super().forward(*inputs, **keywords)  # type: ignore[no-untyped-call]
+
+    def _begin(self) -> None:
+        if (state := self.team.synchronize(self._save) if self.team.is_newcomer else None) is not None:
+            # The other ranks are past the boundary of this step.
+            self._is_at_boundary = False
+            return self._load(state)
+        saved = self._from_first(lambda: torch.frombuffer(bytearray(self._save()), dtype=torch.uint8))
+        if self.team.rank:
+            self._load(memoryview(saved.numpy()))
+
+    def _from_first(self, own: Callable[[], Tensor]) -> Tensor:
+        """Returns the bytes of the first live rank."""
+        while True:
+            first = self.team.participants[0]
+            gathered = self.team.all_gather(own() if self.team.rank == 0 else torch.empty(0, dtype=torch.uint8))
+            if gathered.contributors[0] == first:
+                return gathered.value[0]
+
+    def _layout(self) -> list[str]:
+        named = [*self.module.named_parameters(), *self.module.named_buffers()]
+        return [f"{name} {each.dtype} {list(each.shape)}{'' if each.requires_grad else ' without gradients'}" for name, each in named]
+
+    def _save(self) -> bytes:
+        torch.save((self._layout(), self.step, [each.state_dict() for each in self._stateful]), saved := io.BytesIO())
+        return saved.getvalue()
+
+    def _load(self, saved: memoryview) -> None:
+        layout, self.step, states = torch.load(io.BytesIO(saved), weights_only=True)
+        for own, other in zip([*self._layout(), "nothing more"], [*layout, "nothing more"], strict=False):
+            if own != other:
+                raise errors.Mismatch("mismatch", f"The model has {own} here, and {other} on the other ranks. Give all ranks one model.")
+        if len(states) != len(self._stateful):
+            raise errors.Mismatch("mismatch", "The ranks pass different numbers of objects to `ElasticDDP`. Run one program on all ranks.")
+        for each, state in zip(self._stateful, states, strict=True):
+            each.load_state_dict(state)
+
+    def _average(self) -> None:
+        pairs = [pair for bucket, _ in self._buckets for pair in zip(bucket.parameters(), bucket.gradients(), strict=True)]
+        # A newcomer's buckets differ from those of the other ranks, so the order is that of the model's parameters.
+        gradients = [gradient for _, gradient in sorted(pairs, key=lambda pair: self._places[id(pair[0])])]
+        for dtype in dict.fromkeys(each.dtype for each in gradients):
+            parts = [each for each in gradients if each.dtype == dtype]
+            flat = torch.cat([each.reshape(-1) for each in parts])
+            self.contributors = tuple(int(name.removeprefix("rank-")) for name in self.team.all_reduce(flat, "average"))
+            _fill(parts, list(flat.split_with_sizes([each.numel() for each in parts])))
+
+    def _end_step(self) -> None:
+        self.step, self._is_at_boundary = self.step + 1, True
+        # As in DDP, all ranks take the first rank's buffers, such as the statistics of a batch norm.
+        if self._shares_buffers and (buffers := list(self.module.buffers())):
+            parts = [each.detach().contiguous().reshape(-1).view(torch.uint8) for each in buffers]
+            shared = self._from_first(lambda: torch.cat(parts)).split_with_sizes([len(each) for each in parts])
+            with torch.no_grad():
+                _fill(buffers, [part.clone().view(each.dtype) for each, part in zip(buffers, shared, strict=True)])
+
+
+def _hold_bucket(model: ElasticDDP, bucket):  # type: ignore[no-untyped-def]
+    """Holds DDP's buckets until the last one, and then averages all gradients at once. DDP checks the name `bucket` and the annotations."""
+    held: Future[Any] = Future()
+    model._buckets.append((bucket, held))
+    result = held.then(lambda done: done.value())
+    if bucket.is_last():
+        _, error = _finished(model._average)
+        buckets, model._buckets = model._buckets, []
+        for each, future in buckets:
+            future.set_exception(error) if error else future.set_result(each.buffer())
+    return result
+
+
+register_rendezvous_handler("lockstep", _rendezvous)  # type: ignore[no-untyped-call]
+dist.Backend.register_backend("lockstep", _make_backend, extended_api=True, devices=["cpu"])
