@@ -44,7 +44,7 @@ public final class Collectives: Sendable {
         (self.mailboxes, self.name, isClient, listener) = (mailboxes, name, false, nil)
     }
 
-    init(_ client: Client) async throws {
+    package init(_ client: Client) async throws {
         tuning = Tuning()
         let (teams, mailboxes) = (try await client.group(Teams.self, Teams.group), Mailboxes())
         (self.teams, self.mailboxes, name, isClient) = (teams, mailboxes, client.configuration.name, true)
@@ -59,6 +59,12 @@ public final class Collectives: Sendable {
 
     /// The group that implements all teams.
     package static var group: GroupID { Teams.group }
+
+    /// Returns the number of participants of a team's next operation, and the number of those that wait to form or to join the team.
+    public func census(of team: String) async throws -> (participants: Int, waiting: Int) {
+        let counts = try await teams.census(of: team)
+        return (counts[0], counts[1])
+    }
 
     /// Joins a team.
     ///

@@ -148,7 +148,8 @@ public final class Coordination: Sendable {
             return try await send(ticket)
         }
         let (ticket, turn) = requests.open(key)
-        let asking = timeout.map { _ in Task.immediate { [self] in await ask(ticket, turn, request) } }
+        // A timeout of zero waits for the answer to the request, so that it can take a free turn.
+        let asking = (timeout ?? .zero) == .zero ? nil : Task.immediate { [self] in await ask(ticket, turn, request) }
         do {
             if asking == nil {
                 if let token = try await request(ticket), requests.close(ticket) { return (ticket, token) }

@@ -22,7 +22,8 @@ public struct Lock: Sendable {
     /// have passed to another holder; it should end soon then.
     ///
     /// - Parameters:
-    ///   - timeout: How long to wait for the turn; nil for ever, but the update that asks ends after the node's `callTimeout`.
+    ///   - timeout: How long to wait for the turn: zero takes the lock only if it is free, and nil waits for ever. In these two cases
+    ///     the update that asks ends after the node's `callTimeout`.
     ///   - body: Receives the token of this turn.
     /// - Throws: ``CoordinationError``: ``CoordinationError/Code/timedOut``, ``CoordinationError/Code/reentrant``, or
     ///   ``CoordinationError/Code/lost`` if the closure was cancelled because the lock was lost; a `LockstepError`;

@@ -6,6 +6,11 @@ private final class OpenHold: Resource {
     typealias Scope =
         @Sendable (Coordination, _ body: @escaping @Sendable (FencingToken) async throws -> Void) async throws -> Void
 
+    private struct Grant {
+        let token: UInt64
+        let coordination: Coordination
+    }
+
     private let name: String
     private let granted = PendingReply(onCancel: .ends)
     /// The body waits for this reply, so the reply fails when a loss cancels the body.
@@ -18,7 +23,7 @@ private final class OpenHold: Resource {
             do {
                 try await process.withCoordination { coordination in
                     try await scope(coordination) { token in
-                        granted.succeed(token.value)
+                        granted.succeed(Grant(token: token.value, coordination: coordination))
                         try await released.value(as: Void.self)
                     }
                 }
@@ -34,12 +39,17 @@ private final class OpenHold: Resource {
         return {
             let hold = OpenHold(name, process, scope)
             do {
-                return Outcome(opened: hold, number: try await hold.granted.value())
+                return Outcome(opened: hold, number: try await hold.granted.value(as: Grant.self).token)
             } catch {
                 hold.task.cancel()
                 throw error
             }
         }
+    }
+
+    /// True if the hold has ended. It looks at the clock, because the watch of a process that was stopped runs late.
+    var hasEnded: Bool {
+        released.isAnswered || (try? granted.outcome(as: Grant.self))?.coordination.hasLostAll != false
     }
 
     /// Returns when the hold is released, and throws as soon as it is lost.
@@ -80,6 +90,11 @@ package func campaign(
             try await $0.election(office).whileLeader(as: candidate, timeout: Duration(timeout: timeout), $1)
         }
     }
+}
+
+@_cdecl("lockstep_is_held")
+package func isHeld(_ handle: UInt64) -> Int32 {
+    (Handles[handle]?.result?.outcome.opened as? OpenHold)?.hasEnded == false ? 1 : 0
 }
 
 @_cdecl("lockstep_until_ended")

@@ -36,6 +36,8 @@ final class Operation: TaskExecutor {
         var isBrief = false
         /// True if the task uses the caller's memory.
         var borrows = false
+        /// Another executor for the task.
+        var executor: (any TaskExecutor)?
     }
 
     private struct State {
@@ -53,7 +55,7 @@ final class Operation: TaskExecutor {
 
     init(_ handle: UInt64, _ traits: Traits, _ body: @escaping Body) {
         (self.handle, self.traits) = (handle, traits)
-        let task = Task.detached(executorPreference: self) { [self] in
+        let task = Task.detached(executorPreference: traits.executor ?? self) { [self] in
             do { end(with: try await body()) } catch { end(with: Outcome(error: error)) }
         }
         state.withLock { if $0.result == nil { $0.task = task } }

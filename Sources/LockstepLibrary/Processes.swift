@@ -9,7 +9,7 @@ protocol Process: Resource {
     /// Runs `body` with the cluster's locks, elections and barriers.
     func withCoordination<Value: Sendable>(_ body: @Sendable (Coordination) async throws -> Value) async throws -> Value
 
-    func team(_ name: String, size: Int, options: Team.Options) async throws -> Team
+    func collectives() async throws -> Collectives
 }
 
 extension Node: Process {
@@ -46,9 +46,7 @@ final class ClientProcess: Process {
             })
     }
 
-    func team(_ name: String, size: Int, options: Team.Options) async throws -> Team {
-        try await client.team(name, size: size, options: options)
-    }
+    func collectives() async throws -> Collectives { try await Collectives(client) }
 
     func close() async throws { await client.close() }
 }
@@ -65,6 +63,8 @@ package func connectClient(_ settings: UnsafePointer<UnsafePointer<CChar>?>?, _ 
     Handles.begin(.init()) {
         var configuration = try NodeSettings(overriddenBy: settings).clientConfiguration()
         configuration.sessionTimeout = Duration(timeout: sessionTimeout) ?? configuration.sessionTimeout
+        // An event loop may be busy with thousands of calls before it reads their changes.
+        configuration.changesKept = 1 << 16
         return { [configuration] in Outcome(opened: ClientProcess(try await Client.connect(configuration))) }
     }
 }

@@ -5,7 +5,7 @@ import Synchronization
 
 /// The `value` of a team's operation.
 @Wire
-private struct TeamReport: Codable {
+private struct TeamReport: Codable, Equatable {
     let contributors: [String]
     let participants: [String]
     let rank: Int
@@ -13,16 +13,46 @@ private struct TeamReport: Codable {
 }
 
 private final class OpenTeam: Resource {
-    /// The most elements of an operation that may run in an event loop.
+    /// The most elements of an operation that may run in an event loop, or on a member's poller.
     private static let briefMax = 1 << 14
 
     let team: Team
     /// The participants that owe newcomers the state, between `lockstep_admit` and `lockstep_transfer_state`.
     let veterans: Mutex<[Participant]?>
+    /// The poller of a member. An operation that runs there wakes its caller once, and not after each step of the protocol.
+    private let poller: (any TaskExecutor)?
+    private let lastReport = Mutex<(report: TeamReport, bytes: [UInt8])?>(nil)
+    private let lastOperation = Atomic<UInt64>(0)
+    private let isCutOff = Atomic(false)
 
-    init(_ team: Team) {
-        self.team = team
+    init(_ team: Team, of node: Node?) {
+        (self.team, poller) = (team, node?.executor)
         veterans = Mutex(team.veterans)
+        guard let node else { return }
+        // A cluster in memory that has lost its majority never comes back, and the team's timeout may be half an hour. The silent
+        // checks are counted, because the time in which the whole job was suspended must not count.
+        Task.detached { [weak self] in
+            var silentChecks = 0
+            while self != nil, silentChecks < 20 {
+                try await sleep(for: max(node.configuration.failureTimeout / 4, .milliseconds(100)))
+                silentChecks = node.timeSinceLeaseExpired > .zero ? silentChecks + 1 : 0
+            }
+            self?.giveUp()
+        }
+    }
+
+    private func giveUp() {
+        isCutOff.store(true, ordering: .sequentiallyConsistent)
+        Handles[lastOperation.load(ordering: .sequentiallyConsistent)]?.cancel()
+        Task.detached { [team] in await team.leave() }
+    }
+
+    private func checkContact() throws {
+        guard isCutOff.load(ordering: .sequentiallyConsistent) else { return }
+        throw CollectiveError(
+            .removed,
+            "This participant has left the team \"\(team.name)\", because its member has had no majority for five times LOCKSTEP_FAILURE_TIMEOUT. End this process, and start it again."
+        )
     }
 
     func close() async throws { await team.leave() }
@@ -33,7 +63,11 @@ private final class OpenTeam: Resource {
         let report = TeamReport(
             contributors: contributors.map(\.name), participants: team.participants.map(\.name), rank: team.rank,
             sizes: sizes)
-        return Outcome(value: (try? WireWriter.bytes(of: report)) ?? [], payload: payload, number: UInt64(number))
+        let bytes = lastReport.withLock { last in
+            if last?.report != report { last = (report, (try? WireWriter.bytes(of: report)) ?? []) }
+            return last?.bytes ?? []
+        }
+        return Outcome(value: bytes, payload: payload, number: UInt64(number))
     }
 
     func outcome(of parts: Agreed<(elements: ElementBuffer, counts: [Int])>) -> Outcome {
@@ -43,16 +77,26 @@ private final class OpenTeam: Resource {
     typealias Work = @Sendable (OpenTeam) async throws -> Outcome
 
     static func begin(_ handle: UInt64, _ traits: Operation.Traits, _ prepare: () throws -> Work) -> UInt64 {
-        Handles.begin(traits) {
-            let (open, work): (OpenTeam, _) = (try Handles.opened(handle, as: "team"), try prepare())
+        guard !Handles.areLost else { return .max }
+        var (open, traits) = (Result<OpenTeam, _> { try Handles.opened(handle, as: "team") }, traits)
+        if traits.isBrief { traits.executor = try? open.get().poller }
+        let operation = Handles.begin(traits) {
+            let (open, work) = (try open.get(), try prepare())
             return {
-                do { return try await work(open) } catch let error as CollectiveError {
-                    var outcome = open.outcome()
+                try open.checkContact()
+                do { return try await work(open) } catch {
+                    try open.checkContact()
+                    var outcome = error is CollectiveError ? open.outcome() : Outcome()
                     outcome.error = error
                     return outcome
                 }
             }
         }
+        if let open = try? open.get() {
+            open.lastOperation.store(operation, ordering: .sequentiallyConsistent)
+            if open.isCutOff.load(ordering: .sequentiallyConsistent) { Handles[operation]?.cancel() }
+        }
+        return operation
     }
 
     /// Begins an operation on the caller's elements.
@@ -89,10 +133,24 @@ package func joinTeam(_ handle: UInt64, _ name: UnsafePointer<CChar>?, _ given: 
         (options.minimumSize, options.onLoss) = (given.minimum_size, given.fails_on_loss != 0 ? .fail : .continue)
         options.timeout = Duration(timeout: given.timeout) ?? options.timeout
         return { [options, size = given.size] in
-            let open = OpenTeam(try await process.team(name, size: size, options: options))
+            let open = OpenTeam(
+                try await process.collectives().team(name, size: size, options: options), of: process as? Node)
             var outcome = open.outcome(number: open.team.isNewcomer ? 1 : 0)
             outcome.opened = open
             return outcome
+        }
+    }
+}
+
+@_cdecl("lockstep_census")
+package func countParticipants(_ handle: UInt64, _ name: UnsafePointer<CChar>?) -> UInt64 {
+    Handles.begin {
+        let (process, name): (any Process, _) = (
+            try Handles.opened(handle, as: "client or member"), try String(text: name)
+        )
+        return {
+            let census = try await process.collectives().census(of: name)
+            return Outcome(value: try WireWriter.bytes(of: [census.participants, census.waiting]))
         }
     }
 }

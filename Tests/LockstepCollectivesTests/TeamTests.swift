@@ -82,14 +82,18 @@ struct TeamTests {
             defer { memory.deallocate() }
             memory.initialize(repeating: 1)
             async let sum = teams[0].allReduce([1, 2, 3, 4] as [Int32], .sum)
-            try await teams[1].allReduce(inPlace: ElementBuffer(borrowing: memory.baseAddress, of: .int32, shape: [4]), .sum)
+            try await teams[1].allReduce(
+                inPlace: ElementBuffer(borrowing: memory.baseAddress, of: .int32, shape: [4]), .sum)
             #expect(try await [sum.value, Array(memory)] == [[2, 3, 4, 5], [2, 3, 4, 5]])
 
             let square = try ElementBuffer(borrowing: memory.baseAddress, of: .int32, shape: [2, 2])
             async let refusal = error { try await teams[0].allReduce([1, 2, 3, 4] as [Int32], .sum) }
-            #expect(await error { try await teams[1].allReduce(inPlace: square, .sum) }?.message.contains("(…, 2)") == true)
+            #expect(
+                await error { try await teams[1].allReduce(inPlace: square, .sum) }?.message.contains("(…, 2)") == true)
             #expect(await refusal?.code == .mismatch)
-            #expect(throws: CollectiveError.self) { try ElementBuffer(borrowing: memory.baseAddress, of: .int32, shape: [.max, 3]) }
+            #expect(throws: CollectiveError.self) {
+                try ElementBuffer(borrowing: memory.baseAddress, of: .int32, shape: [.max, 3])
+            }
         }
     }
 

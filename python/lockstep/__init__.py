@@ -8,7 +8,7 @@
 `lockstep.torch` has the backend for PyTorch.
 """
 
-from .coordination import Hold, Leader
+from .coordination import AsyncLock, Hold, Leader, Lock
 from .errors import (
     BarrierBroken,
     Error,
@@ -35,6 +35,7 @@ __all__ = [
     "AsyncChanges",
     "AsyncClient",
     "AsyncGroup",
+    "AsyncLock",
     "AsyncMember",
     "AsyncProcess",
     "AsyncTeam",
@@ -49,6 +50,7 @@ __all__ = [
     "HoldLost",
     "Lagged",
     "Leader",
+    "Lock",
     "LockstepError",
     "Member",
     "MethodError",

@@ -6,9 +6,10 @@ import ctypes
 import functools
 import math
 import sys
+from collections.abc import Callable
 from typing import Any
 
-from ._library import Array
+from ._library import Array, Handle
 
 # In the order of `lockstep_element`.
 _NAMES = ["int8", "int16", "int32", "int64", "uint8", "uint16", "uint32", "uint64", "float16", "bfloat16", "float32", "float64"]
@@ -64,6 +65,12 @@ class Elements:
     @property
     def row_size(self) -> int:
         return math.prod(self._dense.shape[1:])
+
+    def begin(self, function: Callable[..., Handle], team: Handle, *arguments: object) -> Handle:
+        """Begins an operation, which keeps these elements alive."""
+        operation = function(team, self.array, *arguments)
+        operation.borrowed = self
+        return operation
 
     def write_back(self) -> None:
         """Lets the given array have the elements that the library has written."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import functools
 import os
+from collections.abc import Callable
 from ctypes import POINTER, c_char_p, c_double, c_int, c_size_t, c_uint32, c_uint64, c_void_p
 from pathlib import Path
 
@@ -17,17 +18,11 @@ def binary(name: str) -> Path:
 
 
 class Handle(c_uint64):
-    """A `lockstep_handle`. ctypes creates the object itself, so an interrupt cannot lose a handle."""
+    """A `lockstep_handle`, which is freed with the object. An interrupt cannot lose it, because no Python code creates or frees it."""
 
-    def free(self) -> None:
-        number, self.value = self.value, 0
-        if number:
-            library().lockstep_free(number)
-
-    def __del__(self) -> None:
-        # The globals may be gone while the interpreter ends.
-        if self.value and library is not None:
-            self.free()
+    # The memory that the operation uses. It is released after the handle.
+    borrowed: object = None
+    free: Callable[[], None]
 
 
 class Bytes(ctypes.Structure):
@@ -107,10 +102,12 @@ SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
     "next": (Handle, c_uint64, c_double),
     "lock": (Handle, c_uint64, c_char_p, c_double),
     "campaign": (Handle, c_uint64, c_char_p, c_char_p, c_double),
+    "is_held": (c_int, c_uint64),
     "until_ended": (Handle, c_uint64),
     "leader": (Handle, c_uint64, c_char_p),
     "barrier": (Handle, c_uint64, c_char_p, c_size_t, c_double),
     "team": (Handle, c_uint64, c_char_p, POINTER(TeamOptions)),
+    "census": (Handle, c_uint64, c_char_p),
     "all_reduce": (Handle, c_uint64, POINTER(Array), c_int),
     "reduce_scatter": (Handle, c_uint64, POINTER(Array), c_int),
     "broadcast": (Handle, c_uint64, POINTER(Array), c_size_t),
@@ -133,6 +130,8 @@ def library() -> ctypes.CDLL:
     for name, (result, *parameters) in SIGNATURES.items():
         function = getattr(loaded, f"lockstep_{name}")
         function.restype, function.argtypes = result, parameters
+    make_method = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.py_object)(("PyInstanceMethod_New", ctypes.pythonapi))
+    Handle.free = Handle.__del__ = make_method(loaded.lockstep_free)  # type: ignore[attr-defined]
     return loaded
 
 

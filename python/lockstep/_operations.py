@@ -99,9 +99,9 @@ def awaitable(steps: Callable[P, Steps[T]]) -> Callable[P, Coroutine[Any, Any, T
 
 
 class _Completions:
-    """The completion queue of one event loop."""
+    """The completion queue of one event loop. Only the loop's reader keeps it, so closing the loop ends the operations of its tasks."""
 
-    _of_loop: ClassVar[weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Completions]] = weakref.WeakKeyDictionary()
+    _of_loop: ClassVar[weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, weakref.ref[_Completions]]] = weakref.WeakKeyDictionary()
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._queue = library().lockstep_queue()
@@ -110,11 +110,13 @@ class _Completions:
 
     @classmethod
     def of(cls, loop: asyncio.AbstractEventLoop) -> _Completions:
-        return cls._of_loop.get(loop) or cls._of_loop.setdefault(loop, cls(loop))
+        if not (completions := (known := cls._of_loop.get(loop)) and known()):
+            cls._of_loop[loop] = weakref.ref(completions := cls(loop))
+        return completions
 
     @classmethod
     def forget(cls, operation: Handle, loop: asyncio.AbstractEventLoop) -> None:
-        if completions := cls._of_loop.get(loop):
+        if completions := (known := cls._of_loop.get(loop)) and known():
             completions._futures.pop(operation.value, None)
 
     def expect(self, operation: Handle, loop: asyncio.AbstractEventLoop) -> asyncio.Future[None]:

@@ -6,10 +6,12 @@ import asyncio
 import contextlib
 import dataclasses
 import threading
-from collections.abc import AsyncIterator, Callable, Iterator
+import weakref
+from collections.abc import AsyncIterator, Callable
+from typing import Any, ClassVar
 
 from . import errors
-from ._library import Handle, Result, library
+from ._library import Handle, library
 from ._operations import Steps, finish, run, run_async
 
 
@@ -30,63 +32,79 @@ class Hold:
     """
 
     def __init__(self, handle: Handle, token: int) -> None:
-        self.token, self._handle, self._end = token, handle, library().lockstep_until_ended(handle)
+        self.token, self._handle, self._is_released = token, handle, False
 
     @property
     def is_lost(self) -> bool:
-        """True if another process may have the turn by now, because this process was cut off from its cluster."""
-        result = Result()
-        return bool(library().lockstep_wait(self._end, 0, result) and result.error_code)
+        """True if another process may have the turn by now: this process has been cut off from its cluster, or has released the turn."""
+        return not library().lockstep_is_held(self._handle)
 
 
-class Holds:
-    """The holds of one client or member."""
+class _Turns:
+    """The means to take turns at one lock or office."""
 
-    def __init__(self) -> None:
-        # The keys, each with the thread or the task that holds it or waits for it.
-        self._asked: set[tuple[str, object]] = set()
+    # The turns of this process, by their owner, key, and thread or task. They are weak, because an interrupt can skip a removal.
+    _taken: ClassVar[weakref.WeakValueDictionary[tuple[object, ...], Hold]] = weakref.WeakValueDictionary()
 
-    @contextlib.contextmanager
-    def _once(self, key: str, holder: object) -> Iterator[None]:
-        if (key, holder) in self._asked:
-            raise errors.LockstepError("reentrant", f"This thread or task holds {key} already, and would wait for itself. Enter it once.")
-        self._asked.add((key, holder))
-        try:
-            yield
-        finally:
-            self._asked.discard((key, holder))
+    def __init__(self, owner: int, key: str, acquire: Callable[[], Handle]) -> None:
+        self._owner, self._key, self._begin = owner, key, acquire
 
-    @contextlib.contextmanager
-    def during(self, key: str, acquire: Callable[[], Handle]) -> Iterator[Hold]:
-        with self._once(key, threading.get_ident()):
-            hold = run(_acquire(acquire))
-            try:
-                yield hold
-            finally:
-                run(_release(hold))
+    def _acquire(self, holder: int) -> Steps[Hold]:
+        if (known := self._taken.get((self._owner, self._key, holder))) and not known._is_released:
+            message = f"This thread or task holds {self._key} already, and would wait for itself. Enter it once."
+            raise errors.LockstepError("reentrant", message)
+        handle = self._begin()
+        hold = self._taken[self._owner, self._key, holder] = Hold(handle, (yield from finish(handle)).number)
+        return hold
+
+
+class Lock(_Turns):
+    """A lock or an office, which a `with` statement holds. Threads may share the object."""
+
+    def __init__(self, owner: int, key: str, acquire: Callable[[], Handle]) -> None:
+        super().__init__(owner, key, acquire)
+        self._holds: dict[int, Hold] = {}
+
+    def __enter__(self) -> Hold:
+        hold = self._holds[threading.get_ident()] = run(self._acquire(threading.get_ident()))
+        return hold
+
+    def __exit__(self, *exception: object) -> None:
+        run(_release(self._holds.pop(threading.get_ident())))
+
+
+class AsyncLock(_Turns):
+    """A lock or an office, which an `async with` statement holds. The body is cancelled at a loss. Tasks may share the object."""
+
+    def __init__(self, owner: int, key: str, acquire: Callable[[], Handle]) -> None:
+        super().__init__(owner, key, acquire)
+        self._scopes: dict[int, contextlib.AbstractAsyncContextManager[Hold]] = {}
+
+    async def __aenter__(self) -> Hold:
+        hold = await (scope := self._scope()).__aenter__()
+        self._scopes[id(asyncio.current_task())] = scope
+        return hold
+
+    async def __aexit__(self, *exception: Any) -> None:
+        await self._scopes.pop(id(asyncio.current_task())).__aexit__(*exception)
 
     @contextlib.asynccontextmanager
-    async def during_async(self, key: str, acquire: Callable[[], Handle]) -> AsyncIterator[Hold]:
-        with self._once(key, asyncio.current_task()):
-            hold = await run_async(_acquire(acquire))
-            try:
-                # The timeout cancels the body after a loss. Releasing then raises `HoldLost` in its place.
-                async with asyncio.timeout(None) as scope:
-                    watch = asyncio.create_task(_expire_at_loss(hold, scope))
-                    try:
-                        yield hold
-                    finally:
-                        watch.cancel()
-            finally:
-                await run_async(_release(hold))
-
-
-def _acquire(acquire: Callable[[], Handle]) -> Steps[Hold]:
-    handle = acquire()
-    return Hold(handle, (yield from finish(handle)).number)
+    async def _scope(self) -> AsyncIterator[Hold]:
+        hold = await run_async(self._acquire(id(asyncio.current_task())))
+        try:
+            # The timeout cancels the body after a loss. Releasing then raises `HoldLost` in its place.
+            async with asyncio.timeout(None) as scope:
+                watch = asyncio.create_task(_expire_at_loss(hold, scope))
+                try:
+                    yield hold
+                finally:
+                    watch.cancel()
+        finally:
+            await run_async(_release(hold))
 
 
 def _release(hold: Hold) -> Steps[None]:
+    hold._is_released = True
     try:
         # A child that leaves its parent's `with` statement has nothing to release.
         with contextlib.suppress(errors.Forked):

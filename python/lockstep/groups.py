@@ -152,7 +152,12 @@ class _Group(Generic[C]):
     def _open(cls: type[G], client: Handle, owner: object, name: str | None) -> Steps[G]:
         schema, group = base64.b64decode(cls._actor.schema), text(cls._actor.group if name is None else name, "name")
         handle = library().lockstep_open(client, group, Bytes(schema, len(schema)), cls._actor.is_sharded)
-        yield from finish(handle)
+        result = yield handle
+        if result.error_code == b"groupNotHosted":
+            raise errors.LockstepError(
+                "groupNotHosted", f'No member hosts the group "{group.decode()}". `lockstep status` lists the groups.'
+            )
+        check(result)
         return cls(handle, owner)
 
     def within(self, timeout: float) -> Self:

@@ -12,7 +12,7 @@ from typing import Any, Self, TypeVar
 from . import wire
 from ._library import Handle, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, finish, run, run_async
-from .coordination import Hold, Holds, Leader
+from .coordination import AsyncLock, Leader, Lock
 from .groups import AsyncGroup, Group
 from .teams import AsyncTeam, LossPolicy, Team
 
@@ -36,7 +36,7 @@ def _settings(settings: dict[str, Setting]) -> Any:
 
 class _Process:
     def __init__(self, handle: Handle, first_view: int) -> None:
-        self._handle, self._first_view, self._holds = handle, first_view, Holds()
+        self._handle, self._first_view = handle, first_view
         _open_processes.add(self)
 
     @classmethod
@@ -61,6 +61,12 @@ class _Process:
         result = yield from finish(operation)
         return None if (name := wire.decode(result.value)) is None else Leader(name, result.number)
 
+    def _census(self, team: str) -> Steps[tuple[int, int]]:
+        """Returns the number of a team's participants, and the number of those that wait to form or to join the team."""
+        operation = library().lockstep_census(self._handle, text(team, "team"))
+        participants, waiting = wire.decode((yield from finish(operation)).value)
+        return participants, waiting
+
     def _barrier(self, name: str, parties: int, timeout: float | None) -> Steps[int]:
         operation = library().lockstep_barrier(self._handle, text(name, "name"), count(parties, "parties"), seconds(timeout))
         return int((yield from finish(operation)).number)
@@ -80,19 +86,20 @@ class Process(_Process):
 
     close = blocking(_Process._close)
     leader = blocking(_Process._leader)
+    census = blocking(_Process._census)
 
-    def lock(self, name: str, *, timeout: float | None = None) -> contextlib.AbstractContextManager[Hold]:
+    def lock(self, name: str, *, timeout: float | None = None) -> Lock:
         """Holds a lock during a `with` statement. Waiting threads and processes get the lock in the order in which they have asked.
 
         Raises:
-            TimedOut: The lock was not free within `timeout` seconds.
+            TimedOut: The lock was not free within `timeout` seconds. With 0, only a free lock is taken.
             HoldLost: At the end of the statement, if another process may have had the lock meanwhile.
         """
-        return self._holds.during(f'the lock "{name}"', lambda: self._lock(name, timeout))
+        return Lock(self._handle.value, f'the lock "{name}"', lambda: self._lock(name, timeout))
 
-    def election(self, office: str, candidate: str, *, timeout: float | None = None) -> contextlib.AbstractContextManager[Hold]:
+    def election(self, office: str, candidate: str, *, timeout: float | None = None) -> Lock:
         """Waits to be elected, and is the leader of an office during a `with` statement. It raises as `lock` does."""
-        return self._holds.during(f'the office "{office}"', lambda: self._campaign(office, candidate, timeout))
+        return Lock(self._handle.value, f'the office "{office}"', lambda: self._campaign(office, candidate, timeout))
 
     @contextlib.contextmanager
     def barrier(self, name: str, parties: int, *, timeout: float | None = None) -> Iterator[int]:
@@ -129,18 +136,19 @@ class Process(_Process):
 
 
 class AsyncProcess(_Process):
-    """A `Process` for asyncio. If a lock or an office is lost, the body of its `async with` statement is cancelled."""
+    """A `Process` for asyncio."""
 
     close = awaitable(_Process._close)
     leader = awaitable(_Process._leader)
+    census = awaitable(_Process._census)
 
-    def lock(self, name: str, *, timeout: float | None = None) -> contextlib.AbstractAsyncContextManager[Hold]:
+    def lock(self, name: str, *, timeout: float | None = None) -> AsyncLock:
         """See `Process.lock`."""
-        return self._holds.during_async(f'the lock "{name}"', lambda: self._lock(name, timeout))
+        return AsyncLock(self._handle.value, f'the lock "{name}"', lambda: self._lock(name, timeout))
 
-    def election(self, office: str, candidate: str, *, timeout: float | None = None) -> contextlib.AbstractAsyncContextManager[Hold]:
+    def election(self, office: str, candidate: str, *, timeout: float | None = None) -> AsyncLock:
         """See `Process.election`."""
-        return self._holds.during_async(f'the office "{office}"', lambda: self._campaign(office, candidate, timeout))
+        return AsyncLock(self._handle.value, f'the office "{office}"', lambda: self._campaign(office, candidate, timeout))
 
     @contextlib.asynccontextmanager
     async def barrier(self, name: str, parties: int, *, timeout: float | None = None) -> AsyncIterator[int]:

@@ -78,6 +78,7 @@ class _Team:
 
     def _finish(self, operation: Handle) -> Steps[tuple[Result, tuple[str, ...], list[int]]]:
         result = yield operation
+        operation.borrowed = None
         # An error that the team survives may have changed the participants too.
         if result.error_code not in (None, b"participantLost", b"mismatch", b"inputTooLarge") or not result.value_size:
             check(result)
@@ -90,7 +91,7 @@ class _Team:
         All participants get the same bits. "average" divides by the number of contributors. After an error the array is unchanged.
         """
         elements = Elements(array, is_written=True)
-        operation = library().lockstep_all_reduce(self._handle, elements.array, _reduction(reduction, elements))
+        operation = elements.begin(library().lockstep_all_reduce, self._handle, _reduction(reduction, elements))
         _, contributors, _ = yield from self._finish(operation)
         elements.write_back()
         return contributors
@@ -98,7 +99,7 @@ class _Team:
     def _reduce_scatter(self, array: A, reduction: Reduction = "sum") -> Steps[Agreed[tuple[slice, A]]]:
         """Combines the arrays of all participants. Returns this participant's chunk of the flattened result, and the chunk's place."""
         elements = Elements(array)
-        operation = library().lockstep_reduce_scatter(self._handle, elements.array, _reduction(reduction, elements))
+        operation = elements.begin(library().lockstep_reduce_scatter, self._handle, _reduction(reduction, elements))
         result, contributors, (size,) = yield from self._finish(operation)
         return Agreed((slice(result.number, result.number + size), elements.flat(result.payload(operation))), contributors)
 
@@ -110,14 +111,14 @@ class _Team:
         """
         is_written = root != self.rank
         elements = Elements(array, is_written=is_written)
-        yield from self._finish(library().lockstep_broadcast(self._handle, elements.array, count(root, "root")))
+        yield from self._finish(elements.begin(library().lockstep_broadcast, self._handle, count(root, "root")))
         if is_written:
             elements.write_back()
 
     def _all_gather(self, array: A) -> Steps[Agreed[list[A]]]:
         """Returns the arrays of all contributors. Their first dimensions may differ."""
         elements = Elements(array)
-        operation = library().lockstep_all_gather(self._handle, elements.array)
+        operation = elements.begin(library().lockstep_all_gather, self._handle)
         result, contributors, sizes = yield from self._finish(operation)
         return Agreed(elements.parts(result.payload(operation), sizes), contributors)
 
@@ -125,7 +126,7 @@ class _Team:
         """Sends the first `rows[0]` rows of an array to the first participant, and so on. Returns the contributors' rows for this one."""
         elements = Elements(array)
         sizes = (ctypes.c_size_t * len(rows))(*(count(count(each, "rows") * elements.row_size, "rows") for each in rows))
-        operation = library().lockstep_all_to_all(self._handle, elements.array, sizes, len(sizes))
+        operation = elements.begin(library().lockstep_all_to_all, self._handle, sizes, len(sizes))
         result, contributors, received = yield from self._finish(operation)
         return Agreed(elements.parts(result.payload(operation), received), contributors)
 
@@ -142,7 +143,8 @@ class _Team:
         if not self.is_newcomer and not (yield from self._finish(library().lockstep_admit(self._handle)))[0].number:
             return None
         try:
-            data = b"" if self.is_newcomer else bytes(memoryview(state()))
+            data = b"" if self.is_newcomer else state()
+            data = data if type(data) is bytes else bytes(memoryview(data))
         except BaseException:
             self._handle.free()
             raise

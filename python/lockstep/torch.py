@@ -14,9 +14,12 @@ import contextlib
 import datetime
 import io
 import os
+import threading
 import uuid
+import warnings
+import zlib
 from collections.abc import Callable, Iterator
-from typing import Any, Protocol
+from typing import Any, NoReturn, Protocol
 from urllib.parse import parse_qsl, urlparse
 
 import torch
@@ -34,6 +37,9 @@ from .teams import Reduction, Team
 __all__ = ["ElasticDDP", "Stateful"]
 
 _CLUSTER_KEY = "lockstep-cluster"
+_TEAM = "elastic"
+# Larger tensors travel in pieces, because the size of a call is limited.
+_PIECE_BYTES = 64 << 20
 _REDUCTIONS: dict[Any, Reduction] = {
     dist.ReduceOp.SUM: "sum",
     dist.ReduceOp.AVG: "average",
@@ -49,15 +55,30 @@ class _Job:
     present: _Job | None = None
     # The name in the address `lockstep://NAME`, between the rendezvous and the backend's creation.
     address: str | None = None
+    count = 0
 
     def __init__(self, store: Store, rank: int, size: int, timeout: float) -> None:
         # The first rank that comes names the cluster, unless the address or the environment has.
         named, _Job.address = os.environ.get("LOCKSTEP_CLUSTER") or _Job.address, None
         cluster = named or store.compare_set(_CLUSTER_KEY, "", f"torch-{uuid.uuid4().hex[:16]}").decode()
-        # The zeros let the names sort as the ranks do.
-        self.member: Member = join(cluster, f"rank-{rank:03}", size, join_timeout=timeout)
-        self.rank, self.size, self.timeout, self.models = rank, size, timeout, 0
+        # A rank that initializes again must not find the cluster that a slower rank has not left yet.
+        cluster, _Job.count = f"{cluster}-{_Job.count + 1}" if _Job.count else cluster, _Job.count + 1
+        with _warning_of_wait(rank):
+            # The zeros let the names sort as the ranks do.
+            self.member: Member = join(cluster, f"rank-{rank:03}", size, join_timeout=timeout)
+        self.rank, self.size, self.timeout, self.has_model = rank, size, timeout, False
         self.last_backend: _Backend | None = None
+
+
+@contextlib.contextmanager
+def _warning_of_wait(rank: int) -> Iterator[None]:
+    text = f"Rank {rank} has waited for the other ranks for 30 seconds. If the training has ended without this rank, end this process."
+    timer = threading.Timer(30, warnings.warn, [text])
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
 
 
 def _rendezvous(url: str, **options: object) -> Iterator[tuple[Store, int, int]]:
@@ -80,24 +101,22 @@ def _make_backend(options: Any, _: object) -> _Backend:
     return job.last_backend
 
 
-def _finished(work: Callable[[], Any]) -> tuple[Future[Any], Exception | None]:
-    """Runs some work, and returns a future with its result or its error, and that error."""
+def _future(value: Any, error: Exception | None) -> Future[Any]:
     future: Future[Any] = Future()
-    try:
-        future.set_result(work())
-    except Exception as error:
-        # The C++ code of DDP sees an error only in a future that `then` has made.
-        future.set_exception(error)
-        return future.then(lambda failed: failed.value()), error
-    return future, None
+    if not error:
+        future.set_result(value)
+        return future
+    # The C++ code of DDP sees an error only in a future that `then` has made.
+    future.set_exception(error)
+    return future.then(lambda failed: failed.value())
 
 
 class _Work(dist.Work):
     """An operation that has ended. The `Work` that torch makes of a future would hide the error."""
 
-    def __init__(self, work: Callable[[], Any]) -> None:
+    def __init__(self, outputs: list[Any], error: Exception | None = None) -> None:
         super().__init__()
-        self._future, self._error = _finished(work)
+        self._outputs, self._error = outputs, error
 
     def wait(self, timeout: datetime.timedelta | None = None) -> bool:
         if self._error:
@@ -107,20 +126,32 @@ class _Work(dist.Work):
     def is_completed(self) -> bool:
         return True
 
+    def result(self) -> list[Any]:
+        self.wait()
+        return self._outputs
+
     def get_future(self) -> Future[Any]:
-        return self._future
+        return _future(self._outputs, self._error)
 
 
-def _operation(body: Callable[..., Any]) -> Callable[..., _Work]:
+def _lost(cause: str) -> errors.ParticipantLost:
+    advice = "A process group has a fixed size. With `ElasticDDP`, use the collectives of `model.team`, which go on after a death."
+    return errors.ParticipantLost("participantLost", f"{cause} {advice}")
+
+
+def _operation(body: Callable[..., None]) -> Callable[..., _Work]:
     """Makes a method of a backend. Its result is the first argument, which has the outputs."""
 
     def method(self: _Backend, outputs: Any, *arguments: Any) -> _Work:
-        def work() -> Any:
-            with torch.no_grad():
-                body(self, outputs, *arguments)
-            return outputs if isinstance(outputs, list) else [outputs]
-
-        return _Work(work)
+        if self.is_late:
+            return _Work([], _lost("This rank has been restarted, and so is in no process group."))
+        try:
+            body(self, outputs, *arguments)
+        except errors.ParticipantLost:
+            return _Work([], _lost("A rank of the process group has been lost."))
+        except Exception as error:
+            return _Work([], error)
+        return _Work(outputs if isinstance(outputs, list) else [outputs])
 
     return method
 
@@ -135,7 +166,18 @@ def _fill(outputs: list[Tensor], parts: list[Tensor]) -> None:
     if (sizes := [each.numel() for each in outputs]) != (given := [each.numel() for each in parts]):
         raise errors.Mismatch("mismatch", f"The outputs have {sizes} elements, and the ranks have sent {given}. Give them these sizes.")
     for output, part in zip(outputs, parts, strict=True):
-        output.copy_(part.reshape(output.shape))
+        output.detach().copy_(part.reshape(output.shape))
+
+
+def _in_pieces(tensor: Tensor, operation: Callable[[Tensor], object]) -> None:
+    """Runs an operation that works in place."""
+    if tensor.nbytes <= _PIECE_BYTES:
+        operation(tensor)
+        return
+    dense = tensor.detach().contiguous()
+    for piece in torch.split(dense.view(-1), _PIECE_BYTES // dense.itemsize):
+        operation(piece)
+    tensor.detach().copy_(dense)
 
 
 class _Backend(Backend):
@@ -146,8 +188,9 @@ class _Backend(Backend):
         self._job, self._is_default, self._team = job, is_default, None
         # For the group of one rank that an `ElasticDDP` has, the team in which DDP counts the uses of parameters.
         self.elastic_team: Team | None = None
-        self._is_late = size > 1 and not job.member.is_founder
-        if size > 1 and not self._is_late:
+        # A restarted rank still has a place in a group that the other ranks are waiting to form.
+        self.is_late = size > 1 and not job.member.is_founder and any([job.member.census(name)[0], *job.member.census(_TEAM)])
+        if size > 1 and not self.is_late:
             self._team = job.member.team(name, size, name=f"rank-{rank:03}", on_loss="fail", minimum_size=size, timeout=timeout)
 
     def getBackendName(self) -> str:
@@ -162,29 +205,16 @@ class _Backend(Backend):
 
     abort = shutdown
 
-    @contextlib.contextmanager
-    def _using(self) -> Iterator[Team | None]:
-        advice = "A process group has a fixed size. With `ElasticDDP`, use the collectives of `model.team`, which go on after a death."
-        if self._is_late:
-            raise errors.ParticipantLost("participantLost", f"This rank has been restarted, and so is in no process group. {advice}")
-        try:
-            yield self._team
-        except errors.ParticipantLost as error:
-            raise errors.ParticipantLost(error.code, f"A rank of the process group has been lost. {advice}") from None
-
     def _reduced(self, tensor: Tensor, options: Any) -> Tensor:
-        with self._using() as team:
-            if team := team or self.elastic_team:
-                team.all_reduce(tensor, _reduction(options))
+        if team := self._team or self.elastic_team:
+            _in_pieces(tensor, lambda piece: team.all_reduce(piece, _reduction(options)))
         return tensor
 
     def _gathered(self, tensor: Tensor) -> list[Tensor]:
-        with self._using() as team:
-            return team.all_gather(tensor).value if team else [tensor]
+        return self._team.all_gather(tensor).value if self._team else [tensor]
 
     def _exchanged(self, tensor: Tensor, rows: list[int]) -> list[Tensor]:
-        with self._using() as team:
-            return team.all_to_all(tensor, rows).value if team else [tensor]
+        return self._team.all_to_all(tensor, rows).value if self._team else [tensor]
 
     def _sent(self, tensors: list[Tensor]) -> list[Tensor]:
         return self._exchanged(torch.cat([each.reshape(-1) for each in tensors]), [each.numel() for each in tensors])
@@ -202,17 +232,19 @@ class _Backend(Backend):
 
     @_operation
     def broadcast(self, tensors: list[Tensor], options: Any) -> None:
-        with self._using() as team:
-            if team:
-                team.broadcast(tensors[0], options.rootRank)
+        if team := self._team:
+            _in_pieces(tensors[0], lambda piece: team.broadcast(piece, options.rootRank))
 
     @_operation
     def allgather(self, outputs: list[list[Tensor]], inputs: list[Tensor], options: Any) -> None:
         _fill(outputs[0], self._gathered(inputs[0]))
 
     @_operation
-    def all_gather_single(self, output: Tensor, tensor: Tensor, options: Any) -> None:
-        _fill([output], [torch.cat([each.reshape(-1) for each in self._gathered(tensor)])])
+    def all_gather_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor], options: Any) -> None:
+        _fill(outputs, [torch.cat([each.reshape(-1) for each in self._gathered(tensor)]) for tensor in inputs])
+
+    def all_gather_single(self, output: Tensor, tensor: Tensor, options: Any) -> _Work:
+        return self.all_gather_single_coalesced([output], [tensor], options)
 
     @_operation
     def gather(self, outputs: list[list[Tensor]], inputs: list[Tensor], options: Any) -> None:
@@ -225,11 +257,12 @@ class _Backend(Backend):
         given = inputs[0] if self.rank() == options.rootRank else [outputs[0].new_empty(0)] * self.size()
         _fill(outputs, [self._sent(given)[options.rootRank]])
 
-    def _reduce_scatter(self, output: Tensor, tensor: Tensor, options: Any) -> None:
-        with self._using() as team:
-            _fill([output], [team.reduce_scatter(tensor, _reduction(options)).value[1] if team else tensor])
+    @_operation
+    def reduce_scatter_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor], options: Any) -> None:
+        _fill(outputs, [self._team.reduce_scatter(each, _reduction(options)).value[1] if self._team else each for each in inputs])
 
-    reduce_scatter_single = _operation(_reduce_scatter)
+    def reduce_scatter_single(self, output: Tensor, tensor: Tensor, options: Any) -> _Work:
+        return self.reduce_scatter_single_coalesced([output], [tensor], options)
 
     @_operation
     def reduce_scatter(self, outputs: list[Tensor], inputs: list[list[Tensor]], options: Any) -> None:
@@ -246,16 +279,14 @@ class _Backend(Backend):
         parts = self._exchanged(tensor, rows or [len(tensor) // self.size()] * self.size())
         _fill(list(output.split_with_sizes(output_rows) if output_rows else output.tensor_split(self.size())), parts)
 
-    def barrier(self, options: Any) -> _Work:
-        def work() -> list[Tensor]:
-            # The other ranks have passed the barriers at the start of the program long before a restarted rank.
-            if not self._is_late:
-                with self._using() as team:
-                    if team:
-                        team.barrier()
-            return []
+    @_operation
+    def _barrier(self, outputs: list[Tensor]) -> None:
+        if self._team:
+            self._team.barrier()
 
-        return _Work(work)
+    def barrier(self, options: Any) -> _Work:
+        # The other ranks have passed the barriers at the start of the program long before a restarted rank.
+        return _Work([]) if self.is_late else self._barrier([])
 
 
 class Stateful(Protocol):
@@ -293,7 +324,7 @@ class ElasticDDP(DistributedDataParallel):
         Args:
             module: The model, with dense parameters on the CPU.
             optimizer: The optimizer of the model's parameters. Each of its steps ends a step of the training.
-            *further: Other objects whose state must be the same on all ranks. `torch.load` must read it with `weights_only`.
+            *further: Other objects whose state must be the same on all ranks. It travels as a pickle.
             minimum_size: The least number of ranks with which the training goes on. With fewer, `backward` raises.
             **options: The options of `DistributedDataParallel`, except `process_group` and `static_graph`.
 
@@ -302,6 +333,8 @@ class ElasticDDP(DistributedDataParallel):
         """
         if not (job := _Job.present):
             raise ValueError('Call `torch.distributed.init_process_group("lockstep")` before `ElasticDDP`.')
+        if job.has_model:
+            raise ValueError("A process group can have one `ElasticDDP`. Put all networks into one module, and pass all optimizers.")
         if options.get("process_group") is not None or options.get("static_graph"):
             raise ValueError("`ElasticDDP` has no `process_group` and no `static_graph`. Leave them out.")
         # DDP itself sees only this rank, because its own collectives could not take a newcomer.
@@ -314,8 +347,11 @@ class ElasticDDP(DistributedDataParallel):
         self._places = {id(parameter): place for place, parameter in enumerate(module.parameters())}
         self._buckets: list[tuple[GradBucket, Future[Any]]] = []
         self._shares_buffers = options.get("broadcast_buffers") is not False
-        job.models += 1
-        self.team = job.member.team(f"elastic-{job.models}", job.size, minimum_size=minimum_size, timeout=job.timeout)
+        # The state that a newcomer has received, and its fingerprint, until the first forward pass.
+        self._received: tuple[memoryview, list[int]] | None = None
+        job.has_model = True
+        with _warning_of_wait(job.rank):
+            self.team = job.member.team(_TEAM, job.size, minimum_size=minimum_size, timeout=job.timeout)
         try:
             self._begin()
         except BaseException:
@@ -330,25 +366,53 @@ class ElasticDDP(DistributedDataParallel):
         """Admits the restarted ranks if a step begins, and runs the model."""
         if self._is_at_boundary and torch.is_grad_enabled():
             self._is_at_boundary = False
-            self.team.synchronize(self._save)
+            self._begin_step()
         return super().forward(*inputs, **keywords)  # type: ignore[no-untyped-call]
+
+    def join(self, *arguments: Any, **keywords: Any) -> NoReturn:
+        """Raises, because uneven inputs need no context here."""
+        raise TypeError("`ElasticDDP` has no `join`. A rank without further inputs calls `model.team.leave()`, and the others go on.")
+
+    def __getstate__(self) -> NoReturn:
+        raise TypeError("An `ElasticDDP` cannot be copied or saved. Use its `module` or its `state_dict()`.")
 
     def _begin(self) -> None:
         if (state := self.team.synchronize(self._save) if self.team.is_newcomer else None) is not None:
-            # The other ranks are past the boundary of this step.
-            self._is_at_boundary = False
-            return self._load(state)
+            self._load(state)
+            self._received = state, self._fingerprint()
+            return
         saved = self._from_first(lambda: torch.frombuffer(bytearray(self._save()), dtype=torch.uint8))
         if self.team.rank:
             self._load(memoryview(saved.numpy()))
 
+    def _begin_step(self) -> None:
+        received, self._received = self._received, None
+        if not received:
+            self.team.synchronize(self._save)
+        elif received[1] != self._fingerprint():
+            # The program has loaded a checkpoint, which is older than the state of the other ranks.
+            self._load(received[0])
+        own = self._fingerprint()
+        if (first := self.team.all_gather(torch.tensor(own)).value[0].tolist()) != own:
+            self.team.leave()
+            message = f"This rank is at step {own[0]}, and its step or its weights differ from those of the first rank at step {first[0]}."
+            raise errors.Mismatch("mismatch", f"{message} Change the model and its step on all ranks alike.")
+
+    def _fingerprint(self) -> list[int]:
+        """Returns the step, and a checksum of a few weights."""
+        parameters = [each.detach() for each in self.module.parameters() if each.requires_grad]
+        samples = [each.reshape(-1)[:256].contiguous().view(torch.uint8).numpy() for each in (parameters[0], parameters[-1])]
+        return [self.step, zlib.crc32(b"".join(each.tobytes() for each in samples))]
+
     def _from_first(self, own: Callable[[], Tensor]) -> Tensor:
         """Returns the bytes of the first live rank."""
         while True:
-            first = self.team.participants[0]
-            gathered = self.team.all_gather(own() if self.team.rank == 0 else torch.empty(0, dtype=torch.uint8))
-            if gathered.contributors[0] == first:
-                return gathered.value[0]
+            first, pieces = self.team.participants[0], list[Tensor]()
+            data = own() if self.team.rank == 0 else torch.empty(0, dtype=torch.uint8)
+            while (gathered := self.team.all_gather(data[len(pieces) * _PIECE_BYTES :][:_PIECE_BYTES])).contributors[0] == first:
+                pieces.append(gathered.value[0])
+                if len(pieces[-1]) < _PIECE_BYTES:
+                    return torch.cat(pieces)
 
     def _layout(self) -> list[str]:
         named = [*self.module.named_parameters(), *self.module.named_buffers()]
@@ -359,7 +423,8 @@ class ElasticDDP(DistributedDataParallel):
         return saved.getvalue()
 
     def _load(self, saved: memoryview) -> None:
-        layout, self.step, states = torch.load(io.BytesIO(saved), weights_only=True)
+        # The ranks have proved the cluster's key to each other, and a state may have any object, such as a number of NumPy.
+        layout, self.step, states = torch.load(io.BytesIO(saved), weights_only=False)
         for own, other in zip([*self._layout(), "nothing more"], [*layout, "nothing more"], strict=False):
             if own != other:
                 raise errors.Mismatch("mismatch", f"The model has {own} here, and {other} on the other ranks. Give all ranks one model.")
@@ -372,10 +437,16 @@ class ElasticDDP(DistributedDataParallel):
         pairs = [pair for bucket, _ in self._buckets for pair in zip(bucket.parameters(), bucket.gradients(), strict=True)]
         # A newcomer's buckets differ from those of the other ranks, so the order is that of the model's parameters.
         gradients = [gradient for _, gradient in sorted(pairs, key=lambda pair: self._places[id(pair[0])])]
-        for dtype in dict.fromkeys(each.dtype for each in gradients):
-            parts = [each for each in gradients if each.dtype == dtype]
-            flat = torch.cat([each.reshape(-1) for each in parts])
-            self.contributors = tuple(int(name.removeprefix("rank-")) for name in self.team.all_reduce(flat, "average"))
+        groups = [[each for each in gradients if each.dtype == dtype] for dtype in dict.fromkeys(each.dtype for each in gradients)]
+        # If a rank dies between two pieces, the survivors begin again, so that all gradients have the same contributors.
+        contributors: set[tuple[str, ...]] = set()
+        while len(contributors) != 1:
+            contributors.clear()
+            averages = [torch.cat([each.reshape(-1) for each in parts]) for parts in groups]
+            for flat in averages:
+                _in_pieces(flat, lambda piece: contributors.add(self.team.all_reduce(piece, "average")))
+        self.contributors = tuple(int(name.removeprefix("rank-")) for name in contributors.pop())
+        for parts, flat in zip(groups, averages, strict=True):
             _fill(parts, list(flat.split_with_sizes([each.numel() for each in parts])))
 
     def _end_step(self) -> None:
@@ -384,8 +455,7 @@ class ElasticDDP(DistributedDataParallel):
         if self._shares_buffers and (buffers := list(self.module.buffers())):
             parts = [each.detach().contiguous().reshape(-1).view(torch.uint8) for each in buffers]
             shared = self._from_first(lambda: torch.cat(parts)).split_with_sizes([len(each) for each in parts])
-            with torch.no_grad():
-                _fill(buffers, [part.clone().view(each.dtype) for each, part in zip(buffers, shared, strict=True)])
+            _fill(buffers, [part.clone().view(each.dtype) for each, part in zip(buffers, shared, strict=True)])
 
 
 def _hold_bucket(model: ElasticDDP, bucket):  # type: ignore[no-untyped-def]
@@ -394,8 +464,12 @@ def _hold_bucket(model: ElasticDDP, bucket):  # type: ignore[no-untyped-def]
     model._buckets.append((bucket, held))
     result = held.then(lambda done: done.value())
     if bucket.is_last():
-        _, error = _finished(model._average)
-        buckets, model._buckets = model._buckets, []
+        buckets, error = model._buckets, None
+        try:
+            model._average()
+        except Exception as raised:
+            error = raised
+        model._buckets = []
         for each, future in buckets:
             future.set_exception(error) if error else future.set_result(each.buffer())
     return result

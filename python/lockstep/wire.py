@@ -359,6 +359,7 @@ def _optional(wrapped: Codec) -> Codec:
 
 def _array(element: Codec, kind: Any) -> Codec:
     def write(output: bytearray, value: Any) -> None:
+        value = value.tolist() if hasattr(value, "tolist") else value
         if not isinstance(value, Sequence) or isinstance(value, str | bytes | bytearray):
             raise _refuse(value, "a list or a tuple")
         _write_head(output, _ARRAY, len(value))
@@ -402,6 +403,9 @@ def _hashable(value: Any) -> Any:
 
 
 def _fields(cls: Any) -> Codec:
+    # A generic Swift type needs each field, even if its type argument is an optional.
+    omits_nil = not getattr(cls, "_writes_nil", False)
+
     # Looked up at the first use, because a type may contain itself.
     @functools.cache
     def fields() -> list[tuple[bytes, str, str, Codec]]:
@@ -420,7 +424,7 @@ def _fields(cls: Any) -> Codec:
             offset = len(output)
             output += key
             _write_part(output, getattr(value, attribute), field, ".{}", attribute)
-            if len(output) == offset + len(key) + 1 and output[-1] == _NIL:
+            if omits_nil and len(output) == offset + len(key) + 1 and output[-1] == _NIL:
                 del output[offset:]
             else:
                 count += 1
@@ -489,7 +493,7 @@ def _converted(kind: type, annotation: object, to_plain: Callable[[Any], object]
     def build(plain: Any) -> Any:
         try:
             return from_plain(codec(annotation).build(plain))
-        except (OverflowError, ValueError) as error:
+        except ValueError as error:
             raise DecodingError(f"A value does not fit into a {kind.__name__}: {error}.") from None
 
     return Codec(write, build)
@@ -505,9 +509,19 @@ def _seconds_of_date(date: datetime.datetime) -> float:
     return (date - _DATE_ORIGIN).total_seconds()
 
 
+def _date(seconds: float) -> datetime.datetime:
+    try:
+        return _DATE_ORIGIN + datetime.timedelta(seconds=seconds)
+    except OverflowError:
+        return (datetime.datetime.min if seconds < 0 else datetime.datetime.max).replace(tzinfo=datetime.UTC)
+
+
 def _duration(words: list[int]) -> datetime.timedelta:
     high, low = words
-    return ((high << 64) + low) // 10**12 * _MICROSECOND
+    try:
+        return ((high << 64) + low) // 10**12 * _MICROSECOND
+    except OverflowError:
+        return datetime.timedelta.min if high < 0 else datetime.timedelta.max
 
 
 def _write_any(output: bytearray, value: Any) -> None:
@@ -543,7 +557,7 @@ _SIMPLE: dict[object, Codec] = {
     str: Codec(_write_string, lambda plain: _expect(plain, str)),
     bytes: Codec(_write_bytes, _build_bytes),
     UUID: _converted(UUID, str, lambda value: str(value).upper(), UUID),
-    Date: _converted(Date, float, _seconds_of_date, lambda seconds: _DATE_ORIGIN + datetime.timedelta(seconds=seconds)),
+    Date: _converted(Date, float, _seconds_of_date, _date),
     # Swift writes the attoseconds as their upper and lower 64 bits.
     Duration: _converted(Duration, list[Int128], lambda value: divmod(value // _MICROSECOND * 10**12, 1 << 64), _duration),
 }

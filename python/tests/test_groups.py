@@ -48,6 +48,10 @@ def test_every_kind_of_value_comes_back_from_swift(gallery, exhibit):
     assert gallery.echo_exhibit(exhibit) == exhibit
 
 
+def test_a_generic_struct_keeps_its_nil(gallery, actors):
+    assert gallery.open(actors.BoxOptionalInt(None)) is None
+
+
 def test_a_value_of_40_megabytes_comes_back(gallery):
     data = os.urandom(40 << 20)
     assert gallery.echo(data) == data

@@ -1,5 +1,6 @@
 import asyncio
 import ctypes
+import gc
 import os
 import re
 import signal
@@ -38,8 +39,12 @@ def test_a_taken_lock_times_out_and_is_not_reentrant(client, cluster, name):
             pass
         with pytest.raises(lockstep.LockstepError, match="holds the lock"), client.lock(name):
             pass
-    with client.lock(name, timeout=10):
-        pass
+    for _ in range(2):
+        with (lock := client.lock(name, timeout=0)), pytest.raises(TimeoutError), lockstep.connect(cluster).lock(name, timeout=0):
+            pass
+        with lock as hold:
+            pass
+        assert hold.is_lost
 
 
 def test_an_election_names_its_leader(client, name):
@@ -105,6 +110,37 @@ def test_a_cancelled_wait_for_a_lock_leaves_it_free(cluster, name):
                 pass
 
     asyncio.run(main())
+
+
+def test_a_stopped_holder_sees_the_loss_at_its_first_look(processes, client, cluster, name):
+    source = """
+        import os, signal, sys, lockstep
+        with lockstep.connect(sys.argv[1], session_timeout=1) as client, client.lock(sys.argv[2]) as hold:
+            print("holds")
+            os.kill(os.getpid(), signal.SIGSTOP)
+            print(hold.is_lost)
+            os._exit(0)
+        """
+    holder = processes.python(source, cluster, name)
+    assert holder.stdout.readline() == "holds\n"
+    with client.lock(name):
+        holder.send_signal(signal.SIGCONT)
+        assert holder.stdout.readline() == "True\n"
+
+
+def test_the_task_of_a_closed_loop_gives_up_its_place(client, cluster, name):
+    async def wait(other):
+        async with other.lock(name):
+            pass
+
+    with client.lock(name):
+        loop = asyncio.new_event_loop()
+        other = loop.run_until_complete(lockstep.connect_async(cluster))
+        loop.run_until_complete(asyncio.wait([loop.create_task(wait(other))], timeout=0.2))
+        loop.close()
+        gc.collect()
+    with client.lock(name, timeout=20):
+        pass
 
 
 def test_ctrl_c_ends_a_wait(processes, client, cluster, name):

@@ -1,4 +1,5 @@
 import asyncio
+import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import lockstep
@@ -125,3 +126,21 @@ def test_a_cancelled_task_leaves_its_team(name):
             assert (arrays[0] == 2).all() and (arrays[1] == 2).all()
 
     asyncio.run(main())
+
+
+def test_a_member_without_a_majority_gives_up(processes, name):
+    source = """
+        import sys, lockstep
+        team = lockstep.join(sys.argv[1], sys.argv[2], 3, failure_timeout=0.5).team("all", 3, timeout=1000)
+        print("formed")
+        try:
+            while True:
+                team.barrier()
+        except lockstep.Removed as error:
+            print(error)
+        """
+    members = [processes.python(source, name, each) for each in "abc"]
+    assert [member.stdout.readline() for member in members] == ["formed\n"] * 3
+    for member in members[1:]:
+        member.send_signal(signal.SIGSTOP)
+    assert "no majority" in members[0].stdout.readline()

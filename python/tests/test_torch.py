@@ -93,10 +93,14 @@ def test_ranks_that_are_killed_and_restarted_end_with_equal_bits(processes, name
                 return self.body(inputs) + (self.rare(inputs) if rank == 1 else 0)
 
         dist.barrier()
+        lockstep.torch._PIECE_BYTES = 4096
         network = Network()
         optimizer = torch.optim.Adam(network.parameters())
-        scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.999)
+        scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, __import__("numpy").float64(0.999))
         model = lockstep.torch.ElasticDDP(network, optimizer, scheduler, find_unused_parameters=True, bucket_cap_mb=0.001 * (rank + 1))
+        # A program that resumes from a checkpoint does this on a restarted rank too.
+        model.step = 0
+        torch.nn.init.ones_(network.body[0].weight)
         last, since = None, 0
         while True:
             optimizer.zero_grad()
@@ -141,3 +145,24 @@ def test_the_average_is_over_the_survivors_and_another_model_is_refused(processe
     )
     assert first == second == "[[1.5, 1.5]] (0, 1)\n"
     assert "weight torch.float32 [2, 1] here, and weight torch.float32 [1, 2] on the other ranks" in third
+
+
+def test_a_rank_that_dies_at_the_start_can_be_restarted_and_a_changed_rank_leaves(processes, name):
+    dying = "import os, sys, lockstep; lockstep.join(sys.argv[1], 'rank-002', 3); os._exit(0)"
+    source = """
+        dist.destroy_process_group()
+        dist.init_process_group("lockstep", init_method=sys.argv[1], rank=rank, world_size=3)
+        network = torch.nn.Linear(2, 1)
+        model = lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()))
+        if rank == 1:
+            torch.nn.init.zeros_(network.weight)
+        try:
+            model(torch.ones(2)).sum().backward()
+            print(model.contributors)
+        except lockstep.Mismatch:
+            print("differs")
+        """
+    ranks = [processes.python(BEGIN + source, f"lockstep://{name}", rank) for rank in range(2)]
+    assert processes.python(dying, name).wait() == 0
+    ranks.append(processes.python(BEGIN + source, f"lockstep://{name}", 2))
+    assert [each.stdout.read() for each in ranks] == ["(0, 2)\n", "differs\n", "(0, 2)\n"]

@@ -91,6 +91,10 @@ def test_a_wrong_value_is_named(value, annotation, error, message):
         wire.encode(value, annotation)
 
 
+def test_the_distant_past_becomes_the_first_date():
+    assert wire.decode(wire.encode(-63114076800.0, float), wire.Date).year == 1
+
+
 SCALARS = st.none() | st.booleans() | st.integers(-(2**127), 2**128 - 1) | st.floats(allow_nan=False) | st.text() | st.binary()
 
 

@@ -169,6 +169,7 @@ lockstep_handle lockstep_next(lockstep_handle watch, double timeout);
 // `lockstep store` do.
 
 /// Waits for a lock, and opens a hold on it. `number` is the fencing token, which is greater than that of every earlier holder.
+/// A timeout of 0 takes the lock only if it is free.
 ///
 /// `lockstep_close` releases the hold. It fails with the code "lost" if another process may have had the lock meanwhile.
 lockstep_handle lockstep_lock(lockstep_handle process, const char *name, double timeout);
@@ -176,7 +177,10 @@ lockstep_handle lockstep_lock(lockstep_handle process, const char *name, double 
 /// Waits to be elected, and opens a hold on the office. `number` is the term. See `lockstep_lock`.
 lockstep_handle lockstep_campaign(lockstep_handle process, const char *office, const char *candidate, double timeout);
 
-/// Ends when a hold ends: with the code "lost" before another process can have it, or without an error when it is released.
+/// Returns 1 if this process still has a hold, and 0 if the hold is released, or if another process may have it by now.
+int lockstep_is_held(lockstep_handle hold);
+
+/// Ends when a hold ends: with the code "lost" soon after it is lost, or without an error when it is released.
 lockstep_handle lockstep_until_ended(lockstep_handle hold);
 
 /// Asks for the leader of an office. `value` is its encoded name, or nil; `number` is its term.
@@ -214,6 +218,9 @@ typedef struct {
 /// Joins a team. `number` is 1 for a newcomer, whose first operation must be `lockstep_transfer_state`. A newcomer waits here until
 /// the other participants call `lockstep_admit`.
 lockstep_handle lockstep_team(lockstep_handle process, const char *name, const lockstep_team_options *options);
+
+/// Counts the participants of a team, and those that wait to form or to join it. `value` is an encoded array of these two numbers.
+lockstep_handle lockstep_census(lockstep_handle process, const char *team);
 
 /// The types of elements.
 typedef enum {

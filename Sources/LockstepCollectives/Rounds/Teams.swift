@@ -92,6 +92,12 @@ distributed actor Teams: ViewAware, ClientAware {
         return share
     }
 
+    /// Returns the numbers of a team's participants, and of those that wait for it.
+    @Query
+    distributed func census(of team: String) -> [Int] {
+        [teams[team]?.roster.count ?? 0, teams[team]?.waiting.count ?? 0]
+    }
+
     private func decide(_ team: String) {
         guard let index = teams.index(forKey: team) else { return }
         if let decision = teams.values[index].decide(team) {

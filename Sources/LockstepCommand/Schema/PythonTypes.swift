@@ -76,7 +76,7 @@ struct PythonTypes {
                 "\(name) = \(base == "Any" || base.hasSuffix("| None") ? base : "NewType(\"\(name)\", \(base))")")
         case .fields(let fields, _):
             let definition = dataclass(name + (isError ? "(lockstep.MethodError)" : ""), summary, fields, in: schema)
-            classes.append(definition)
+            classes.append(definition + (type.contains("<") ? "\n\n    _writes_nil = True" : ""))
         case .cases(let cases) where !isError && cases.allSatisfy(\.fields.isEmpty):
             classes.append(
                 Self.enumeration("\(name)(wire.PlainCases)", summary, cases.map { ($0.name, $0.name.pythonLiteral) }))
@@ -115,7 +115,7 @@ struct PythonTypes {
     private mutating func dataclass(
         _ heading: String, _ summary: String, _ fields: [TypeShape.Field], in schema: ActorSchema
     ) -> String {
-        var attributes = PythonNames(reserving: ["args", "builtins", "self", "wire"])
+        var attributes = PythonNames(reserving: ["add_note", "args", "builtins", "self", "wire", "with_traceback"])
         let annotations = fields.map { annotation(of: $0.type, in: schema) }
         // Only the last fields can have defaults.
         let required = annotations.lastIndex { !$0.hasSuffix("| None") } ?? -1

@@ -163,3 +163,21 @@ private struct RecordingFields<Key: CodingKey>: KeyedDecodingContainerProtocol {
         return NoSample()
     }
 }
+
+// The standard library's default for integers of 128 bits throws, and takes precedence over the generic methods.
+
+extension RecordingDecoder {
+    func decode(_ type: Int128.Type) throws -> Int128 { try decodeWide() }
+
+    func decode(_ type: UInt128.Type) throws -> UInt128 { try decodeWide() }
+
+    private func decodeWide<T: Decodable>() throws -> T { try decode(T.self) }
+}
+
+extension RecordingFields {
+    func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 { try decodeWide(forKey: key) }
+
+    func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 { try decodeWide(forKey: key) }
+
+    private func decodeWide<T: Decodable>(forKey key: Key) throws -> T { try decode(T.self, forKey: key) }
+}

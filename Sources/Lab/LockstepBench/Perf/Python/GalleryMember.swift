@@ -40,6 +40,8 @@ distributed actor Gallery {
 
     struct Label: RawRepresentable, Codable, Hashable { let rawValue: String }
 
+    struct Box<Content: Codable & Sendable>: Codable { let content: Content }
+
     struct Point: Codable, Hashable {
         var x: Int
         var y: Double
@@ -89,6 +91,8 @@ distributed actor Gallery {
     distributed func echo(exhibit: Exhibit) -> Exhibit { exhibit }
 
     distributed func echo(_ bytes: Blob) -> Blob { bytes }
+
+    @Query distributed func open(_ box: Box<Int?>) -> Int? { box.content }
 
     @Query distributed func count(of words: Set<String>) -> Int { words.count }
 
