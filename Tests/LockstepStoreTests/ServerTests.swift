@@ -269,7 +269,7 @@ struct ServerTests {
                 try await deaf("SETRANGE large 1000000 x")
                 await deaf.send(
                     bytes: Array(repeatElement(RedisClient.bytes(of: ["GET", "large"]), count: 1000).joined()))
-                try await good.wait(for: "connected_clients:1\r", in: "INFO clients")
+                try await good.wait(for: "connected_clients:1\r\n", in: "INFO clients")
                 #expect(try await good("STRLEN large") == "1000001")
             }
         }
