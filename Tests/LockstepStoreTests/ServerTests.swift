@@ -334,7 +334,7 @@ struct FailoverTests {
             await impatient.send("INCR dropped")
             await patient.send("INCR held")
             await impatient.disconnect()
-            try await store.clients[0].wait(for: "connected_clients:2\r", in: "INFO clients")
+            try await store.clients[0].wait(for: "connected_clients:2\r\n", in: "INFO clients")
             try await cluster.heal()
             #expect(try await patient.reply() == "1")
             #expect(try await store.clients[0]("MGET dropped held") == "[nil, 1]")
