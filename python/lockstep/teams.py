@@ -8,7 +8,7 @@ import functools
 from collections.abc import Callable, Sequence
 from typing import Any, Generic, Literal, Self, TypeVar
 
-from . import wire
+from . import errors, wire
 from ._arrays import Elements
 from ._library import Bytes, Handle, Result, TeamOptions, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, check
@@ -79,6 +79,10 @@ class _Team:
     def _finish(self, operation: Handle) -> Steps[tuple[Result, tuple[str, ...], list[int]]]:
         result = yield operation
         operation.borrowed = None
+        if result.error_code in (b"outcomeUnknown", b"notExecuted", b"noAnswer"):
+            raise errors.Removed(
+                "removed", "This participant has left its team, because it reaches no majority of its cluster. Join again."
+            )
         # An error that the team survives may have changed the participants too.
         if result.error_code not in (None, b"participantLost", b"mismatch", b"inputTooLarge") or not result.value_size:
             check(result)
