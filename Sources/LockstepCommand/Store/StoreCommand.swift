@@ -167,10 +167,9 @@ struct StoreCommand: AsyncParsableCommand {
         logger.logLevel = .notice
         let node = try await Node.join(configuration, logger: logger)
         guard configuration.role != .witness else { return try await node.run() }
+        try await hostCoordination(on: node)
         let namespace = try await node.namespace(
             shards: shards, placement: try rememberedReplicas().map { .replicas($0, atLeast: 1) } ?? .everyone)
-        // For the locks and the teams of clients.
-        _ = try await (node.coordination(), node.collectives())
         let streams = kafkaPort == nil ? nil : try await node.streams()
         var settings = server
         settings.connectionsMax = min(
@@ -187,6 +186,26 @@ struct StoreCommand: AsyncParsableCommand {
         try await node.run()
         await redis.close()
         await kafka?.close()
+    }
+
+    /// Hosts the groups for the locks and the teams of clients.
+    ///
+    /// If witnesses have kept the cluster alive while all other nodes were down, the store's groups in memory have lost their state, all
+    /// together. They describe only connections, so one node deletes them. The teams go last, because the other nodes wait for them.
+    private func hostCoordination(on node: Node) async throws {
+        let inMemory: [GroupID] =
+            ["store.watches", "store.redis", "streams.kafka"] + Coordination.groups + [Collectives.group]
+        let deadline = ContinuousClock.now + node.configuration.joinTimeout
+        while true {
+            do {
+                _ = try await (node.collectives(), node.coordination())
+                return
+            } catch let error as LockstepError where error.code == .stateLost && .now < deadline {
+                let first = await node.views.first { _ in true }?.members.first { $0.role != .witness }
+                for group in inMemory where first?.name == node.configuration.name { try await node.delete(group) }
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
     }
 
     /// Returns `--replicas`, or else the value of the last start. Without it, a restart would copy every shard to every node.

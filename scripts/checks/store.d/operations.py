@@ -9,6 +9,7 @@ import socket
 import ssl
 import subprocess
 import tempfile
+import time
 import urllib.request
 
 from harness import LOCKSTEP, free_ports, wait_for
@@ -19,8 +20,9 @@ def lockstep(*arguments):
 
 
 @contextlib.contextmanager
-def store(directory, port, *options):
-    process = subprocess.Popen([LOCKSTEP, "store", "--data", directory, "--port", str(port), *options], stdout=subprocess.PIPE, text=True)
+def store(directory, port, *options, **settings):
+    command = [LOCKSTEP, "store", "--data", directory, "--port", str(port), *options]
+    process = subprocess.Popen(command, env=os.environ | settings, stdout=subprocess.PIPE, text=True)
     try:
         yield process
     finally:
@@ -60,3 +62,21 @@ with tempfile.TemporaryDirectory() as folder:
             connection.sendall(b"SET a 1\r\n")
             assert connection.recv(100) == b"+OK\r\n"
     print("TLS works.")
+
+    with contextlib.ExitStack() as running:
+        ports = dict(zip(["a", "b", "c", "witness-1", "witness-2"], free_ports(10)))
+
+        def start(name):
+            role = "witness" if name.startswith("witness") else "member"
+            settings = {"LOCKSTEP_CLUSTER": f"witnessed-{port}", "LOCKSTEP_NAME": name, "LOCKSTEP_EXPECTING": "5", "LOCKSTEP_ROLE": role}
+            return running.enter_context(store(f"{folder}/{name}", ports[name], "--kafka-port", str(ports[name] + 5), **settings))
+
+        nodes = [start(name) for name in ports]
+        wait_for(ports["a"])("SET", "a", 1)
+        for node in nodes[:3]:
+            node.kill()
+            time.sleep(1)
+        for name in "abc":
+            start(name)
+        assert [wait_for(ports[name])("GET", "a") for name in "abc"] == [b"1"] * 3
+    print("The store comes back after only its witnesses have survived.")
