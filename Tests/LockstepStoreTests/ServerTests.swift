@@ -333,6 +333,10 @@ struct FailoverTests {
             #expect(try await store.clients[0]("INFO").hasSuffix("# Keyspace\r\n"))
             await impatient.send("INCR dropped")
             await patient.send("INCR held")
+            // A client that closes right after sending expects its command to run, so this client waits first.
+            try await store.clients[0].wait(for: "connected_clients:3\r\n", in: "INFO clients")
+            try await store.clients[0]("PING")
+            try await Task.sleep(for: .milliseconds(300))
             await impatient.disconnect()
             try await store.clients[0].wait(for: "connected_clients:2\r\n", in: "INFO clients")
             try await cluster.heal()

@@ -84,6 +84,8 @@ private final class DurableRun {
         if nodes < setup.nodeCount { try serve(on: setup.nodeCount) }
         guard setup.hasFixedVoters, setup.nodeCount > 2, !damage.mayCauseRefusal, simulation.faults.contains(.crash)
         else { return }
+        // These faults need intact directories. A bad block that no node has read becomes damage when its file is reused as the tail.
+        guard !directories.contains(where: \.hasUnreadableBlock) else { return }
         switch random.pick(0...3) {
         case 0: try flawLastBatch()
         case 1: try putBackOldCopy()

@@ -91,6 +91,9 @@ package final class SimulatedDirectory {
         file.sync()
     }
 
+    /// True if a block is unreadable, and has not been written since.
+    var hasUnreadableBlock: Bool { files.values.contains { !$0.unreadable.isEmpty } }
+
     /// Lets each read of the block at an offset fail.
     func makeUnreadable(in name: String, at offset: Int) { files[name]?.unreadable.insert(offset / Self.blockBytes) }
 

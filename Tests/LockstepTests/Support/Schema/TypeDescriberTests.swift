@@ -44,12 +44,12 @@ private enum Plain {
     struct Picky: Codable {
         init(from decoder: any Decoder) throws {
             var container = try decoder.unkeyedContainer()
-            _ = try container.decode(Int.self)
+            _ = try container.decode(String.self)
         }
 
         func encode(to encoder: any Encoder) throws {
             var container = encoder.unkeyedContainer()
-            try container.encode(1)
+            try container.encode("one")
         }
     }
 
