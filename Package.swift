@@ -104,6 +104,7 @@ let package = Package(
         // The shared library for C and Python.
         .library(name: "LockstepLibrary", type: .dynamic, targets: ["LockstepLibrary"]),
         .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
+        .library(name: "LockstepPipelines", targets: ["LockstepPipelines"]),
         .library(name: "LockstepRedis", targets: ["LockstepRedis"]),
         .library(name: "LockstepServiceLifecycle", targets: ["LockstepServiceLifecycle"]),
         .library(name: "LockstepSettings", targets: ["LockstepSettings"]),
@@ -227,6 +228,10 @@ let package = Package(
             ],
             swiftSettings: swiftSettings),
         .target(
+            name: "LockstepPipelines",
+            dependencies: ["CLockstep", "Lockstep", .product(name: "DequeModule", package: "swift-collections")],
+            swiftSettings: swiftSettings),
+        .target(
             name: "LockstepServing",
             dependencies: [
                 "Lockstep", "LockstepNetwork",
@@ -271,7 +276,7 @@ let package = Package(
             name: "LockstepLibrary",
             dependencies: [
                 "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepMonitoring",
-                "LockstepNetwork",
+                "LockstepNetwork", "LockstepPipelines",
                 "LockstepSettings", "LockstepShards", .product(name: "DequeModule", package: "swift-collections"),
             ],
             swiftSettings: swiftSettings
@@ -291,7 +296,8 @@ let package = Package(
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollectives", "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepKafka", "LockstepLog",
-                "LockstepMonitoring", "LockstepNetwork", "LockstepProcesses", "LockstepRedis", "LockstepSettings",
+                "LockstepMonitoring", "LockstepNetwork", "LockstepPipelines", "LockstepProcesses", "LockstepRedis",
+                "LockstepSettings",
                 "LockstepShards", "LockstepStore", "LockstepStreams", argumentParser,
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -343,7 +349,7 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
             ],
             path: "Sources/Lab/LockstepBench",
-            resources: [.embedInCode("Perf/Python/measure.py")],
+            resources: [.embedInCode("Perf/Python/measure.py"), .embedInCode("Perf/Pipelines/pipelines.py")],
             swiftSettings: swiftSettings
         ),
         .executableTarget(
@@ -423,6 +429,10 @@ let package = Package(
             dependencies: ["Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepStreams", "LockstepTesting"],
             swiftSettings: swiftSettings),
         .testTarget(
+            name: "LockstepPipelinesTests",
+            dependencies: ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepMonitoringTests",
             dependencies: ["Lockstep", "LockstepBench", "LockstepMonitoring", "LockstepTesting"],
             swiftSettings: swiftSettings
@@ -434,7 +444,7 @@ let package = Package(
             name: "LockstepMacrosTests",
             dependencies: [
                 "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepKafka",
-                "LockstepRedis",
+                "LockstepPipelines", "LockstepRedis",
                 "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepStreams", "LockstepTesting",
             ],
             exclude: ["Fixtures"],

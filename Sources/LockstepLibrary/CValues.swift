@@ -3,6 +3,7 @@ import Glibc
 import Lockstep
 import LockstepCollectives
 import LockstepCoordination
+import LockstepPipelines
 
 // The conversions between C and Swift. The other files of this module only pass pointers on to these.
 
@@ -75,6 +76,111 @@ extension ElementBuffer {
     }
 }
 
+extension Graph {
+    init(_ graph: UnsafePointer<lockstep_graph>?) throws {
+        let graph = try required(graph)
+        let stages = try [lockstep_stage](graph.stages, count: graph.stage_count).map { stage in
+            guard stage.workers_min <= stage.workers_max else {
+                throw Misuse(
+                    "A stage has \(stage.workers_min) to \(stage.workers_max) workers. Put the lower bound first.")
+            }
+            var options = StageOptions(batch: stage.batch, workers: stage.workers_min...stage.workers_max)
+            (options.standby, options.attempts) = (stage.standby, stage.attempts)
+            options.targetWait = Duration(timeout: stage.target_wait) ?? options.targetWait
+            options.shrinkAfter = Duration(timeout: stage.shrink_after) ?? options.shrinkAfter
+            options.timeout = Duration(timeout: stage.timeout) ?? options.timeout
+            return Stage(
+                name: try String(text: stage.name), inputs: try [Int](stage.inputs, count: stage.input_count),
+                options: options)
+        }
+        try self.init(
+            name: String(text: graph.name), encoding: String(text: graph.encoding), argumentCount: graph.argument_count,
+            stages: stages)
+    }
+}
+
+extension [Value] {
+    /// Copies the caller's pieces. A mistake gives one failure.
+    init(pieces start: UnsafePointer<lockstep_piece>?, count: Int) {
+        guard let pieces = try? [lockstep_piece](start, count: count),
+            pieces.allSatisfy({ (0..<1 << 40).contains($0.size) && ($0.size == 0 || $0.data != nil) })
+        else {
+            self = [.failure(PipelineError(.invalid, "A piece is NULL, or too long. Pass its address and its length."))]
+            return
+        }
+        self = []
+        var rest = pieces[...]
+        while let first = rest.first {
+            let further = rest.dropFirst().prefix { $0.kind == LOCKSTEP_MORE.rawValue }.count
+            let parts = rest.prefix(1 + further).map { UnsafeRawBufferPointer(start: $0.data, count: $0.size) }
+            rest = rest.dropFirst(1 + further)
+            append(
+                first.kind == LOCKSTEP_FAILURE.rawValue
+                    ? .failure(PipelineError(.stageFailed, String(decoding: parts[0], as: UTF8.self)))
+                    : Value(copying: parts))
+        }
+    }
+}
+
+/// The memory that a `lockstep_items` points to.
+///
+/// `@unchecked Sendable`: that memory is written only by the initializer.
+final class CItems: @unchecked Sendable {
+    private(set) var fields = lockstep_items()
+    private var allocations: [UnsafeMutableRawPointer] = []
+
+    /// - Throws: An error if a buffer cannot be mapped, and `mustBeValues` is true.
+    init(_ answers: [Caller.Answer], mustBeValues: Bool) throws {
+        let items = UnsafeMutableBufferPointer<lockstep_item>.allocate(capacity: max(1, answers.count))
+        allocations.append(UnsafeMutableRawPointer(items.baseAddress!))
+        for (index, (request, value)) in answers.enumerated() {
+            do {
+                items[index] = try item(value)
+            } catch  where mustBeValues {
+                for item in items[..<index] { Handles.remove(item.memory)?.free() }
+                throw error
+            } catch {
+                let (code, message) = CResult.describe(error)
+                items[index] = item(Array(message.utf8))
+                items[index].error_code = text(code)
+            }
+            items[index].request = request
+        }
+        (fields.items, fields.count) = (UnsafePointer(items.baseAddress), answers.count)
+    }
+
+    init(_ error: any Error) {
+        let (code, message) = CResult.describe(error)
+        (fields.error_code, fields.error_message) = (text(code), text(message))
+    }
+
+    deinit { for allocation in allocations { allocation.deallocate() } }
+
+    private func item(_ value: Value) throws -> lockstep_item {
+        switch value {
+        case .bytes(let bytes): return item(bytes)
+        case .buffer(let buffer):
+            let mapping = try SharedBuffer.Mapping(buffer)
+            return lockstep_item(
+                request: 0, error_code: nil, data: mapping.memory.baseAddress, size: buffer.count,
+                memory: Handles.keep(mapping))
+        case .failure(let error): throw error
+        case .kept, .lost: throw PipelineError.misplaced
+        }
+    }
+
+    private func item(_ bytes: [UInt8]) -> lockstep_item {
+        let memory = UnsafeMutableRawPointer.allocate(byteCount: max(1, bytes.count), alignment: 16)
+        memory.copyMemory(from: bytes, byteCount: bytes.count)
+        allocations.append(memory)
+        return lockstep_item(request: 0, error_code: nil, data: memory, size: bytes.count, memory: 0)
+    }
+
+    private func text(_ text: String) -> UnsafePointer<CChar> {
+        item(text.utf8 + [0]).data.assumingMemoryBound(to: CChar.self)
+    }
+}
+
 /// The end of an operation, with the memory that its `lockstep_result` points to.
 ///
 /// `@unchecked Sendable`: that memory is written only here.
@@ -112,11 +218,12 @@ final class CResult: @unchecked Sendable {
         fields.value.data?.deallocate()
     }
 
-    private static func describe(_ error: any Error) -> (code: String, message: String) {
+    static func describe(_ error: any Error) -> (code: String, message: String) {
         switch error {
         case let error as LockstepError: (error.code.description, error.message)
         case let error as CoordinationError: (error.code.description, error.message)
         case let error as CollectiveError: (error.code.rawValue, error.message)
+        case let error as PipelineError: (error.code.rawValue, error.message)
         case is CancellationError: ("cancelled", "The operation was cancelled.")
         default: ("invalid", "\(error)")
         }

@@ -28,6 +28,13 @@ enum Handles {
         return handle
     }
 
+    /// Returns a handle that keeps some memory.
+    static func keep(_ memory: any Sendable) -> UInt64 {
+        let operation = Operation(last.add(1, ordering: .relaxed).newValue, endedWith: Outcome(memory: memory))
+        operations.withLock { $0[operation.handle] = operation }
+        return operation.handle
+    }
+
     static subscript(handle: UInt64) -> Operation? { areLost ? nil : operations.withLock { $0[handle] } }
 
     static func remove(_ handle: UInt64) -> Operation? {
@@ -73,7 +80,7 @@ package func freeOperation(_ handle: UInt64) { Handles.remove(handle)?.free() }
 @_cdecl("lockstep_close")
 package func closeResource(_ handle: UInt64) -> UInt64 {
     Handles.begin {
-        let resource: any Resource = try Handles.opened(handle, as: "client, member, hold or team")
+        let resource: any Resource = try Handles.opened(handle, as: "resource")
         // A task of its own, because closing must go on if this operation is freed.
         let closing = Task.detached { try await resource.close() }
         return {

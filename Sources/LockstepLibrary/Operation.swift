@@ -18,6 +18,8 @@ struct Outcome: Sendable {
     var opened: (any Resource)?
     var value: [UInt8] = []
     var payload: ElementBuffer?
+    /// Memory that the caller uses until it frees the handle.
+    var memory: (any Sendable)?
     var number: UInt64 = 0
     var error: (any Error)?
     /// Runs when the caller gets this outcome for the first time.
@@ -62,6 +64,11 @@ final class Operation: TaskExecutor {
         if traits.isBrief { runJobs() }
         state.withLock { $0.isBeginning = false }
         handOverJobs()
+    }
+
+    init(_ handle: UInt64, endedWith outcome: Outcome) {
+        (self.handle, traits) = (handle, Traits())
+        state.withLock { $0.result = CResult(outcome) }
     }
 
     var result: CResult? { state.withLock(\.result) }

@@ -1,6 +1,7 @@
 import Lockstep
 import LockstepCollectives
 import LockstepCoordination
+import LockstepPipelines
 import LockstepSettings
 import Synchronization
 
@@ -79,7 +80,7 @@ package func joinCluster(_ settings: UnsafePointer<UnsafePointer<CChar>?>?) -> U
             let node = try await Node.join(configuration)
             do {
                 let view = await node.views.first { _ in true }
-                _ = try await (node.coordination(), node.collectives())
+                _ = try await (node.coordination(), node.collectives(), node.hostPipelines())
                 return Outcome(opened: node, number: view?.number ?? 0)
             } catch {
                 await node.leave()

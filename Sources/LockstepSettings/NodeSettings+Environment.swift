@@ -23,7 +23,8 @@ extension NodeSettings {
     private static func isUnrelated(_ variable: String, _ text: String) -> Bool {
         guard let words = variable.after("LOCKSTEP_")?.split(separator: "_") else { return true }
         let markers: Set<Substring> = [
-            "DOCS", "LEAN", "QUICK", "RECORD", "REPLAY", "STORE", "STRICT", "SWIFT", "TEST", "SERVICE", "TCP", "UDP",
+            "DOCS", "LEAN", "QUICK", "RECORD", "REPLAY", "SERVE", "STORE", "STRICT", "SWIFT", "TEST", "SERVICE", "TCP",
+            "UDP",
         ]
         return !markers.isDisjoint(with: words) || words.last == "PORT" && text.contains("://")
     }

@@ -1,4 +1,4 @@
-"""Lockstep for Python: replicated actors, locks, elections, barriers and collectives.
+"""Lockstep for Python: replicated actors, locks, elections, barriers, collectives and pipelines.
 
     import lockstep
 
@@ -19,14 +19,19 @@ from .errors import (
     Mismatch,
     NotExecuted,
     OutcomeUnknown,
+    Overloaded,
     ParticipantLost,
     Removed,
     SchemaMismatch,
     SessionExpired,
+    SetAside,
+    StageFailed,
     TimedOut,
     UntypedMethodError,
 )
+from .calling import AsyncRemotePipeline, RemotePipeline
 from .groups import AsyncChanges, AsyncGroup, Change, Changes, Group, Lagged
+from .pipelines import Pipeline, Stage, pipeline, stage
 from .processes import AsyncClient, AsyncMember, AsyncProcess, Client, Member, Process, connect, connect_async, join, join_async
 from .teams import Agreed, AsyncTeam, Team
 
@@ -38,6 +43,7 @@ __all__ = [
     "AsyncLock",
     "AsyncMember",
     "AsyncProcess",
+    "AsyncRemotePipeline",
     "AsyncTeam",
     "BarrierBroken",
     "Change",
@@ -57,11 +63,17 @@ __all__ = [
     "Mismatch",
     "NotExecuted",
     "OutcomeUnknown",
+    "Overloaded",
     "ParticipantLost",
+    "Pipeline",
     "Process",
+    "RemotePipeline",
     "Removed",
     "SchemaMismatch",
     "SessionExpired",
+    "SetAside",
+    "Stage",
+    "StageFailed",
     "Team",
     "TimedOut",
     "UntypedMethodError",
@@ -69,4 +81,6 @@ __all__ = [
     "connect_async",
     "join",
     "join_async",
+    "pipeline",
+    "stage",
 ]

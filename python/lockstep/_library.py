@@ -1,10 +1,12 @@
-"""The functions of `lockstep.h`. This module and `_arrays` are the only ones that touch memory."""
+"""The functions of `lockstep.h`. This module, `_arrays` and `_values` are the only ones that touch memory."""
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import functools
 import os
+import sys
 from collections.abc import Callable
 from ctypes import POINTER, c_char_p, c_double, c_int, c_size_t, c_uint32, c_uint64, c_void_p
 from pathlib import Path
@@ -84,6 +86,41 @@ class Array(ctypes.Structure):
     _fields_ = (("elements", c_void_p), ("type", c_int), ("dimensions", c_size_t), ("shape", POINTER(c_size_t)))
 
 
+class StageFields(ctypes.Structure):
+    """A `lockstep_stage`."""
+
+    _fields_ = (
+        ("name", c_char_p),
+        ("inputs", POINTER(c_size_t)),
+        *((name, c_size_t) for name in ("input_count", "batch", "workers_min", "workers_max", "standby", "attempts")),
+        *((name, c_double) for name in ("target_wait", "shrink_after", "timeout")),
+    )
+
+
+class Graph(ctypes.Structure):
+    """A `lockstep_graph`."""
+
+    _fields_ = (
+        ("name", c_char_p),
+        ("encoding", c_char_p),
+        ("argument_count", c_size_t),
+        ("stages", POINTER(StageFields)),
+        ("stage_count", c_size_t),
+    )
+
+
+class Piece(ctypes.Structure):
+    """A `lockstep_piece`. Its data is bytes or an address."""
+
+    _fields_ = (("data", c_char_p), ("size", c_size_t), ("kind", c_int))
+
+
+class Items(ctypes.Structure):
+    """A `lockstep_items`."""
+
+    _fields_ = (("items", c_void_p), ("count", c_size_t), ("error_code", c_char_p), ("error_message", c_char_p))
+
+
 SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
     "wait": (c_int, c_uint64, c_double, POINTER(Result)),
     "cancel": (None, c_uint64),
@@ -116,6 +153,15 @@ SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
     "team_barrier": (Handle, c_uint64),
     "admit": (Handle, c_uint64),
     "transfer_state": (Handle, c_uint64, Bytes),
+    "caller": (Handle, c_uint64, c_char_p, c_char_p),
+    "submit": (None, c_uint64, c_uint64, c_void_p, c_size_t, c_double),
+    "withdraw": (None, c_uint64, c_uint64),
+    "worker": (Handle, c_uint64, POINTER(Graph), c_size_t, c_uint64, c_char_p),
+    "collect": (None, c_uint64, c_double, POINTER(Items)),
+    "reply": (None, c_uint64, c_void_p, c_size_t),
+    "fail": (None, c_uint64, c_char_p),
+    "launcher": (Handle, c_uint64, POINTER(Graph), POINTER(c_size_t), c_size_t, c_uint64),
+    "orders": (Handle, c_uint64),
 }
 
 
@@ -123,6 +169,9 @@ SIGNATURES: dict[str, tuple[type | None, *tuple[type, ...]]] = {
 def library() -> ctypes.CDLL:
     """Loads the library at its first use, so that a process may fork until then. ctypes releases the GIL during each call."""
     path = binary("libLockstepLibrary.so")
+    # A process has one C++ runtime. If that were the system's, a later import of a conda package might find it too old.
+    with contextlib.suppress(OSError):
+        ctypes.CDLL(str(Path(sys.base_prefix, "lib/libstdc++.so.6")))
     try:
         loaded = ctypes.CDLL(str(path))
     except OSError as error:

@@ -21,7 +21,7 @@ P = ParamSpec("P")
 Steps = Generator[Handle, Result, T]
 
 # Python runs its signal handlers only between two waits.
-_SLICE_SECONDS = 0.05
+SLICE_SECONDS = 0.05
 
 
 def check(result: Result) -> Result:
@@ -46,7 +46,7 @@ def run(steps: Steps[T]) -> T:
         operation = next(steps)
         while True:
             result = Result()
-            while not wait(operation, _SLICE_SECONDS, result):
+            while not wait(operation, SLICE_SECONDS, result):
                 pass
             operation = steps.send(result)
     except StopIteration as end:

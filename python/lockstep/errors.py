@@ -25,7 +25,7 @@ class LockstepError(Error):
 
 
 class TimedOut(LockstepError, TimeoutError):
-    """A wait for a cluster, a lock, a barrier or a team has reached its deadline."""
+    """A wait for a cluster, a lock, a barrier, a team or a pipeline has reached its deadline."""
 
 
 class NotExecuted(LockstepError):
@@ -55,7 +55,8 @@ class BarrierBroken(LockstepError):
 
 
 class Mismatch(LockstepError, ValueError):
-    """The participants of a team have made different operations, or have passed different types or shapes."""
+    """The participants of a team have made different operations, or have passed different types or shapes. For a pipeline: this
+    process and the running pipeline have different graphs, numbers of arguments or encodings."""
 
 
 class ParticipantLost(LockstepError):
@@ -64,6 +65,18 @@ class ParticipantLost(LockstepError):
 
 class Removed(LockstepError):
     """This participant is no longer in its team."""
+
+
+class StageFailed(LockstepError):
+    """A stage has raised an exception for this request. A note has the traceback from the worker."""
+
+
+class SetAside(LockstepError):
+    """Several workers have died or hung while they ran this request, so the pipeline has given it up."""
+
+
+class Overloaded(LockstepError):
+    """A pipeline or a member has refused a request, which has not run. Try again later."""
 
 
 class Forked(LockstepError):
@@ -107,6 +120,9 @@ _BY_CODE: dict[str, type[LockstepError]] = {
     "mismatch": Mismatch,
     "participantLost": ParticipantLost,
     "removed": Removed,
+    "stageFailed": StageFailed,
+    "setAside": SetAside,
+    "overloaded": Overloaded,
     "forked": Forked,
 }
 

@@ -7,18 +7,21 @@ import contextlib
 import ctypes
 import weakref
 from collections.abc import AsyncIterator, Iterator, Sequence
-from typing import Any, Self, TypeVar
+from typing import Any, ParamSpec, Self, TypeVar
 
 from . import wire
 from ._library import Handle, count, library, seconds, text
 from ._operations import Steps, awaitable, blocking, finish, run, run_async
+from .calling import AsyncRemotePipeline, RemotePipeline
 from .coordination import AsyncLock, Leader, Lock
 from .groups import AsyncGroup, Group
+from .pipelines import Pipeline
 from .teams import AsyncTeam, LossPolicy, Team
 
 G = TypeVar("G", bound=Group[Any])
 AG = TypeVar("AG", bound=AsyncGroup[Any])
 P = TypeVar("P", bound="_Process")
+A = ParamSpec("A")
 
 Setting = str | float | Sequence[str] | None
 """The value of a setting. A timeout is in seconds, a list is that of `seeds`, and None leaves the setting to the environment."""
@@ -185,6 +188,14 @@ class Client(Process):
             raise TypeError(f"{actor!r} is not a generated class for blocking calls. Pass the class without the prefix `Async`.")
         return run(actor._open(self._handle, self, name))
 
+    def pipeline(self, pipeline: Pipeline[A] | str) -> RemotePipeline[A]:
+        """Returns a function that runs a request on the workers of a pipeline. Any number of threads may call it at a time.
+
+        Args:
+            pipeline: The pipeline, or its name. With the name, the arguments of a call must be positional.
+        """
+        return RemotePipeline(self._handle, pipeline)
+
 
 class AsyncClient(AsyncProcess):
     """A `Client` for asyncio."""
@@ -195,6 +206,10 @@ class AsyncClient(AsyncProcess):
             raise TypeError(f"{actor!r} is not a generated class for asyncio. Pass the class with the prefix `Async`.")
         return await run_async(actor._open(self._handle, self, name))
 
+    def pipeline(self, pipeline: Pipeline[A] | str) -> AsyncRemotePipeline[A]:
+        """See `Client.pipeline`. Cancelling a call withdraws its request."""
+        return AsyncRemotePipeline(self._handle, pipeline)
+
 
 class _Member(_Process):
     @property
@@ -204,7 +219,7 @@ class _Member(_Process):
 
 
 class Member(Process, _Member):
-    """A member of a cluster that has locks, elections, barriers and teams, and no other actors."""
+    """A member of a cluster that has locks, elections, barriers, teams and pipelines, and no other actors."""
 
 
 class AsyncMember(AsyncProcess, _Member):

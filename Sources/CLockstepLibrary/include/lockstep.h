@@ -1,4 +1,4 @@
-// The C interface of Lockstep: clients of replicated actors, locks, barriers, elections and collective operations.
+// The C interface of Lockstep: clients of replicated actors, locks, barriers, elections, collective operations and pipelines.
 //
 // Operations
 //
@@ -78,7 +78,7 @@ int lockstep_wait(lockstep_handle operation, double timeout, lockstep_result *re
 /// Asks an operation to end early, usually with the code "cancelled". An update that has been sent ends with "outcomeUnknown".
 void lockstep_cancel(lockstep_handle operation);
 
-/// Closes a client, a member, a hold or a team, and ends when the cluster knows that.
+/// Closes the thing that an operation has opened, and ends when the cluster knows that.
 lockstep_handle lockstep_close(lockstep_handle opened);
 
 /// Forgets a handle. A running operation is cancelled, and the thing that it has opened is closed in the background. When the function
@@ -103,7 +103,7 @@ lockstep_handle lockstep_take(lockstep_handle queue);
 /// docs/operating/settings.md. The cluster ends the sessions of a client that is silent for `session_timeout`, which frees its locks.
 lockstep_handle lockstep_client(const char *const *settings, double session_timeout);
 
-/// Joins or founds a cluster as a member, which hosts the groups for coordination and collectives. So a job needs no server.
+/// Joins or founds a cluster as a member, which hosts the groups for coordination, collectives and pipelines. So a job needs no server.
 ///
 /// The settings must have LOCKSTEP_CLUSTER, LOCKSTEP_NAME and LOCKSTEP_EXPECTING. `number` is that of the member's first view: 1 if
 /// the member has founded the cluster. LOCKSTEP_FAILURE_TIMEOUT is 2 seconds by default, because computations often fill all cores.
@@ -284,6 +284,103 @@ lockstep_handle lockstep_admit(lockstep_handle team);
 
 /// Gives the `state` of one former participant to the newcomers, which get it as `payload`. The `state` of a newcomer is ignored.
 lockstep_handle lockstep_transfer_state(lockstep_handle team, lockstep_bytes state);
+
+// MARK: - Pipelines
+//
+// docs/pipelines/README.md explains pipelines. Their values are bytes in an encoding of your choice. The functions for requests and
+// batches begin no operation, and wake no other thread. One thread at a time may use a caller or a worker.
+
+/// A stage. `StageOptions` in Swift explains the options, and has their defaults and bounds.
+typedef struct {
+    const char *name;
+    /// The numbers of the values that the stage takes. The arguments of a request come first, and then the result of each stage.
+    const size_t *inputs;
+    size_t input_count;
+    size_t batch, workers_min, workers_max, standby, attempts;
+    double target_wait, shrink_after, timeout;
+} lockstep_stage;
+
+/// A pipeline. Each stage comes after those whose results it takes, and the result of the last stage is the answer.
+typedef struct {
+    const char *name;
+    /// Any name for the format of the values. All workers and callers of a pipeline must have the same.
+    const char *encoding;
+    size_t argument_count;
+    const lockstep_stage *stages;
+    size_t stage_count;
+} lockstep_graph;
+
+/// The meanings of a `lockstep_piece`.
+typedef enum {
+    /// The first bytes of a value.
+    LOCKSTEP_VALUE,
+    /// Further bytes of the value before.
+    LOCKSTEP_MORE,
+    /// In place of a result, the UTF-8 text of an error. Only that request fails.
+    LOCKSTEP_FAILURE,
+} lockstep_piece_kind;
+
+/// A piece of a value that is sent. A value has at most 1 GiB.
+typedef struct {
+    const void *data;
+    size_t size;
+    /// A `lockstep_piece_kind`.
+    int kind;
+} lockstep_piece;
+
+/// An answer for a caller, or an input for a worker.
+typedef struct {
+    /// For an answer, the number of its request.
+    uint64_t request;
+    /// NULL for a value. Otherwise a code of `PipelineError`, and `data` has the message.
+    const char *error_code;
+    const void *data;
+    size_t size;
+    /// 0 if `data` is valid until the next `lockstep_collect`. Otherwise `data` is shared memory that begins at a page, and is valid
+    /// until this handle is freed. A change of that memory stays in this process.
+    lockstep_handle memory;
+} lockstep_item;
+
+/// The outcome of `lockstep_collect`. Its pointers are valid until the next such call for the same caller or worker.
+typedef struct {
+    const lockstep_item *items;
+    size_t count;
+    /// Not NULL if the caller or the worker has ended for good. No request gets an answer after that.
+    const char *error_code;
+    const char *error_message;
+} lockstep_items;
+
+/// Opens a caller of a pipeline. The operation has ended when the function returns. Its `number` is a file descriptor that is readable
+/// when `lockstep_collect` has work. Do not read or close that descriptor.
+lockstep_handle lockstep_caller(lockstep_handle client, const char *pipeline, const char *encoding);
+
+/// Sends a request with one value for each argument. `request` is any number that the caller has not used. The request gets exactly
+/// one answer, at the latest shortly after `timeout`, which may be LOCKSTEP_USUAL.
+void lockstep_submit(lockstep_handle caller, uint64_t request, const lockstep_piece *pieces, size_t count, double timeout);
+
+/// Withdraws a request. No further stage begins for it, and it gets no answer unless that has already arrived.
+void lockstep_withdraw(lockstep_handle caller, uint64_t request);
+
+/// Opens a worker for one stage. `launcher` is 0, or the `id` of the launcher that has started this process. `host` is NULL, or a name
+/// at which workers of other hosts reach this process, to fetch its large results.
+lockstep_handle lockstep_worker(lockstep_handle client, const lockstep_graph *graph, size_t stage, uint64_t launcher, const char *host);
+
+/// Waits for the next answers of a caller, or for the next batch of a worker, and sets `items`. Their count is 0 if the timeout has
+/// passed first. A batch has the inputs of each request in turn, and must get `lockstep_reply` or `lockstep_fail`.
+void lockstep_collect(lockstep_handle caller_or_worker, double timeout, lockstep_items *items);
+
+/// Finishes a batch with one value or failure for each request.
+void lockstep_reply(lockstep_handle worker, const lockstep_piece *pieces, size_t count);
+
+/// Finishes a batch with an error. The halves of the batch run again, until the request that has caused the error is alone.
+void lockstep_fail(lockstep_handle worker, const char *reason);
+
+/// Opens a launcher, which is a process that starts and kills the workers of some stages. `id` is a random number other than 0.
+lockstep_handle lockstep_launcher(lockstep_handle client, const lockstep_graph *graph, const size_t *stages, size_t count, uint64_t id);
+
+/// Waits for the next orders for a launcher. `value` is an encoded array of maps, with the keys "stage", "count" for the least number
+/// of that stage's workers, and "dismissed" for the IDs of the processes to kill. Cancelling the operation closes the launcher.
+lockstep_handle lockstep_orders(lockstep_handle launcher);
 
 #ifdef __cplusplus
 }

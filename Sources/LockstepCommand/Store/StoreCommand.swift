@@ -7,6 +7,7 @@ import LockstepConsole
 import LockstepCoordination
 import LockstepKafka
 import LockstepLog
+import LockstepPipelines
 import LockstepRedis
 import LockstepSettings
 import LockstepStore
@@ -188,17 +189,19 @@ struct StoreCommand: AsyncParsableCommand {
         await kafka?.close()
     }
 
-    /// Hosts the groups for the locks and the teams of clients.
+    /// Hosts the groups for the locks, the teams and the pipelines of clients.
     ///
     /// If witnesses have kept the cluster alive while all other nodes were down, the store's groups in memory have lost their state, all
     /// together. They describe only connections, so one node deletes them. The teams go last, because the other nodes wait for them.
     private func hostCoordination(on node: Node) async throws {
         let inMemory: [GroupID] =
-            ["store.watches", "store.redis", "streams.kafka"] + Coordination.groups + [Collectives.group]
+            ["store.watches", "store.redis", "streams.kafka", PipelineService.group] + Coordination.groups + [
+                Collectives.group
+            ]
         let deadline = ContinuousClock.now + node.configuration.joinTimeout
         while true {
             do {
-                _ = try await (node.collectives(), node.coordination())
+                _ = try await (node.collectives(), node.coordination(), node.hostPipelines())
                 return
             } catch let error as LockstepError where error.code == .stateLost && .now < deadline {
                 let first = await node.views.first { _ in true }?.members.first { $0.role != .witness }

@@ -13,7 +13,7 @@ let answeredAt = null, failure = null, isPaused = false, page = 0;
 const $ = id => document.getElementById(id);
 
 function element(tag, attributes, ...children) {
-  const node = document.createElement(tag);
+  const node = tag instanceof Element ? tag : document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) node.setAttribute(name, value);
   node.append(...children.flat().filter(child => child != null));
   return node;
@@ -309,12 +309,62 @@ function showLocks({ locks }) {
 }
 
 // The tables that actors report, such as those of streams.
+
+function gauge(value, { name }) {
+  if (name.endsWith("_bytes")) return bytes(value);
+  if (name.endsWith("_seconds")) return value ? duration(value) : none;
+  return Number.isInteger(value) ? whole(value) : rounded(value);
+}
+
+// Draws the stages of a pipeline from left to right. Each stage comes after those that its third label names.
+function drawPipeline(name, columns, rows) {
+  const width = 190, height = 128, gapX = 48, gapY = 16;
+  const svg = (tag, attributes, ...children) =>
+    element(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, ...children);
+  const stages = new Map(), filled = [];
+  for (const { labels: [, stage, after], values } of rows) {
+    const sources = after.split(" ").map(source => stages.get(source)).filter(Boolean);
+    const depth = Math.max(0, ...sources.map(source => source.depth + 1));
+    filled[depth] = (filled[depth] ?? 0) + 1;
+    stages.set(stage, { stage, sources, depth, place: filled[depth] - 1, values });
+  }
+  const tallest = Math.max(...filled), x = ({ depth }) => 1 + depth * (width + gapX);
+  const y = ({ depth, place }) => 1 + (place + (tallest - filled[depth]) / 2) * (height + gapY);
+  const edge = (from, to) => {
+    const [x1, y1, x2, y2] = [x(from) + width, y(from) + height / 2, x(to), y(to) + height / 2];
+    // An edge that skips a column passes below the stages between its ends.
+    const dip = to.depth - from.depth > 1 ? tallest * (height + gapY) + height / 2 : null;
+    return svg("path", { d: `M${x1} ${y1}C${x1 + gapX / 2} ${dip ?? y1} ${x2 - gapX / 2} ${dip ?? y2} ${x2} ${y2}` });
+  };
+  const box = entry => {
+    const figure = heading => {
+      const index = columns.findIndex(column => column.heading === heading);
+      return gauge(entry.values[index], columns[index]);
+    };
+    const lines = [...["Requests/s", "Queue", "Batch size", "Latency"].map(heading => [heading, figure(heading)]),
+      ["Workers", `${figure("Active")} + ${figure("Standby")} standby`]];
+    return svg("g", { transform: `translate(${x(entry)} ${y(entry)})`, class: figure("Active") === "0" ? "warning" : "" },
+      svg("rect", { width, height, rx: 10 }),
+      svg("text", { x: 12, y: 24, class: "name" }, entry.stage.length > 20 ? `${entry.stage.slice(0, 19)}…` : entry.stage),
+      lines.flatMap(([label, text], line) => [
+        svg("text", { x: 12, y: 44 + 18 * line, class: "label" }, label),
+        svg("text", { x: width - 12, y: 44 + 18 * line, "text-anchor": "end" }, text),
+      ]));
+  };
+  const all = [...stages.values()], skips = all.some(to => to.sources.some(from => to.depth - from.depth > 1));
+  const size = { width: filled.length * (width + gapX) - gapX + 2, height: tallest * (height + gapY) + (skips ? height / 4 : 2 - gapY) };
+  return element("div", { class: "panel graph", role: "img", tabindex: 0, "aria-label": `The graph of the pipeline ${name}` },
+    element("h3", {}, name), svg("svg", size, all.flatMap(to => to.sources.map(from => edge(from, to))), all.map(box)));
+}
+
 function showGauges({ gauges }) {
   show("gauges", gauges.filter(({ table }) => table.rows.length).map(({ group, table: { title, labels, columns, rows } }) => {
     const heads = [...labels.map(label => label[0].toUpperCase() + label.slice(1)), ...columns.map(column => column.heading)];
-    const amount = (value, index) => columns[index].name.endsWith("_bytes") ? bytes(value) : whole(value);
-    const content = table(title, heads, rows.map(row => [...row.labels, ...row.values.map(amount)]));
-    return element("section", {}, element("h2", {}, dotted(title, group)), element("div", { class: "panel" }, content));
+    const content = table(title, heads, rows.map(row => [...row.labels, ...row.values.map((value, index) => gauge(value, columns[index]))]));
+    const pipelines = labels.join() === "pipeline,stage,after" ? [...new Set(rows.map(row => row.labels[0]))] : [];
+    return element("section", {}, element("h2", {}, dotted(title, group)),
+      pipelines.map(name => drawPipeline(name, columns, rows.filter(row => row.labels[0] === name))),
+      element("div", { class: "panel" }, content));
   }));
 }
 

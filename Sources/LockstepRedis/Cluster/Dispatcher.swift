@@ -109,6 +109,8 @@ final class Dispatcher {
     }
 
     private func openLanes(to index: Int) async throws -> Lanes {
+        // Finding the shard takes a query, which would wait for its whole deadline even if the client has given up.
+        try checkContact()
         let shard = try await shard(index)
         // One batch is written to the disks while another runs, and a third is being collected.
         let updates = Batcher<Request, Response>(callsMax: 4, batchBytes: 24 << 10) {

@@ -43,6 +43,17 @@ public final class Client: Sendable {
     /// The members of the cluster in rank order, as last reported to the client.
     public var members: [View.Member] { core.orders.members }
 
+    /// Returns the credentials for direct connections to members and to other clients.
+    package func channelCredentials() throws -> ChannelCredentials {
+        guard let credentials = core.credentials, !core.orders.isClosed else { throw ClientOrders.closed }
+        return credentials
+    }
+
+    /// The places at which the members accept channels, in rank order; nil once the client is closed.
+    package var channelAddresses: [ChannelAddress]? {
+        core.orders.isClosed ? nil : members.filter(\.role.hosts).map(\.channelAddress)
+    }
+
     /// Ends the sessions, and the connections with the members. Calls that wait fail. Nothing happens the second time.
     public func close() async {
         let reply = PendingReply(onCancel: .waitsOn)
@@ -55,10 +66,12 @@ public final class Client: Sendable {
 package final class ClientCore: Sendable {
     let configuration: ClientConfiguration
     package let orders: ClientOrders
+    let credentials: ChannelCredentials?
 
     /// - Parameter orders: The orders for a loop that is run elsewhere.
-    package init(_ configuration: ClientConfiguration, _ orders: ClientOrders) {
-        (self.configuration, self.orders) = (configuration, orders)
+    package init(_ configuration: ClientConfiguration, _ orders: ClientOrders, _ credentials: ChannelCredentials? = nil)
+    {
+        (self.configuration, self.orders, self.credentials) = (configuration, orders, credentials)
     }
 
     convenience init(_ configuration: ClientConfiguration, logger: Logger) throws {
@@ -72,7 +85,10 @@ package final class ClientCore: Sendable {
         let loop = try ClientLoop(configuration, key, logger) { address throws(RendezvousError) in
             try caller?.connect(to: address, for: .clients)
         }
-        self.init(configuration, loop.orders)
+        self.init(
+            configuration, loop.orders,
+            ChannelCredentials(
+                identity: identity, key: key, caller: configuration.seeds.isEmpty ? nil : caller, logger: logger))
         _ = try loop.start(thread: "lockstep-caller")
     }
 

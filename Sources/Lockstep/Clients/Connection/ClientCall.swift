@@ -161,6 +161,8 @@ package final class ClientOrders: Sendable {
 
     var members: [View.Member] { lastMembers.withLock { $0 } }
 
+    var isClosed: Bool { queue.isClosed }
+
     func note(_ members: [View.Member]) { lastMembers.withLock { $0 = members } }
 
     /// Gives an order to the thread, or answers it at once if the client is closed.

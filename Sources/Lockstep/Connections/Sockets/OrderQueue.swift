@@ -8,6 +8,9 @@ package final class OrderQueue<Order: Sendable>: Sendable {
 
     package init() throws(RendezvousError) { wake = try PollWake() }
 
+    /// True once the loop has ended.
+    var isClosed: Bool { orders.withLock { $0 == nil } }
+
     /// Adds an order and wakes the loop. Returns false if the loop has ended.
     @discardableResult
     package func give(_ order: Order) -> Bool {

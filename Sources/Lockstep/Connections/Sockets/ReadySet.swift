@@ -4,7 +4,7 @@ import Glibc
 /// A set of descriptors that the kernel reports as ready without scanning them all, as `poll` does. It belongs to one
 /// thread.
 final class ReadySet {
-    private let descriptor: Descriptor
+    let descriptor: Descriptor
     /// The descriptors and events now watched, by key.
     private var watched: [UInt64: Watched] = [:]
     private var keys = [UInt64](repeating: 0, count: 64)

@@ -160,6 +160,8 @@ package final class SocketSet<Message: ControlMessage, Link: Connection<Message>
     /// The open connections, oldest first. The fixed order lets a simulation repeat.
     private(set) var links: [Link] = []
     var isOpen: Bool { ready != nil }
+    /// A descriptor that is readable when the loop has work; -1 once the set is closed.
+    var descriptor: Int32 { ready?.descriptor.number ?? -1 }
     fileprivate(set) var listeners: [any ControlListener]
     /// The subject of the sentences that rejected peers receive.
     fileprivate let owner: String

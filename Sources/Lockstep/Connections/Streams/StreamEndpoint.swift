@@ -2,10 +2,11 @@ import Logging
 
 /// The port of a node for nodes of other hosts: all connections come in here, and state their purpose.
 final class StreamEndpoint: Sendable {
-    /// Connections of nodes that look for the cluster, of its nodes, and of clients.
+    /// Connections of nodes that look for the cluster, of its nodes, of clients, and of ``Channels``.
     let visitors: StreamQueue
     let nodes: StreamQueue
     let clients: StreamQueue
+    let channels: StreamQueue
     /// Connects to other nodes as this one.
     let caller: StreamCaller
     private let port: any StreamPort
@@ -16,10 +17,13 @@ final class StreamEndpoint: Sendable {
     /// - Throws: `RendezvousError.rejected` if the address is not available.
     init(at address: NodeAddress, _ caller: StreamCaller, logger: Logger) async throws {
         let (visitors, nodes, clients) = (try StreamQueue(), try StreamQueue(), try StreamQueue())
+        let channels = try StreamQueue()
+        self.channels = channels
         port = try await caller.network.listen(at: address, caller.security, logger: logger) { stream in
             switch stream.purpose {
             case .rendezvous: visitors.add(stream)
             case .clients: clients.add(stream)
+            case .channels: channels.add(stream)
             default: nodes.add(stream)
             }
         }
@@ -52,8 +56,6 @@ final class StreamEndpoint: Sendable {
     /// Frees the port.
     func close() {
         port.close()
-        visitors.setOpen(false)
-        nodes.setOpen(false)
-        clients.setOpen(false)
+        for queue in [visitors, nodes, clients, channels] { queue.setOpen(false) }
     }
 }

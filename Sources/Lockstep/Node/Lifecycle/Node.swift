@@ -198,6 +198,18 @@ public final class Node: Sendable {
         try await lifecycle.nodeLocals.value { [self] in try await make(self) }
     }
 
+    /// Begins to accept channels for this node's present incarnation. One module of a node may do so.
+    package func acceptChannels() throws -> sending Channels {
+        let (incarnation, configuration) = (lifecycle.incarnation, configuration)
+        let credentials = ChannelCredentials(
+            identity: NodeIdentity(cluster: configuration.cluster, name: configuration.name),
+            key: try configuration.key.load(), caller: nil, logger: incarnation.logger)
+        return try Channels(
+            credentials, at: incarnation.membership.view.me.channelAddress,
+            onThisHost: configuration.fabric.sharesMemory,
+            comingIn: incarnation.membership.rendezvous.network?.endpoint.channels)
+    }
+
     /// Returns the offset of zeroed memory in this node's region. The offset is the same on all nodes that allocate the
     /// same sizes in the same order.
     package func allocate(_ byteCount: Int) throws -> Int { try lifecycle.incarnation.registry.allocate(byteCount) }

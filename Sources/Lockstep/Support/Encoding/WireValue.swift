@@ -11,7 +11,7 @@ extension WireWriter {
 
 extension WireReader {
     /// The value that all of the bytes are.
-    static func value<Value: Decodable>(in bytes: UnsafeRawBufferPointer) throws -> Value {
+    package static func value<Value: Decodable>(in bytes: UnsafeRawBufferPointer) throws -> Value {
         var reader = WireReader(bytes)
         let value = try reader.read(Value.self)
         try reader.finish()

@@ -30,17 +30,9 @@ struct PythonCommand: AsyncParsableCommand {
         let server = try peer.map { try Servers.peer($0, isReplicated: false, in: nil) }
         defer { withExtendedLifetime(server) {} }
         let arguments = [ExecutableFolder.runningProgram, "\(seconds)", server?.addresses[0].description ?? ""]
-        let script = try ChildProcess(
-            "/usr/bin/env", [python, "-c", String(decoding: PackageResources.measure_py, as: UTF8.self)] + arguments)
-        let (status, lines) = try await script.finish(within: PerfLimits.answer * 10 + .seconds(seconds * 20))
-        guard status == .code(0) else {
-            throw ProgramFailure("The measurement has failed:\n\(lines.suffix(30).joined(separator: "\n"))")
-        }
-        var (report, figures) = (GoalReport(), [String: UInt64]())
-        for case let words in lines.map({ $0.split(separator: "\t") }) where words.count == 2 {
-            figures[String(words[0])] = UInt64(words[1])
-            report.add(String(words[0]), UInt64(words[1]) ?? 0)
-        }
+        var (report, figures) = try await GoalReport.measure(
+            with: python, script: PackageResources.measure_py, arguments,
+            within: PerfLimits.answer * 10 + .seconds(seconds * 20))
         for (size, bound) in [("8 B", 10.0), ("1 MB", 2), ("64 MB", 2)] {
             guard let ours = figures["all_reduce of \(size), lockstep"],
                 let theirs = figures["all_reduce of \(size), gloo"]

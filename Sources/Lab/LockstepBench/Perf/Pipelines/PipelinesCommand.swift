@@ -1,0 +1,57 @@
+import ArgumentParser
+import LockstepConsole
+
+/// Measures pipelines of Python stages beside Ray Serve. `pipelines.py` takes the figures.
+struct PipelinesCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "pipelines",
+        abstract: "Measure pipelines of Python stages beside Ray Serve in its optimized mode.",
+        discussion: "Times are in nanoseconds.")
+
+    @Option(
+        help: ArgumentHelp("The interpreter that has the packages lockstep, aiohttp and ray[serve].", valueName: "path")
+    )
+    var python = "python3"
+
+    @Option(help: ArgumentHelp("The folder Samples/Retrieval, to measure real models too.", valueName: "path"))
+    var sample: String?
+
+    @Option(help: ArgumentHelp("The file for a plot of the sample's latency against its rate.", valueName: "path"))
+    var plot: String?
+
+    @Option(help: "The seconds of each measurement. Those of the sample take five times as long.")
+    var seconds = 3.0
+
+    @Flag(help: "Print the result as one line of JSON.")
+    var json = false
+
+    func validate() throws { try ValidationError.check(seconds: seconds) }
+
+    func run() async throws {
+        var (report, figures) = try await GoalReport.measure(
+            with: python, script: PackageResources.pipelines_py, ["\(seconds)", sample ?? "", plot ?? ""],
+            within: .seconds(1800 + seconds * 200))
+        func pair(_ name: String, peer: String = "Ray Serve") -> (UInt64, UInt64)? {
+            figures["\(name), lockstep"].flatMap { ours in figures["\(name), \(peer)"].map { (ours, $0) } }
+        }
+        for (name, bound) in [("latency with 1 KB", 0.05), ("latency with 1 MB", 0.1), ("bytes at rest", 0.25)] {
+            if let (ours, theirs) = pair(name) {
+                report.goals.append(Goal("\(name) / Ray Serve", ours, to: theirs, atMost: bound))
+            }
+        }
+        for (name, peer, bound) in [
+            ("requests a second with 1 KB", "Ray Serve", 20), ("retrievals a minute within the target", "Ray Serve", 2),
+            ("retrievals a minute", "one process", 0.9),
+        ] {
+            guard let (ours, theirs) = pair(name, peer: peer) else { continue }
+            report.goals.append(Goal("\(name) / \(peer)", ours, to: theirs, atLeast: bound))
+        }
+        for (name, bound) in [
+            ("from the decision until a standby worker runs", 20.0), ("from a kill to the answer", 2000),
+        ] {
+            guard let longest = figures["\(name), longest"] else { continue }
+            report.goals.append(Goal("milliseconds \(name)", longest, to: 1_000_000, atMost: bound))
+        }
+        try report.print(asJSON: json)
+    }
+}

@@ -1,0 +1,178 @@
+import Glibc
+import Logging
+
+/// The place at which a process accepts ``Channels``.
+@Wire
+package struct ChannelAddress: Hashable, Sendable, Codable {
+    /// A random number, by which processes of the same host find the listener. A member uses its incarnation.
+    package let id: UInt64
+    /// The port for other hosts.
+    package let port: NodeAddress?
+
+    package init(id: UInt64, port: NodeAddress?) { (self.id, self.port) = (id, port) }
+
+    /// The name of the abstract socket. The handshake signs it for connections between hosts too.
+    fileprivate var text: String { "lockstep-channels/\(String(id, radix: 16))" }
+}
+
+/// The credentials with which a member or a client opens ``Channels``.
+package struct ChannelCredentials: Sendable {
+    let identity: NodeIdentity
+    let key: SecretKey
+    /// Nil if the process cannot trust other hosts.
+    let caller: StreamCaller?
+    let logger: Logger
+}
+
+/// Direct connections between processes of a cluster, for data that needs no order. Both ends prove the cluster's key, and connections
+/// between hosts have the cluster's TLS. One thread at a time may use the object, and only ``wake`` may be used beside it.
+package final class Channels: SocketLoop {
+    package enum Event {
+        /// A channel that this process has opened is ready for messages. A listener learns of a channel by its first message.
+        case opened
+        case message([UInt8], Descriptor?)
+        /// The channel has ended. The text is the problem, if there is one that a user must fix.
+        case closed(String?)
+    }
+
+    @Wire
+    package enum Message: Codable, Sendable {
+        case handshake(HandshakeMessage)
+        case reject(RejectCode, sentence: String)
+        case data([UInt8])
+    }
+
+    package final class Link: Connection<Message> {
+        var rejection: String?
+
+        override var expiry: Int64 { handshake.isProven ? .max : openedAt + ControlLimit.silenceNanoseconds }
+    }
+
+    /// The size of the largest message.
+    package static let messageBytesMax = 64 << 20
+    package static let messagesPerTurn = 64
+    private static let linksMax = 8192
+
+    package let sockets: SocketSet<Message, Link, Never>
+    package private(set) var deadline: Int64?
+    /// Nil unless this object listens.
+    package let address: ChannelAddress?
+    private let credentials: ChannelCredentials
+    /// Keeps the port of a client open.
+    private var endpoint: StreamEndpoint?
+    private var events: [(channel: UInt64, event: Event)] = []
+
+    /// Creates channels that only call.
+    package convenience init(_ credentials: ChannelCredentials) throws {
+        try self.init(credentials, at: nil, onThisHost: false, comingIn: nil)
+    }
+
+    /// Creates channels that listen at a port of their own.
+    package convenience init(_ credentials: ChannelCredentials, at port: NodeAddress, onThisHost: Bool) async throws {
+        guard let caller = credentials.caller else {
+            throw LockstepError(
+                .invalidConfiguration, "A client without `seeds` cannot listen at \(port). Name a seed.")
+        }
+        let endpoint = try await StreamEndpoint(at: port, caller, logger: credentials.logger)
+        try self.init(
+            credentials, at: ChannelAddress(id: randomNumber(), port: endpoint.address), onThisHost: onThisHost,
+            comingIn: endpoint.channels)
+        self.endpoint = endpoint
+    }
+
+    init(_ credentials: ChannelCredentials, at address: ChannelAddress?, onThisHost: Bool, comingIn: StreamQueue?)
+        throws
+    {
+        var listeners: [any ControlListener] = comingIn.map { [$0] } ?? []
+        if let address, onThisHost { listeners.append(try LocalListener(atFree: address.text)) }
+        sockets = try SocketSet(
+            of: credentials.identity.name, in: credentials.identity.cluster, listeners: listeners,
+            logger: credentials.logger)
+        (self.credentials, self.address) = (credentials, address)
+        comingIn?.setOpen(true)
+    }
+
+    /// A descriptor that is readable when ``takeEvents(waitingUntil:)`` has work, or after a wake.
+    package var descriptor: Int32 { sockets.descriptor }
+
+    /// Ends the wait of ``takeEvents(waitingUntil:)``.
+    package var wake: PollWake { sockets.orders.wake }
+
+    /// Begins to connect, on this host if the listener is there. Returns the number of the channel; nil if it cannot be reached.
+    package func open(to address: ChannelAddress) -> UInt64? {
+        let socket: (any ControlSocket)? =
+            if case .success(let socket) = LocalSocket.connect(to: address.text), (try? socket.peer().user) == getuid()
+            {
+                socket
+            } else {
+                address.port.flatMap { try? credentials.caller?.connect(to: $0, for: .channels) }
+            }
+        guard let socket else { return nil }
+        let link = Link(socket, Handshake(as: .caller, at: address.text, key: credentials.key))
+        add(link)
+        return link.number
+    }
+
+    /// Returns true if a channel can carry descriptors.
+    package func isOnThisHost(_ channel: UInt64) -> Bool { sockets[channel]?.socket?.isOnOneHost == true }
+
+    /// Returns true if a channel is open, and has passed all earlier messages to the kernel.
+    package func hasRoom(_ channel: UInt64) -> Bool { sockets[channel]?.waitingBytes == 0 }
+
+    /// Sends a message on a channel that has room. A message with a descriptor must not be longer than 64 KiB.
+    package func send(_ bytes: [UInt8], with descriptor: Descriptor? = nil, on channel: UInt64) {
+        if let link = sockets[channel] { send(.data(bytes), with: descriptor, on: link) }
+    }
+
+    package func close(_ channel: UInt64) { sockets[channel].map(close) }
+
+    /// Serves the connections, and returns their events. The wait also ends when a channel gets room.
+    package func takeEvents(waitingUntil deadline: Int64?) -> [(channel: UInt64, event: Event)] {
+        self.deadline = events.isEmpty ? deadline : 0
+        _ = turn()
+        return exchange(&events, with: [])
+    }
+
+    // MARK: - The loop
+
+    package func accept(_ incoming: IncomingSocket) {
+        let handshake = Handshake(as: .called, at: address?.text ?? "", key: credentials.key)
+        admit(Link(incoming.socket, handshake), limit: Self.linksMax)
+    }
+
+    package func introduce(on link: Link) { events.append((link.number, .opened)) }
+
+    package func receive(_ message: Message, _ descriptor: Descriptor?, from link: Link) throws(ControlFlaw) {
+        switch message {
+        case .data(let bytes): events.append((link.number, .message(bytes, descriptor)))
+        case .reject(_, let sentence): link.rejection = sentence
+        case .handshake: throw .outOfTurn
+        }
+    }
+
+    package func close(_ link: Link) {
+        guard sockets.remove(link) else { return }
+        events.append((link.number, .closed(link.rejection ?? link.socket?.flaw)))
+        link.close()
+    }
+
+    package func follow(_ order: Never) {}
+
+    package func finishTurn() {}
+}
+
+extension Channels.Message: ControlMessage {
+    package static let bytesMax = Channels.messageBytesMax + ControlLimit.messageBytesMax
+    package static let waitingBytesMax = bytesMax
+
+    package var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
+    package var isRejection: Bool { if case .reject = self { true } else { false } }
+
+    package var isValid: Bool {
+        switch self {
+        case .handshake(let step): step.isValid
+        case .reject(_, let sentence): sentence.fitsSentence
+        case .data: true
+        }
+    }
+}

@@ -1,0 +1,231 @@
+import Lockstep
+
+/// The state of the member that routes all requests. It does no input or output, so a simulation can run it.
+///
+/// None of the state is replicated. When the dispatcher is gone, workers announce their graphs to the next one, and callers send
+/// their unanswered requests again.
+final class Dispatcher {
+    private enum Role {
+        /// A caller has no route until a worker or a launcher has announced its pipeline.
+        case caller(pipeline: String, encoding: String, Route?)
+        case worker(Route, stage: Int, Pool.Worker)
+        case launcher(Launcher)
+
+        var route: Route? {
+            switch self {
+            case .caller(_, _, let route): route
+            case .worker(let route, _, _): route
+            case .launcher(let launcher): launcher.route
+            }
+        }
+    }
+
+    private static let pipelinesMax = 256
+
+    let outbox = Outbox()
+    private(set) var routes: [String: Route] = [:]
+    private var peers: [Peer: Role] = [:]
+    /// The launchers, the oldest first.
+    private var launchers: [Launcher] = []
+    private let loadMax: Route.Load
+
+    init(loadMax: Route.Load) { self.loadMax = loadMax }
+
+    var connected: some Collection<Peer> { peers.keys }
+
+    func silentTicksMax(of peer: Peer) -> Int {
+        if case .worker = peers[peer] { Pace.silentTicksMax } else { Pace.absentTicksMax }
+    }
+
+    // MARK: - Events
+
+    func receive(_ packet: Packet, from peer: Peer, at time: Int64) {
+        switch (packet.message, peers[peer]) {
+        case (.hello(let hello), nil):
+            do { try admit(peer, hello, at: time) } catch { outbox.send(.refusal(error), to: peer) }
+        case (.submit(let number, let timeout), .caller(_, _, let route?)):
+            route.submit(number, packet.values, from: peer, timeout: timeout, at: time) { stage in
+                launchers.contains { $0.serves(stage, of: route) }
+            }
+        case (.cancel(let number), .caller(_, _, let route?)): route.cancel(number, of: peer, at: time)
+        case (.ready, .worker(let route, let stage, let worker)) where worker.batch == nil:
+            route.pools[stage].free(worker, at: time)
+        case (.started, .worker(_, _, let worker)): worker.batch?.isSuspect = false
+        case (.results, .worker(let route, let stage, let worker)):
+            route.finish(worker, of: stage, with: .success(packet.values), at: time)
+        case (.failed(let error), .worker(let route, let stage, let worker)):
+            route.finish(worker, of: stage, with: .failure(error), at: time)
+        default: outbox.closings.append(peer)
+        }
+    }
+
+    /// Forgets a peer whose connection has ended.
+    func remove(_ peer: Peer, wasSilent: Bool = false, at time: Int64) {
+        guard let role = peers.removeValue(forKey: peer), let route = role.route else { return }
+        switch role {
+        case .caller: route.remove(caller: peer, at: time)
+        case .launcher: launchers.removeAll { $0.peer == peer }
+        case .worker(_, let stage, let worker):
+            route.remove(worker, of: stage, at: time)
+            if wasSilent { dismiss(worker, of: stage, afterTicks: Pace.absentTicksMax) }
+        }
+        if routes[route.graph.name] === route, !peers.values.contains(where: { $0.route === route }) {
+            routes[route.graph.name] = nil
+        }
+    }
+
+    private func close(_ peer: Peer, at time: Int64) {
+        remove(peer, at: time)
+        outbox.closings.append(peer)
+    }
+
+    /// The time at which ``advance(to:)`` has work although nothing has happened.
+    var deadline: Int64 { routes.values.reduce(.max) { min($0, $1.deadline) } }
+
+    /// Acts on the events of a turn, and on the time.
+    func advance(to time: Int64) { for route in routes.values { route.advance(to: time) } }
+
+    // MARK: - Greetings
+
+    private func admit(_ peer: Peer, _ hello: Hello, at time: Int64) throws(PipelineError) {
+        switch hello {
+        case .caller(let pipeline, let encoding):
+            peers[peer] = .caller(pipeline: pipeline, encoding: encoding, nil)
+            if let route = routes[pipeline] { welcome(caller: peer, to: route) }
+            return
+        case .worker(let graph, let stage, let launched):
+            let (route, worker) = (
+                try route(for: graph, stages: [stage], at: time), Pool.Worker(peer, launched, at: time)
+            )
+            route.pools[stage].add(worker)
+            peers[peer] = .worker(route, stage: stage, worker)
+            if let launched { launchers.first { $0.id == launched.launcher }?.pardon(launched.process) }
+        case .launcher(let graph, let stages, let id):
+            let launcher = Launcher(peer, id: id, stages: stages, of: try route(for: graph, stages: stages, at: time))
+            for former in launchers where former.id == id { close(former.peer, at: time) }
+            launchers.append(launcher)
+            peers[peer] = .launcher(launcher)
+            routes[graph.name] = launcher.route
+        }
+        outbox.send(.welcome, to: peer)
+    }
+
+    private func welcome(caller peer: Peer, to route: Route) {
+        guard case .caller(route.graph.name, let encoding, nil) = peers[peer] else { return }
+        guard encoding == route.graph.encoding else {
+            let text = """
+                The values of the pipeline "\(route.graph.name)" are encoded as "\(route.graph.encoding)", and this caller uses \
+                "\(encoding)". Call the pipeline from the language of its stages, or over HTTP.
+                """
+            return outbox.send(.refusal(PipelineError(.mismatch, text)), to: peer)
+        }
+        peers[peer] = .caller(pipeline: route.graph.name, encoding: encoding, route)
+        outbox.send(.welcome, to: peer)
+    }
+
+    /// Returns the route for a worker or a launcher. Its graph replaces one that has no workers and no launchers.
+    private func route(for graph: Graph, stages: [Int], at time: Int64) throws(PipelineError) -> Route {
+        try graph.check()
+        guard stages.allSatisfy(graph.stages.indices.contains),
+            routes[graph.name] != nil || routes.count < Self.pipelinesMax
+        else {
+            throw PipelineError(
+                .invalid, "A stage does not exist, or the cluster has its limit of \(Self.pipelinesMax) pipelines.")
+        }
+        if let known = routes[graph.name] {
+            if known.graph.fits(graph) {
+                known.adopt(graph)
+                return known
+            }
+            guard known.pools.allSatisfy(\.workers.isEmpty), !launchers.contains(where: { $0.route === known }) else {
+                throw PipelineError(
+                    .mismatch,
+                    """
+                    The pipeline "\(graph.name)" runs with another graph, whose stages are \(known.graph.stages.map(\.name)). Stop \
+                    all its workers first, or give the new pipeline another name.
+                    """)
+            }
+            for (peer, role) in peers where role.route === known { close(peer, at: time) }
+        }
+        let route = Route(graph, loadMax: loadMax, outbox, at: time)
+        routes[graph.name] = route
+        for peer in peers.keys { welcome(caller: peer, to: route) }
+        return route
+    }
+
+    // MARK: - Periodic work
+
+    /// Ends the workers that hang, shrinks the pools, and tells the launchers how many workers are wanted.
+    func tick(at time: Int64) {
+        for route in routes.values {
+            for (stage, pool) in route.pools.enumerated() {
+                pool.prune()
+                for worker in pool.workers.values
+                where time - (worker.busySince ?? time) > pool.options.timeout.nanoseconds {
+                    dismiss(worker, of: stage)
+                    close(worker.peer, at: time)
+                }
+                resize(stage, of: route, dismissesSurplus: pool.shrinkIfDue(at: time), at: time)
+            }
+        }
+        for launcher in launchers {
+            if let orders = launcher.tick() { outbox.send(.orders(orders), to: launcher.peer) }
+        }
+    }
+
+    /// Divides the wanted workers among the launchers. Workers that were started by other means count first.
+    private func resize(_ stage: Int, of route: Route, dismissesSurplus: Bool, at time: Int64) {
+        let (pool, serving) = (route.pools[stage], launchers.filter { $0.serves(stage, of: route) })
+        guard !serving.isEmpty else { return }
+        let own = serving.map { launcher in pool.workers.values.count { $0.launched?.launcher == launcher.id } }
+        let wanted = max(0, pool.wanted - (pool.workers.count - own.reduce(0, +)))
+        for (place, launcher) in serving.enumerated() {
+            let share = (wanted + serving.count - 1 - place) / serving.count
+            launcher.counts[stage] = share
+            guard dismissesSurplus else { continue }
+            for worker in pool.idle.filter({ $0.launched?.launcher == launcher.id }).prefix(max(0, own[place] - share))
+            {
+                dismiss(worker, of: stage)
+                close(worker.peer, at: time)
+            }
+        }
+    }
+
+    private func dismiss(_ worker: Pool.Worker, of stage: Int, afterTicks ticks: Int = 0) {
+        guard let launched = worker.launched else { return }
+        launchers.first { $0.id == launched.launcher }?.dismissals.append((stage, launched.process, ticks))
+    }
+}
+
+extension Dispatcher {
+    /// A process that starts and kills workers.
+    fileprivate final class Launcher {
+        let (peer, id): (Peer, UInt64)
+        let route: Route
+        /// The number of workers that the launcher is to have, for each of its stages.
+        var counts: [Int: Int]
+        var dismissals: [(stage: Int, process: Int32, ticks: Int)] = []
+        private var sentCounts: [Int: Int]?
+
+        init(_ peer: Peer, id: UInt64, stages: [Int], of route: Route) {
+            (self.peer, self.id, self.route) = (peer, id, route)
+            counts = Dictionary(stages.map { ($0, 0) }) { $1 }
+        }
+
+        func serves(_ stage: Int, of route: Route) -> Bool { self.route === route && counts[stage] != nil }
+
+        /// Lets a worker live that was silent, and has come back.
+        func pardon(_ process: Int32) { dismissals.removeAll { $0.process == process && $0.ticks > 0 } }
+
+        /// Returns the orders, if they have changed.
+        func tick() -> [LaunchOrder]? {
+            let due = dismissals.filter { $0.ticks == 0 }
+            dismissals = dismissals.filter { $0.ticks > 0 }.map { ($0.stage, $0.process, $0.ticks - 1) }
+            guard exchange(&sentCounts, with: counts) != counts || !due.isEmpty else { return nil }
+            return counts.keys.sorted().map { stage in
+                LaunchOrder(
+                    stage: stage, count: counts[stage] ?? 0, dismissed: due.filter { $0.stage == stage }.map(\.process))
+            }
+        }
+    }
+}

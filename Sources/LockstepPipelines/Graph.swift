@@ -1,0 +1,70 @@
+/// The stages of a pipeline and the flow of values between them, without their functions.
+///
+/// The values of a request are numbered: first the arguments, and then the result of each stage. The last value is the answer.
+package struct Graph: Sendable, Hashable, Codable {
+    package struct Stage: Sendable, Hashable, Codable {
+        package let name: String
+        /// The numbers of the values that the stage takes. A stage with several inputs is a join.
+        package let inputs: [Int]
+        package var options: StageOptions
+
+        package init(name: String, inputs: [Int], options: StageOptions) {
+            (self.name, self.inputs, self.options) = (name, inputs, options)
+        }
+    }
+
+    package let name: String
+    /// The name of the format of the values, such as "pickle". All workers and callers must use the same.
+    package let encoding: String
+    package let argumentCount: Int
+    /// Each stage comes after the stages whose results it takes.
+    package var stages: [Stage]
+
+    package init(name: String, encoding: String, argumentCount: Int, stages: [Stage]) throws(PipelineError) {
+        (self.name, self.encoding, self.argumentCount, self.stages) = (name, encoding, argumentCount, stages)
+        try check()
+    }
+
+    /// Returns the number of a stage's result.
+    func result(of stage: Int) -> Int { argumentCount + stage }
+
+    /// Returns true if the graphs differ at most in their options.
+    func fits(_ other: Graph) -> Bool {
+        (encoding, argumentCount) == (other.encoding, other.argumentCount)
+            && stages.elementsEqual(other.stages) { $0.name == $1.name && $0.inputs == $1.inputs }
+    }
+
+    static func check(name: String) throws(PipelineError) {
+        guard (1...64).contains(name.utf8.count), name.allSatisfy({ $0.isLetter || $0.isNumber || "._-".contains($0) })
+        else {
+            throw PipelineError(
+                .invalid, "The name \"\(name.prefix(80))\" must be 1 to 64 bytes of letters, digits and . _ -")
+        }
+    }
+
+    func check() throws(PipelineError) {
+        func require(_ condition: Bool, _ sentence: @autoclosure () -> String) throws(PipelineError) {
+            guard condition else { throw PipelineError(.invalid, "The pipeline \"\(name)\" \(sentence())") }
+        }
+        try Self.check(name: name)
+        try require(
+            (1...16).contains(argumentCount) && (1...48).contains(stages.count),
+            "has \(argumentCount) arguments and \(stages.count) stages; it must have 1 to 16 arguments and 1 to 48 stages."
+        )
+        for (index, stage) in stages.enumerated() {
+            try Self.check(name: stage.name)
+            try require(
+                !stages[..<index].contains { $0.name == stage.name },
+                "has two stages with the name \"\(stage.name)\". Give each stage a name of its own, and use it once.")
+            try require(
+                (1...16).contains(stage.inputs.count) && stage.inputs.allSatisfy((0..<result(of: index)).contains),
+                "must give the stage \"\(stage.name)\" 1 to 16 inputs, which are its arguments or results of earlier stages."
+            )
+            try require(
+                index == stages.count - 1 || stages.contains { $0.inputs.contains(result(of: index)) },
+                "does not use the result of the stage \"\(stage.name)\". Pass that result to a later stage.")
+            try require(
+                stage.options.flaw == nil, "cannot have the stage \"\(stage.name)\". \(stage.options.flaw ?? "")")
+        }
+    }
+}

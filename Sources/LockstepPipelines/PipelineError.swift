@@ -1,0 +1,32 @@
+import Lockstep
+
+/// The reason why a request has no result, or why a worker cannot serve.
+public struct PipelineError: Error, Sendable, Hashable, Codable, CustomStringConvertible {
+    /// The kinds of failures.
+    public enum Code: String, Sendable, Codable {
+        /// A stage has thrown an error for this request. The other requests of its batch are not affected.
+        case stageFailed
+        /// The request was set aside, because ``StageOptions/attempts`` workers have died or hung while they ran it.
+        case setAside
+        /// The pipeline has refused the request, and no stage has run for it. Try again later.
+        case overloaded
+        /// The request had no result at its deadline.
+        case timedOut
+        /// This process and the running pipeline have different graphs, numbers of arguments or encodings.
+        case mismatch
+        /// A name, an option or the size of a value is out of bounds.
+        case invalid
+    }
+
+    /// The kind of failure.
+    public let code: Code
+    /// The cause, and what to do about it.
+    public let message: String
+
+    package init(_ code: Code, _ message: String) {
+        (self.code, self.message) = (code, String(decoding: message.utf8.prefix(8192), as: UTF8.self))
+    }
+
+    /// The code and the message.
+    public var description: String { "\(code): \(message)" }
+}

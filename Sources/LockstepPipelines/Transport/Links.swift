@@ -1,0 +1,190 @@
+import DequeModule
+import Lockstep
+
+/// Channels that carry packets. A large value precedes its message: as a descriptor on one host, and in parts between hosts.
+final class Links {
+    enum Event {
+        case opened
+        case packet(Packet)
+        /// The text is the problem, if there is one that a user must fix.
+        case closed(String?)
+    }
+
+    @Wire
+    enum Frame: Codable {
+        case message(Message, [Entry])
+        /// A buffer of this size, which is the frame's descriptor or the following parts.
+        case buffer(Int)
+        case part([UInt8])
+    }
+
+    /// A ``Value`` in a frame.
+    @Wire
+    enum Entry: Codable {
+        case bytes([UInt8])
+        case buffer
+        case kept(KeptValue)
+        case failure(PipelineError)
+        case lost
+    }
+
+    private enum Piece {
+        case frame(Frame, Descriptor? = nil)
+        case rest(of: SharedBuffer, from: Int)
+    }
+
+    private final class Link {
+        var unsent: Deque<Piece> = []
+        /// The buffers for the next message.
+        var buffers: Deque<Value> = []
+        /// The bytes that the arriving buffer still lacks. Without a writer they are dropped.
+        var (missingBytes, writer) = (0, BufferPool.Writer?.none)
+        var silentTicks = 0
+    }
+
+    private static let partBytes = 60 << 10
+
+    let channels: Channels
+    private var links: [Peer: Link] = [:]
+    /// The peers that have unsent pieces.
+    private var congested: Set<Peer> = []
+    private var ticks = 0
+
+    init(_ channels: Channels) { self.channels = channels }
+
+    func open(to address: ChannelAddress) -> Peer? {
+        guard let peer = channels.open(to: address) else { return nil }
+        links[peer] = Link()
+        return peer
+    }
+
+    /// Begins the count of a peer's silence anew.
+    func resetSilence(of peer: Peer) { links[peer]?.silentTicks = 0 }
+
+    /// Ends a connection. Its event follows.
+    func close(_ peer: Peer) { channels.close(peer) }
+
+    /// Pings the peers from time to time, and closes the connections of those that have been silent for more than their limit.
+    func tick(silentTicksMax: (Peer) -> Int = { _ in Pace.silentTicksMax }, pings: (Peer) -> Bool = { _ in true })
+        -> [Peer]
+    {
+        ticks += 1
+        BufferPool.trim()
+        var silent: [Peer] = []
+        for (peer, link) in links {
+            link.silentTicks += 1
+            if link.silentTicks > silentTicksMax(peer) {
+                silent.append(peer)
+                close(peer)
+            } else if ticks % Pace.ticksPerPing == 0, link.unsent.isEmpty, pings(peer) {
+                send(Packet(.ping), to: peer)
+            }
+        }
+        return silent
+    }
+
+    // MARK: - Sending
+
+    func send(_ packet: Packet, to peer: Peer) {
+        guard let link = links[peer] else { return }
+        let entries = packet.values.map { value -> Entry in
+            switch value {
+            case .bytes(let bytes): return .bytes(bytes)
+            case .kept(let kept): return .kept(kept)
+            case .failure(let error): return .failure(error)
+            case .lost: return .lost
+            case .buffer(let buffer) where channels.isOnThisHost(peer):
+                link.unsent.append(.frame(.buffer(buffer.count), buffer.descriptor))
+            case .buffer(let buffer):
+                link.unsent += [.frame(.buffer(buffer.count)), .rest(of: buffer, from: 0)]
+            }
+            return .buffer
+        }
+        link.unsent.append(.frame(.message(packet.message, entries)))
+        flush(link, to: peer)
+    }
+
+    private func flush(_ link: Link, to peer: Peer) {
+        while channels.hasRoom(peer), let piece = link.unsent.popFirst() {
+            switch piece {
+            case .frame(let frame, let descriptor): send(frame, with: descriptor, to: peer)
+            case .rest(let buffer, let start):
+                let end = min(start + Self.partBytes, buffer.count)
+                if end < buffer.count { link.unsent.prepend(.rest(of: buffer, from: end)) }
+                send(.part(buffer.bytes(start..<end)), to: peer)
+            }
+        }
+        if !link.unsent.isEmpty { congested.insert(peer) }
+    }
+
+    private func send(_ frame: Frame, with descriptor: Descriptor? = nil, to peer: Peer) {
+        guard let bytes = try? WireWriter.bytes(of: frame), bytes.count <= Channels.messageBytesMax else {
+            return close(peer)
+        }
+        channels.send(bytes, with: descriptor, on: peer)
+    }
+
+    // MARK: - Receiving
+
+    func takeEvents(waitingUntil deadline: Int64?) -> [(peer: Peer, event: Event)] {
+        var events: [(Peer, Event)] = []
+        var broken: Set<Peer> = []
+        for (peer, event) in channels.takeEvents(waitingUntil: deadline) {
+            switch event {
+            case .opened: events.append((peer, .opened))
+            case .closed(let flaw):
+                links[peer] = nil
+                events.append((peer, .closed(flaw)))
+            case .message(let bytes, let descriptor) where !broken.contains(peer):
+                do {
+                    if let packet = try receive(WireReader.value(in: bytes), descriptor, from: peer) {
+                        events.append((peer, .packet(packet)))
+                    }
+                } catch {
+                    broken.insert(peer)
+                    close(peer)
+                }
+            case .message: break
+            }
+        }
+        for peer in exchange(&congested, with: []) { if let link = links[peer] { flush(link, to: peer) } }
+        return events
+    }
+
+    /// Returns the packet that a frame completes.
+    private func receive(_ frame: Frame, _ descriptor: Descriptor?, from peer: Peer) throws -> Packet? {
+        let link = links[peer] ?? Link()
+        (links[peer], link.silentTicks) = (link, 0)
+        switch frame {
+        case .buffer(let count):
+            guard (1...Value.bytesMax).contains(count), link.missingBytes == 0 else { throw PipelineError.misplaced }
+            if let descriptor {
+                link.buffers.append(SharedBuffer(descriptor, count: count).map(Value.buffer) ?? .lost)
+            } else if channels.isOnThisHost(peer) {
+                // The kernel drops a descriptor for which this process has no room.
+                link.buffers.append(.lost)
+            } else {
+                (link.missingBytes, link.writer) = (count, try? BufferPool.Writer(count: count))
+            }
+        case .part(let bytes):
+            guard !bytes.isEmpty, bytes.count <= link.missingBytes else { throw PipelineError.misplaced }
+            bytes.withUnsafeBytes { link.writer?.append($0) }
+            link.missingBytes -= bytes.count
+            if link.missingBytes == 0 { link.buffers.append(link.writer.take()?.finish().map(Value.buffer) ?? .lost) }
+        case .message(.ping, _): break
+        case .message(let message, let entries):
+            return Packet(
+                message,
+                entries.map { entry in
+                    switch entry {
+                    case .bytes(let bytes): .bytes(bytes)
+                    case .buffer: link.buffers.popFirst() ?? .lost
+                    case .kept(let kept): .kept(kept)
+                    case .failure(let error): .failure(error)
+                    case .lost: .lost
+                    }
+                })
+        }
+        return nil
+    }
+}

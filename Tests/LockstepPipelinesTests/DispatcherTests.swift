@@ -1,0 +1,172 @@
+import Lockstep
+import Testing
+
+@testable import LockstepPipelines
+
+/// A dispatcher with one pipeline of one stage, a caller as peer 1, and a clock in milliseconds.
+private final class Bench {
+    let dispatcher = Dispatcher(loadMax: .init(bytes: 1 << 20, buffers: 0))
+    let graph: Graph
+    private(set) var time: Int64 = 0
+    /// The requests of each worker's batch.
+    private(set) var batches: [Peer: [UInt8]] = [:]
+    private(set) var answers: [UInt64: PipelineError.Code?] = [:]
+    private(set) var orders: [Peer: LaunchOrder] = [:]
+    private(set) var refusals: [Peer] = []
+
+    init(_ options: StageOptions, workers: [Peer]) throws {
+        graph = try Graph(
+            name: "p", encoding: "", argumentCount: 1, stages: [.init(name: "s", inputs: [0], options: options)])
+        for worker in workers { add(worker) }
+        send(.hello(.caller(pipeline: "p", encoding: "")), from: 1)
+    }
+
+    var pool: Pool { dispatcher.routes["p"]!.pools[0] }
+
+    func add(_ worker: Peer, launcher: UInt64 = 7) {
+        send(.hello(.worker(graph, stage: 0, Launched(by: launcher, process: Int32(worker)))), from: worker)
+        send(.ready, from: worker)
+    }
+
+    func submit(_ requests: ClosedRange<UInt8>, milliseconds: Int64 = 1_000_000) {
+        for request in requests {
+            send(.submit(UInt64(request), milliseconds * 1_000_000), [.bytes([request])], from: 1)
+        }
+    }
+
+    func finish(_ worker: Peer) {
+        send(.results, batches.removeValue(forKey: worker)?.map { .bytes([$0]) } ?? [], from: worker)
+    }
+
+    func kill(_ worker: Peer, wasSilent: Bool = false) {
+        batches[worker] = nil
+        dispatcher.remove(worker, wasSilent: wasSilent, at: time)
+        turn()
+    }
+
+    func pass(_ milliseconds: Int) {
+        for _ in 0..<milliseconds {
+            time += 1_000_000
+            let isTick = time % Pace.tickNanoseconds == 0
+            if isTick { dispatcher.tick(at: time) }
+            if isTick || dispatcher.deadline <= time { turn() }
+        }
+    }
+
+    func send(_ message: Message, _ values: [Value] = [], from peer: Peer) {
+        dispatcher.receive(Packet(message, values), from: peer, at: time)
+        turn()
+    }
+
+    private func turn() {
+        dispatcher.advance(to: time)
+        for (peer, packet) in dispatcher.outbox.takePackets() {
+            switch packet.message {
+            case .batch:
+                batches[peer] = packet.values.compactMap { if case .bytes(let bytes) = $0 { bytes[0] } else { nil } }
+            case .answers(let numbers):
+                for (number, value) in zip(numbers, packet.values) {
+                    answers[number] = if case .failure(let error) = value { .some(error.code) } else { .some(nil) }
+                }
+            case .orders(let orders): self.orders[peer] = orders[0]
+            case .refusal: refusals.append(peer)
+            default: break
+            }
+        }
+    }
+}
+
+@Suite("The dispatcher's choices")
+struct DispatcherTests {
+    @Test("A worker takes the requests that wait, up to its limit, and never waits for more")
+    func batching() throws {
+        let bench = try Bench(StageOptions(batch: 3, workers: 1...1), workers: [10])
+        bench.submit(1...6)
+        for expected: [UInt8] in [[1], [2, 3, 4], [5, 6]] {
+            #expect(bench.batches == [10: expected])
+            bench.finish(10)
+        }
+    }
+
+    @Test("A pool grows by a standby worker when a request has waited, and shrinks by dismissing only idle workers")
+    func elasticity() throws {
+        let bench = try Bench(StageOptions(workers: 1...3), workers: [10, 11])
+        bench.send(.hello(.launcher(bench.graph, stages: [0], id: 7)), from: 2)
+        bench.submit(1...4)
+        bench.pass(19)
+        #expect(bench.batches == [11: [1]])
+        bench.pass(1)
+        #expect(bench.batches == [11: [1], 10: [2]])
+        bench.pass(80)
+        #expect(bench.orders[2]?.count == 3)
+        bench.add(12)
+        #expect(bench.batches[12] == [3] && bench.pool.size == 3)
+        for worker: Peer in [10, 10, 12] { bench.finish(worker) }
+        bench.pass(20_000)
+        #expect(bench.pool.size == 2 && bench.pool.workers.count == 3 && bench.batches == [11: [1]])
+        bench.finish(11)
+        bench.pass(19_900)
+        #expect(bench.pool.size == 1 && bench.pool.workers.count == 2)
+        #expect(bench.orders[2] == LaunchOrder(stage: 0, count: 2, dismissed: [10]))
+    }
+
+    @Test("Launchers share the wanted workers, and kill a worker that hangs or stays silent")
+    func launchers() throws {
+        var options = StageOptions(workers: 3...3)
+        options.timeout = .seconds(1)
+        let bench = try Bench(options, workers: [10, 11])
+        bench.send(.hello(.launcher(bench.graph, stages: [0], id: 7)), from: 2)
+        bench.send(.hello(.launcher(bench.graph, stages: [0], id: 8)), from: 3)
+        bench.submit(1...1)
+        bench.pass(1100)
+        #expect(bench.orders[2] == LaunchOrder(stage: 0, count: 2, dismissed: [11]) && bench.orders[3]?.count == 1)
+        #expect(bench.batches[10] == [1])
+        bench.kill(10, wasSilent: true)
+        bench.pass(10_100)
+        #expect(bench.orders[2]?.dismissed == [10])
+    }
+
+    @Test("A request is set aside only by the deaths of workers that have begun it")
+    func settingAside() throws {
+        let bench = try Bench(StageOptions(batch: 4, workers: 1...1), workers: Array(10...19))
+        bench.submit(1...1)
+        for worker: Peer in [19, 18, 17, 16] { bench.kill(worker) }
+        for worker: Peer in [15, 14] {
+            #expect(bench.answers.isEmpty && bench.batches == [worker: [1]])
+            bench.send(.started, from: worker)
+            bench.kill(worker)
+        }
+        #expect(bench.answers == [1: .setAside])
+    }
+
+    @Test("A request that could not meet its deadline is refused at once, and a more patient one is accepted")
+    func overload() throws {
+        let bench = try Bench(StageOptions(workers: 1...1), workers: [10])
+        for request: UInt8 in 1...20 {
+            bench.submit(request...request)
+            bench.pass(10)
+            bench.finish(10)
+        }
+        bench.submit(21...40, milliseconds: 100)
+        bench.submit(41...41)
+        #expect(bench.answers.filter { $0.value == .overloaded }.keys.sorted() == Array(30...40))
+        for _ in 0..<10 {
+            bench.pass(10)
+            bench.finish(10)
+        }
+        #expect(bench.answers.count == 41 && !bench.answers.values.contains(.timedOut))
+    }
+
+    @Test("Another graph or encoding is refused while the pipeline has workers, and replaces the graph afterwards")
+    func mismatch() throws {
+        let bench = try Bench(StageOptions(), workers: [10])
+        let other = try Graph(
+            name: "p", encoding: "", argumentCount: 1, stages: [.init(name: "t", inputs: [0], options: .init())])
+        bench.send(.hello(.worker(other, stage: 0, nil)), from: 11)
+        bench.send(.hello(.caller(pipeline: "p", encoding: "pickle")), from: 2)
+        bench.kill(2)
+        bench.kill(10)
+        bench.send(.hello(.worker(other, stage: 0, nil)), from: 12)
+        #expect(bench.refusals == [11, 2] && bench.dispatcher.routes["p"]?.graph == other)
+    }
+}

@@ -1,0 +1,141 @@
+"""Calling a pipeline that runs on workers."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import copy
+import itertools
+import weakref
+from collections.abc import Sequence
+from typing import Any, Generic, ParamSpec, Self
+
+from ._library import Handle, library, seconds, text
+from ._operations import SLICE_SECONDS, finish, run
+from ._values import ENCODING, collect, decode, encode
+from .errors import LockstepError
+from .pipelines import Pipeline
+
+P = ParamSpec("P")
+
+_numbers = itertools.count(1)
+# Each connection takes four descriptors.
+_IDLE_CALLERS_MAX = 64
+
+
+class _Remote(Generic[P]):
+    def __init__(self, client: Handle, pipeline: Pipeline[P] | str) -> None:
+        self._client, self._timeout = client, seconds(None)
+        self._pipeline = pipeline if isinstance(pipeline, Pipeline) else None
+        self._name = text(pipeline.name if isinstance(pipeline, Pipeline) else pipeline, "pipeline")
+        self._count = len(self._pipeline.signature.parameters) if self._pipeline else None
+
+    def within(self, timeout: float) -> Self:
+        """Returns this pipeline with a time limit of `timeout` seconds for each request, in place of the client's `call_timeout`."""
+        other = copy.copy(self)
+        other._timeout = seconds(timeout)
+        return other
+
+    def _connect(self) -> tuple[Handle, int]:
+        """Returns a new caller, and its descriptor."""
+        caller = library().lockstep_caller(self._client, self._name, ENCODING)
+        return caller, run(finish(caller)).number
+
+    def _submit(self, caller: Handle, request: int, arguments: Sequence[Any], keywords: dict[str, Any]) -> None:
+        if self._pipeline and (keywords or len(arguments) != self._count):
+            arguments = self._pipeline.arguments(*arguments, **keywords)  # type: ignore[arg-type]
+        elif keywords:
+            raise TypeError("A pipeline that is known only by its name takes positional arguments.")
+        pieces = encode(arguments)
+        library().lockstep_submit(caller, request, *pieces.array(), self._timeout)
+
+
+class RemotePipeline(_Remote[P]):
+    """A pipeline on the workers of a cluster. Each calling thread uses a connection of its own."""
+
+    def __init__(self, client: Handle, pipeline: Pipeline[P] | str) -> None:
+        super().__init__(client, pipeline)
+        self._idle = [self._connect()[0]]
+
+    def __call__(self, *arguments: P.args, **keywords: P.kwargs) -> Any:
+        """Returns the pipeline's result for one request. The result arrives once, although workers or members die meanwhile.
+
+        Raises:
+            StageFailed: A stage has raised an exception for this request.
+            SetAside: The request keeps killing workers.
+            Overloaded: The pipeline has refused the request, because it could not answer by the deadline.
+            TimedOut: The request had no result at its deadline.
+        """
+        try:
+            caller = self._idle.pop()
+        except IndexError:
+            caller = self._connect()[0]
+        try:
+            self._submit(caller, next(_numbers), arguments, keywords)
+            while not (answers := collect(caller, SLICE_SECONDS)):
+                pass
+        except BaseException:
+            # The end of the connection withdraws the request.
+            caller.free()
+            raise
+        if len(self._idle) < _IDLE_CALLERS_MAX:
+            self._idle.append(caller)
+        if isinstance(content := answers[0].content, LockstepError):
+            raise content
+        return decode(content)
+
+
+class _Answers:
+    """The connection of one event loop, which reads the socket itself."""
+
+    def __init__(self, caller: Handle, descriptor: int, loop: asyncio.AbstractEventLoop) -> None:
+        self.caller, self.loop, self.has_ended = caller, loop, False
+        self.futures: dict[int, asyncio.Future[Any]] = {}
+        # The loop must not keep the connection, and must stop reading before the descriptor is closed.
+        take = weakref.WeakMethod(self._take)
+        loop.add_reader(descriptor, lambda: (method := take()) and method())
+        self._stop = weakref.finalize(self, self._remove_reader, weakref.ref(loop), descriptor, caller)
+
+    @staticmethod
+    def _remove_reader(reference: weakref.ref[asyncio.AbstractEventLoop], descriptor: int, caller: Handle) -> None:
+        if loop := reference():
+            with contextlib.suppress(RuntimeError):
+                loop.call_soon_threadsafe(lambda: (loop.remove_reader(descriptor), caller.free()))
+
+    def _take(self) -> None:
+        try:
+            for request, content in collect(self.caller, 0):
+                if (future := self.futures.pop(request, None)) and not future.done():
+                    future.set_result(content)
+        except LockstepError as error:
+            self.has_ended = True
+            self._stop()
+            for future in self.futures.values():
+                if not future.done():
+                    future.set_result(copy.copy(error))
+
+
+class AsyncRemotePipeline(_Remote[P]):
+    """A `RemotePipeline` for asyncio. All tasks share one connection."""
+
+    def __init__(self, client: Handle, pipeline: Pipeline[P] | str) -> None:
+        super().__init__(client, pipeline)
+        # The copies that `within` makes share the connection.
+        self._current: list[_Answers | None] = [None]
+
+    async def __call__(self, *arguments: P.args, **keywords: P.kwargs) -> Any:
+        """See `RemotePipeline.__call__`. Cancelling the call withdraws the request, so that no further stage begins for it."""
+        loop, answers, request = asyncio.get_running_loop(), self._current[0], next(_numbers)
+        if answers is None or answers.loop is not loop or answers.has_ended:
+            answers = self._current[0] = _Answers(*self._connect(), loop)
+        self._submit(answers.caller, request, arguments, keywords)
+        future = answers.futures[request] = loop.create_future()
+        try:
+            content = await future
+        except BaseException:
+            answers.futures.pop(request, None)
+            library().lockstep_withdraw(answers.caller, request)
+            raise
+        if isinstance(content, LockstepError):
+            raise content
+        return decode(content)

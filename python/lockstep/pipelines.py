@@ -1,0 +1,217 @@
+"""Stages, and pipelines of them.
+
+    @lockstep.stage(batch=32)
+    def words(texts):
+        return [text.split() for text in texts]
+
+    @lockstep.stage
+    def longest(lists):
+        return [max(words, key=len) for words in lists]
+
+    @lockstep.pipeline
+    def app(text):
+        return longest(words(text))
+
+`lockstep serve` runs the stages on workers. Defining a pipeline loads no model, and connects to nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import dataclasses
+import functools
+import inspect
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, NoReturn, ParamSpec, overload
+
+from . import _library
+from ._library import count, seconds, text
+from ._values import ENCODING
+
+P = ParamSpec("P")
+
+
+@dataclasses.dataclass(eq=False)
+class Stage:
+    """A function over a batch of requests, with its options. `stage` creates one, and explains the attributes."""
+
+    function: Callable[..., Any]
+    name: str
+    batch: int
+    workers: tuple[int, int]
+    standby: int
+    target_wait: float
+    shrink_after: float
+    timeout: float
+    attempts: int
+    shares_memory: bool | None
+
+    @functools.cached_property
+    def loaded(self) -> Callable[..., Any]:
+        """The function over a batch. The first use creates the instance of a class, which loads its model."""
+        function = self.function() if isinstance(self.function, type) else self.function
+        if not any(map(inspect.iscoroutinefunction, (function, type(function).__call__))):
+            return function
+        runner = asyncio.Runner()
+        return lambda *inputs: runner.run(function(*inputs))
+
+    def __call__(self, *inputs: Any) -> Any:
+        """In the function of a pipeline, stands for this stage's result. Anywhere else, runs the stage on lists in this process."""
+        if not any(isinstance(value, _Flow) for value in inputs):
+            return self.loaded(*inputs)
+        if not all(isinstance(value, _Flow) for value in inputs):
+            raise TypeError(f'The stage "{self.name}" can take only arguments of the pipeline and results of stages, and no constant.')
+        return _Flow(self, inputs)
+
+
+@overload
+def stage(function: Callable[..., Any], /) -> Stage: ...
+@overload
+def stage(
+    *,
+    name: str | None = None,
+    batch: int = 1,
+    workers: int | tuple[int, int] = (1, 8),
+    standby: int = 1,
+    target_wait: float = 0.02,
+    shrink_after: float = 10,
+    timeout: float = 300,
+    attempts: int = 3,
+    shares_memory: bool | None = None,
+) -> Callable[[Callable[..., Any]], Stage]: ...
+def stage(
+    function: Callable[..., Any] | None = None,
+    /,
+    *,
+    name: str | None = None,
+    batch: int = 1,
+    workers: int | tuple[int, int] = (1, 8),
+    standby: int = 1,
+    target_wait: float = 0.02,
+    shrink_after: float = 10,
+    timeout: float = 300,
+    attempts: int = 3,
+    shares_memory: bool | None = None,
+) -> Any:
+    """Makes a stage of a function, or of a class whose `__init__` loads a model and whose `__call__` is the function.
+
+    The function gets one list for each input, and returns one result for each request, in the same order. It may run more than once for
+    a request, and only one result counts. If it raises, the halves of the batch run again until the request that has caused the exception
+    is alone. It may also return an exception in place of a request's result.
+
+    Args:
+        name: The name on the live page and in errors. The default is the name of the function.
+        batch: The most requests of one batch, up to 1024. A worker takes the requests that wait, and never waits for more.
+        workers: The number of workers that may run at a time, or its lower and upper bound.
+        standby: The number of further workers that keep the model loaded, within the upper bound.
+        target_wait: The pool grows by one worker when a request has waited for this many seconds.
+        shrink_after: The seconds over which the pool measures its load before it shrinks.
+        timeout: The seconds after which a worker that has not finished its batch is killed.
+        attempts: The number of workers that may die with one request before the request is set aside.
+        shares_memory: True loads the model once for each host, and forks the workers. False loads it in each worker. None forks
+            unless loading has started threads, as CUDA does, because a fork would lack them.
+    """
+    lower, upper = workers if isinstance(workers, tuple | list) else (workers, workers)
+
+    def make(function: Callable[..., Any]) -> Stage:
+        if not callable(function):
+            raise TypeError(f"{function!r} is not a function or a class. Pass the options of a stage by name, as in `stage(batch=8)`.")
+        title = name or getattr(function, "__name__", type(function).__name__)
+        return Stage(function, title, batch, (lower, upper), standby, target_wait, shrink_after, timeout, attempts, shares_memory)
+
+    return make if function is None else make(function)
+
+
+class _Flow:
+    """An argument of a pipeline or the result of a stage, while the pipeline's function is traced."""
+
+    __slots__ = ("_inputs", "_stage")
+
+    def __init__(self, stage: Stage | None = None, inputs: Sequence[_Flow] = ()) -> None:
+        self._stage, self._inputs = stage, inputs
+
+    def _refuse(self, *_: object) -> NoReturn:
+        raise TypeError("The function of a pipeline runs once, and can only pass values from stage to stage. Move this step into a stage.")
+
+    __bool__ = __iter__ = __len__ = __getitem__ = __getattr__ = __eq__ = __lt__ = __gt__ = __add__ = __str__ = __format__ = _refuse
+
+
+class Pipeline(Generic[P]):
+    """A graph of stages. `pipeline` creates one.
+
+    Attributes:
+        name: The name by which workers and callers find each other.
+        signature: The parameters of a request.
+        stages: Each stage after those whose results it takes.
+    """
+
+    def __init__(self, function: Callable[P, Any], name: str) -> None:
+        self.name, self.signature, self.function = name, inspect.signature(function), function
+        self.stages: list[Stage] = []
+        self._inputs: list[list[int]] = []
+        parameters = self.signature.parameters.values()
+        if not parameters or any(parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD) for parameter in parameters):
+            raise TypeError(f'The pipeline "{name}" must have at least one parameter, and no *arguments or **keywords.')
+        traced = inspect.BoundArguments(self.signature, {parameter.name: _Flow() for parameter in parameters})  # type: ignore[arg-type]
+        numbers = {id(flow): number for number, flow in enumerate(traced.arguments.values())}
+
+        def number(flow: _Flow) -> int:
+            if id(flow) not in numbers and flow._stage:
+                self._inputs.append([number(source) for source in flow._inputs])
+                self.stages.append(flow._stage)
+                numbers[id(flow)] = len(numbers)
+            return numbers[id(flow)]
+
+        result = function(*traced.args, **traced.kwargs)
+        if not isinstance(result, _Flow) or not result._stage:
+            raise TypeError(f'The pipeline "{name}" must return the result of one stage. Combine several results in a last stage.')
+        number(result)
+
+    def arguments(self, *arguments: P.args, **keywords: P.kwargs) -> Sequence[Any]:
+        """Returns the arguments of a call in the order of the parameters, with the defaults."""
+        bound = self.signature.bind(*arguments, **keywords)
+        bound.apply_defaults()
+        return list(bound.arguments.values())
+
+    def __call__(self, *arguments: P.args, **keywords: P.kwargs) -> Any:
+        """Runs the stages in this process, one after the other, for one request."""
+        values = list(self.arguments(*arguments, **keywords))
+        for stage, inputs in zip(self.stages, self._inputs, strict=True):
+            (result,) = stage.loaded(*([values[number]] for number in inputs))
+            if isinstance(result, Exception):
+                raise result
+            values.append(result)
+        return values[-1]
+
+    def _graph(self) -> _library.Graph:
+        stages = [
+            _library.StageFields(
+                text(stage.name, "name"),
+                (ctypes.c_size_t * len(inputs))(*inputs),
+                len(inputs),
+                count(stage.batch, "batch"),
+                *(count(bound, "workers") for bound in stage.workers),
+                count(stage.standby, "standby"),
+                count(stage.attempts, "attempts"),
+                *(seconds(getattr(stage, option), option) for option in ("target_wait", "shrink_after", "timeout")),
+            )
+            for stage, inputs in zip(self.stages, self._inputs, strict=True)
+        ]
+        array = (_library.StageFields * len(stages))(*stages)
+        return _library.Graph(text(self.name, "name"), ENCODING, len(self.signature.parameters), array, len(stages))
+
+
+@overload
+def pipeline(function: Callable[P, Any], /) -> Pipeline[P]: ...
+@overload
+def pipeline(*, name: str) -> Callable[[Callable[P, Any]], Pipeline[P]]: ...
+def pipeline(function: Callable[P, Any] | None = None, /, *, name: str | None = None) -> Any:
+    """Makes a pipeline of a function that passes its arguments through stages.
+
+    The function runs once, to find the graph. Stages that take the same value run side by side, and a stage with several inputs is a join.
+
+    Args:
+        name: The name of the pipeline in its cluster. The default is the name of the function.
+    """
+    return Pipeline(function, name or function.__name__) if function else lambda function: Pipeline(function, name or function.__name__)

@@ -1,0 +1,45 @@
+"""The process that is the member of the cluster, passes on the dispatcher's orders, and serves HTTP."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import ctypes
+import os
+import signal
+from array import array
+
+from .. import wire
+from .._library import library
+from .._operations import finish, run_async
+from ..processes import AsyncClient, connect_async, join_async
+from .plan import Plan
+
+
+async def serve_front(plan: Plan) -> None:
+    """Runs until SIGUSR1, and then until the open HTTP requests have their answers."""
+    async with contextlib.AsyncExitStack() as stack:
+        if task := asyncio.current_task():
+            asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, task.cancel)
+        stack.enter_context(contextlib.suppress(asyncio.CancelledError))
+        if plan.member is not None:
+            await stack.enter_async_context(await join_async(plan.cluster, **plan.member))
+        client = await stack.enter_async_context(await connect_async(plan.cluster))
+        if plan.listener:
+            from .http import serving
+
+            await stack.enter_async_context(serving(plan, client.pipeline(plan.pipeline), plan.listener))
+        await _follow_orders(plan, client)
+
+
+async def _follow_orders(plan: Plan, client: AsyncClient) -> None:
+    stages = (ctypes.c_size_t * len(plan.stages))(*plan.stages)
+    launcher = library().lockstep_launcher(client._handle, plan.pipeline._graph(), stages, len(stages), plan.launcher)
+    await run_async(finish(launcher))
+    while True:
+        operation = library().lockstep_orders(launcher)
+        for order in wire.decode((await run_async(finish(operation))).value):
+            plan.wanted[order["stage"]] = order["count"]
+            with contextlib.suppress(BlockingIOError):
+                os.write(plan.dismissals[order["stage"]][1], array("i", order["dismissed"]))
+        plan.note_front_is_ready()

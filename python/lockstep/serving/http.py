@@ -1,0 +1,114 @@
+"""A pipeline over HTTP. Nothing that arrives here is unpickled."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import dataclasses
+import hmac
+import json
+import socket
+from collections.abc import AsyncIterator, Mapping
+from typing import Any
+
+from aiohttp import web
+
+from ..calling import AsyncRemotePipeline
+from ..errors import LockstepError, StageFailed
+from .forking import say
+from .plan import Plan
+
+_BODY_BYTES_MAX = 64 << 20
+_STATUS = {"overloaded": 503, "timedOut": 504}
+
+
+def _plain(value: Any) -> Any:
+    """Returns a form of a result that JSON has."""
+    if hasattr(value, "tolist"):
+        return value.tolist()
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if hasattr(value, "model_dump"):
+        return value.model_dump(mode="json")
+    if isinstance(value, bytes | bytearray):
+        return base64.b64encode(value).decode()
+    if isinstance(value, set | frozenset):
+        return list(value)
+    raise TypeError(f"JSON has no form for a {type(value).__name__}")
+
+
+def _error(status: int, code: str, message: str) -> web.Response:
+    headers = {503: {"Retry-After": "1"}, 401: {"WWW-Authenticate": "Bearer"}}.get(status)
+    return web.json_response({"error": code, "message": message}, status=status, headers=headers)
+
+
+class _Handler:
+    def __init__(self, plan: Plan, pipeline: AsyncRemotePipeline[...]) -> None:
+        self._plan, self._pipeline = plan, pipeline
+        # An annotation is a text in a module with `from __future__ import annotations`.
+        self._types = {name: getattr(p.annotation, "__name__", p.annotation) for name, p in plan.pipeline.signature.parameters.items()}
+
+    async def health(self, request: web.Request) -> web.Response:
+        return web.json_response({"ready": True}) if self._plan.is_ready else _error(503, "starting", "The models are being loaded.")
+
+    async def call(self, request: web.Request) -> web.Response:
+        given = request.headers.get("Authorization", "").encode(errors="replace")
+        if self._plan.token and not hmac.compare_digest(given, f"Bearer {self._plan.token}".encode()):
+            return _error(401, "unauthorized", "The request lacks the right token. Send the header `Authorization: Bearer TOKEN`.")
+        try:
+            pipeline = self._pipeline.within(min(float(request.headers.get("Lockstep-Timeout", "inf")), self._plan.timeout))
+            arguments = self._plan.pipeline.arguments(**await self._arguments(request))
+        except (ValueError, TypeError, LookupError, RecursionError) as error:
+            return _error(400, "invalid", f"The request does not fit the parameters {list(self._types)}: {error}")
+        except web.HTTPRequestEntityTooLarge:
+            return _error(413, "invalid", f"The request has more than {_BODY_BYTES_MAX} bytes. Call the pipeline from Python.")
+        try:
+            result = await pipeline(*arguments)
+        except LockstepError as error:
+            if isinstance(error, StageFailed):
+                say("\n".join([str(error), *getattr(error, "__notes__", [])]))
+            return _error(_STATUS.get(error.code, 500), error.code, str(error))
+        if isinstance(result, bytes | bytearray):
+            return web.Response(body=result, content_type="application/octet-stream")
+        try:
+            return web.Response(text=json.dumps(result, default=_plain, allow_nan=False) + "\n", content_type="application/json")
+        except (TypeError, ValueError) as error:
+            return _error(500, "invalid", f"The result cannot be sent: {error}. Return plain data from the last stage.")
+
+    async def _arguments(self, request: web.Request) -> Mapping[str, Any]:
+        if request.content_type == "application/json":
+            fields = json.loads(await request.read())
+            if not isinstance(fields, dict):
+                raise TypeError("the JSON must be an object with a key for each parameter")
+            return {name: self._from_json(name, value) for name, value in fields.items()}
+        if request.content_type not in ("multipart/form-data", "application/x-www-form-urlencoded"):
+            raise TypeError("its Content-Type must be application/json, or that of a form")
+        return {name: self._from_form(name, value) for name, value in (await request.post()).items()}
+
+    def _from_json(self, name: str, value: Any) -> Any:
+        return base64.b64decode(value, validate=True) if self._types.get(name) == "bytes" else value
+
+    def _from_form(self, name: str, field: Any) -> Any:
+        if isinstance(field, web.FileField):
+            with field.file:
+                field = field.file.read()
+        kind = self._types.get(name)
+        if kind == "bytes":
+            return field.encode() if isinstance(field, str) else bytes(field)
+        if kind == "str" and not isinstance(field, str):
+            return field.decode()
+        return json.loads(field) if kind in ("int", "float", "bool") else field
+
+
+@contextlib.asynccontextmanager
+async def serving(plan: Plan, pipeline: AsyncRemotePipeline[...], listener: socket.socket) -> AsyncIterator[None]:
+    """Serves during the `with` statement, and answers the open requests at its end."""
+    handler, application = _Handler(plan, pipeline), web.Application(client_max_size=_BODY_BYTES_MAX)
+    application.add_routes([web.post("/", handler.call), web.get("/health", handler.health)])
+    runner = web.AppRunner(application, access_log=None, handler_cancellation=True, shutdown_timeout=plan.timeout)
+    await runner.setup()
+    try:
+        await web.SockSite(runner, listener, ssl_context=plan.tls, backlog=4096).start()
+        yield
+    finally:
+        await runner.cleanup()

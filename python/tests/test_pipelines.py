@@ -1,0 +1,266 @@
+import asyncio
+import base64
+import concurrent.futures
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import textwrap
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import lockstep
+import numpy as np
+import pytest
+from conftest import COMMAND, Processes
+
+APP = """
+import dataclasses, os, time
+import lockstep
+
+@dataclasses.dataclass
+class Answer:
+    value: object
+    loader: int
+    worker: int
+
+@lockstep.stage(batch=8, workers=(1, 3), timeout=2)
+def act(orders):
+    for order in orders:
+        if order == "raise":
+            raise ValueError("no such order")
+        if order == "die":
+            os._exit(9)
+        time.sleep({"hang": 1000, "rest": 0.5}.get(order, 0.002))
+    return [KeyError(order) if order == "return" else (lambda: 0) if order == "lambda" else order for order in orders]
+
+@lockstep.stage(batch=8)
+async def double(values):
+    for value in values:
+        if hasattr(value, "shape"):
+            value += value
+    return values
+
+@lockstep.stage(batch=8)
+class Join:
+    def __init__(self):
+        self.loader = os.getpid()
+
+    def __call__(self, orders, values):
+        return [Answer(value, self.loader, os.getpid()) for value in values]
+
+@lockstep.pipeline
+def app(order: str, value: bytes = None):
+    return Join(act(order), double(value))
+"""
+
+
+def free_port():
+    """Returns a port that is free, as is the next one, and that the kernel does not give to other sockets."""
+    while True:
+        port = 10_000 + int.from_bytes(os.urandom(2)) % 20_000
+        try:
+            with socket.create_server(("127.0.0.1", port)), socket.create_server(("127.0.0.1", port + 1)):
+                return port
+        except OSError:
+            pass
+
+
+class Served:
+    """A running `lockstep serve`."""
+
+    def __init__(self, processes, folder, source, *options, **variables):
+        (folder / "app.py").write_text(textwrap.dedent(source))
+        self.port = free_port()
+        self.cluster = variables.get("LOCKSTEP_CLUSTER", f"serve-{self.port}")
+        self.process = processes.start([*COMMAND, "serve", folder / "app.py", f"--port={self.port}", *options], **variables)
+        assert "runs in the cluster" in self.process.stdout.readline()
+
+    def post(self, body, **headers):
+        headers = {"Content-Type": "application/json"} | {key.replace("_", "-"): value for key, value in headers.items()}
+        data = body if isinstance(body, bytes) else json.dumps(body).encode()
+        try:
+            response = urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{self.port}/", data, headers), timeout=60)
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            return response.status, json.load(response)
+
+    def status(self):
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.port + 1}/status.json", timeout=60) as response:
+            return json.load(response)
+
+    def processes(self, prefix):
+        """Returns the IDs of the descendants whose names have a prefix."""
+        found, parents = [], [self.process.pid]
+        for parent in parents:
+            try:
+                parents += map(int, Path(f"/proc/{parent}/task/{parent}/children").read_text().split())
+                found += [parent] * Path(f"/proc/{parent}/comm").read_text().startswith(prefix)
+            except (FileNotFoundError, ProcessLookupError):
+                pass
+        return found
+
+
+def eventually(condition):
+    while not condition():
+        time.sleep(0.02)
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("app")
+    with Processes() as processes, pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(folder)
+        yield Served(processes, folder, APP)
+
+
+@pytest.fixture
+def remote(served):
+    with lockstep.connect(served.cluster) as client:
+        yield client.pipeline("app")
+
+
+def test_a_pipeline_runs_in_this_process_and_refuses_logic_between_its_stages():
+    double = lockstep.stage(lambda values: [2 * value for value in values])
+    add = lockstep.stage(name="add")(lambda lefts, rights: [left + right for left, right in zip(lefts, rights, strict=True)])
+    assert lockstep.pipeline(lambda a, *, b=1: add(double(a), b))(5) == 11
+    assert double([1, 2]) == [2, 4]
+    for wrong in [lambda a: a, lambda a: add(a, 1), lambda a: double(a) if a else a, lambda a: double(a[0]), lambda *a: double(a)]:
+        with pytest.raises(TypeError, match="stage|parameter"):
+            lockstep.pipeline(wrong)
+
+
+def test_a_bad_request_fails_alone_with_the_traceback_of_its_worker(served):
+    async def main():
+        async with await lockstep.connect_async(served.cluster) as client:
+            remote = client.pipeline("app")
+            return await asyncio.gather(*(remote(order, number) for number, order in enumerate(orders)), return_exceptions=True)
+
+    orders = ["fine", "fine", "raise", "fine", "return", "lambda", "fine", "die", "fine"] * 2
+    kinds = {"raise": lockstep.StageFailed, "return": lockstep.StageFailed, "lambda": lockstep.StageFailed, "die": lockstep.SetAside}
+    answers = asyncio.run(main())
+    for number, (order, answer) in enumerate(zip(orders, answers, strict=True)):
+        assert answer.value == number if order == "fine" else type(answer) is kinds[order]
+    assert str(answers[2]) == 'The stage "act" has failed: ValueError: no such order'
+    assert 'raise ValueError("no such order")' in answers[2].__notes__[0]
+
+
+def test_large_arrays_can_be_changed_and_kept_while_further_requests_pass(remote):
+    arrays = [np.full((300, 1001), number, np.float32) for number in range(80)]
+    kept = [remote("fine", array.T if number % 2 else array[::2]).value for number, array in enumerate(arrays)]
+    for number, (array, result) in enumerate(zip(arrays, kept, strict=True)):
+        assert (array == number).all() and (result == 2 * number).all() and result.flags.aligned
+        assert result.shape == ((1001, 300) if number % 2 else (150, 1001))
+
+
+def test_tensors_keep_their_type_and_shape(remote):
+    torch = pytest.importorskip("torch")
+    large = torch.arange(60_000.0).reshape(3, -1)
+    for tensor in [large[1], large.T, large.bfloat16(), large[:1, :1].T, torch.tensor(3), torch.zeros(0, 2)]:
+        result = remote("fine", tensor).value
+        assert result.dtype == tensor.dtype and torch.equal(result, tensor + tensor)
+
+
+def test_the_model_is_loaded_once_and_a_killed_worker_is_replaced(served, remote):
+    first = remote("fine", 1)
+    os.kill(first.worker, signal.SIGKILL)
+    second = remote("fine", 1)
+    assert first.loader == second.loader and len({first.loader, first.worker, second.worker}) == 3
+
+
+def test_deadlines_wrong_calls_and_a_worker_that_hangs(served, remote):
+    with pytest.raises(lockstep.Mismatch, match="takes 2 arguments, not 1"):
+        remote("fine")
+    before = set(served.processes("w:act"))
+    with pytest.raises(lockstep.TimedOut, match='stage "act"'):
+        remote.within(1)("hang", 1)
+    eventually(lambda: before - set(served.processes("w:act")))
+    with lockstep.connect(served.cluster) as client, pytest.raises(lockstep.TimedOut, match="No worker has announced"):
+        client.pipeline("other").within(1)(1)
+
+
+def test_http_takes_json_and_forms_and_names_each_mistake(served):
+    encoded = base64.b64encode(b"\0\xff").decode()
+    assert served.post({"order": "fine", "value": encoded})[1]["value"] == encoded
+    form = b'--x\r\nContent-Disposition: form-data; name="order"\r\n\r\nfine\r\n'
+    form += b'--x\r\nContent-Disposition: form-data; name="value"; filename="a"\r\n\r\n\0\xff\r\n--x--\r\n'
+    assert served.post(form, Content_Type="multipart/form-data; boundary=x")[1]["value"] == encoded
+    for body in [{}, [], b"{", {"order": "fine", "other": 1}, {"order": "fine", "value": "?"}]:
+        assert served.post(body)[0] == 400
+    assert served.post({"order": "raise"}) == (500, {"error": "stageFailed", "message": 'The stage "act" has failed: ValueError: no such order'})
+    assert served.post({"order": "rest"}, Lockstep_Timeout="0.05")[0] == 504
+
+
+def test_the_article_survives_triple_load_and_killed_workers_in_one_view(processes, tmp_path):
+    article = (Path(__file__).parents[2] / "docs/pipelines/README.md").read_text()
+    served = Served(processes, tmp_path, re.search(r"```python\n(.*?)```", article, re.S)[1])
+    view, most = served.status()["view"], 0
+
+    def ask(number):
+        assert served.post({"text": f"good {number} good bad"}) == (200, {"words": 4, "mood": 1, "first": f"good {number}"})
+
+    for threads in [4, 12]:
+        with concurrent.futures.ThreadPoolExecutor(threads) as pool:
+            for number, _ in enumerate(pool.map(ask, range(50 * threads))):
+                most = max(most, len(workers := served.processes("w:")))
+                if threads == 12 and number % 200 == 100:
+                    for worker in workers:
+                        os.kill(worker, signal.SIGKILL)
+    eventually(lambda: [entry["table"]["rows"][0]["values"][3:] for entry in served.status()["gauges"][:1]] == [[800, 0, 0, 0, 0]])
+    assert served.status()["view"] == view and most > 6
+
+
+def test_requests_outlive_the_member_and_the_fork_servers_and_the_command_ends_in_order(processes, tmp_path, monkeypatch):
+    served = Served(processes, tmp_path, APP, LOCKSTEP_SERVE_TOKEN="secret")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert served.post({"order": "fine"})[0] == 401
+    with lockstep.connect(served.cluster) as client, concurrent.futures.ThreadPoolExecutor() as pool:
+        remote = client.pipeline("app")
+        for prefix in ["lockstep-front", "s:"]:
+            answers = [pool.submit(remote, "rest", number) for number in range(3)]
+            for process in served.processes(prefix):
+                os.kill(process, signal.SIGKILL)
+            assert [answer.result().value for answer in answers] == [0, 1, 2]
+    descendants = served.processes("")
+    with socket.create_connection(("127.0.0.1", served.port)) as connection:
+        request = b"POST / HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer secret\r\nContent-Type: application/json\r\nContent-Length: 16\r\n\r\n"
+        connection.sendall(request + b'{"order":"rest"}')
+        served.post({"order": "fine"}, Authorization="Bearer secret")
+        served.process.terminate()
+        assert connection.recv(100).startswith(b"HTTP/1.1 200")
+    assert served.process.wait() == 0
+    eventually(lambda: not any(os.path.exists(f"/proc/{process}/exe") for process in descendants))
+
+
+def test_a_stage_that_starts_threads_is_loaded_by_each_worker_of_another_clusters_client(processes, tmp_path, name, monkeypatch):
+    source = APP.replace(
+        "self.loader = os.getpid()",
+        "import ctypes; c = ctypes.CDLL(None); c.pthread_create(ctypes.byref(ctypes.c_ulong()), None, c.pause, None); self.loader = os.getpid()",
+    )
+    monkeypatch.syspath_prepend(tmp_path)
+    with lockstep.join(name, "a", expecting=1), lockstep.connect(name) as client:
+        Served(processes, tmp_path, source, "--client", "--no-http", LOCKSTEP_CLUSTER=name)
+        answer = client.pipeline("app")("fine", 1)
+        assert answer.loader == answer.worker
+
+
+@pytest.mark.parametrize(
+    ("source", "options", "text"),
+    [
+        ("", [], "Define one with"),
+        (APP, ["--bind=0.0.0.0"], "needs a token"),
+        (APP, ["--stages=other"], "the stages of the pipeline are"),
+        (APP.replace("batch=8", "batch=0"), [], "`batch` is 0"),
+        (APP.replace("self.loader = os.getpid()", "open('missing.model')"), [], "missing.model"),
+    ],
+    ids=["no pipeline", "no token", "wrong stage", "wrong option", "no model"],
+)
+def test_the_command_ends_with_the_cause_if_it_cannot_start(tmp_path, source, options, text):
+    (tmp_path / "app.py").write_text(source)
+    ended = subprocess.run([*COMMAND, "serve", tmp_path / "app.py", f"--port={free_port()}", *options], capture_output=True, text=True)
+    assert ended.returncode == 1 and text in ended.stderr
