@@ -1,8 +1,8 @@
 """Answers a question about a picture with entries of a dictionary.
 
-    question ── EncodeText ──┐
-                             ├── Search ── Rerank
-    picture ─── Recognize ───┘
+question ── EncodeText ──┐
+                         ├── Search ── Rerank
+picture ─── Recognize ───┘
 """
 
 import io

@@ -8,6 +8,7 @@
 `lockstep.torch` has the backend for PyTorch.
 """
 
+from .calling import AsyncRemotePipeline, RemotePipeline
 from .coordination import AsyncLock, Hold, Leader, Lock
 from .errors import (
     BarrierBroken,
@@ -29,7 +30,6 @@ from .errors import (
     TimedOut,
     UntypedMethodError,
 )
-from .calling import AsyncRemotePipeline, RemotePipeline
 from .groups import AsyncChanges, AsyncGroup, Change, Changes, Group, Lagged
 from .pipelines import Pipeline, Stage, pipeline, stage
 from .processes import AsyncClient, AsyncMember, AsyncProcess, Client, Member, Process, connect, connect_async, join, join_async

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import ctypes
+import importlib
 import io
 import pickle
 import struct
 import sys
 from collections.abc import Iterable
-from typing import Any, NamedTuple
+from typing import Any
 
 from . import errors
 from ._library import Handle, Items, Piece, library
@@ -20,6 +21,8 @@ _ITEM = struct.Struct("QPPNQ")
 # A smaller buffer stays inside the pickle. A larger one makes its value large enough for shared memory.
 _INLINE_BYTES_MAX = 32 << 10
 _ALIGNMENT = 64
+# A value begins with a pickle, with this byte, or with the zero of a table of buffers.
+_ARRAY = b"\1"
 _PADDING = bytes(_ALIGNMENT)
 
 
@@ -75,10 +78,13 @@ class Pieces:
         self._kept.append(memory)
         return False
 
-    def add(self, value: object) -> None:
+    def add(self, value: Any) -> None:
         """Adds a value. With large buffers it has a table of sizes, the pickle and the buffers, each at a multiple of 64 bytes."""
-        first = len(self._kept)
-        if "torch" in sys.modules and "numpy" in sys.modules:
+        first, numpy = len(self._kept), sys.modules.get("numpy")
+        if numpy and type(value) is numpy.ndarray and value.nbytes <= _INLINE_BYTES_MAX and value.dtype.isbuiltin == 1 and value.dtype != "O":
+            # A small array, such as an embedding, is the usual value. Its own pickle would take several times as long.
+            data = _ARRAY + pickle.dumps((value.shape, value.dtype.str, bytearray(value.tobytes())), 5)
+        elif numpy and "torch" in sys.modules:
             _TensorPickler(file := io.BytesIO(), 5, buffer_callback=self._is_inline).dump(value)
             data = file.getvalue()
         else:
@@ -98,7 +104,7 @@ class Pieces:
 
     def array(self) -> tuple[Any, int]:
         """Returns the `lockstep_piece` array and its length."""
-        return (Piece * len(self._pieces))(*self._pieces), len(self._pieces)
+        return (Piece * len(self._pieces))(*self._pieces), len(self._pieces)  # type: ignore[misc]
 
 
 def encode(values: Iterable[object]) -> Pieces:
@@ -110,6 +116,8 @@ def encode(values: Iterable[object]) -> Pieces:
 
 def decode(data: bytes | memoryview) -> Any:
     """Returns a value. Its large arrays use the memory of `data`."""
+    if data[0] == _ARRAY[0]:
+        return (sys.modules.get("numpy") or importlib.import_module("numpy")).ndarray(*pickle.loads(data[1:]))
     if data[0]:
         return pickle.loads(data)
     (count,) = struct.unpack_from("<xxxxI", data)
@@ -120,9 +128,8 @@ def decode(data: bytes | memoryview) -> Any:
     return pickle.loads(parts[0], buffers=parts[1:])
 
 
-class Item(NamedTuple):
-    request: int
-    content: bytes | memoryview | errors.LockstepError
+# The number of a request, and its encoded value or its error.
+Item = tuple[int, bytes | memoryview | errors.LockstepError]
 
 
 def _error(code: bytes, message: bytes) -> errors.LockstepError:
@@ -144,12 +151,13 @@ def collect(source: Handle, timeout: float) -> list[Item]:
         if found.error_code:
             raise _error(found.error_code, found.error_message)
         return []
-    items, read = [], ctypes.string_at
+    items: list[Item] = []
+    read = ctypes.string_at
     for request, code, address, size, owner in _ITEM.iter_unpack(read(found.items, found.count * _ITEM.size)):
         if owner:
             memory = _Memory.from_address(address)
             vars(memory)["owner"] = Handle(owner)
-            items.append(Item(request, memoryview(memory).cast("B")[:size]))
+            items.append((request, memoryview(memory).cast("B")[:size]))
         else:
-            items.append(Item(request, _error(read(code), read(address, size)) if code else read(address, size)))
+            items.append((request, _error(read(code), read(address, size)) if code else read(address, size)))
     return items

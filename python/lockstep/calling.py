@@ -43,7 +43,7 @@ class _Remote(Generic[P]):
 
     def _submit(self, caller: Handle, request: int, arguments: Sequence[Any], keywords: dict[str, Any]) -> None:
         if self._pipeline and (keywords or len(arguments) != self._count):
-            arguments = self._pipeline.arguments(*arguments, **keywords)  # type: ignore[arg-type]
+            arguments = self._pipeline.arguments(*arguments, **keywords)
         elif keywords:
             raise TypeError("A pipeline that is known only by its name takes positional arguments.")
         pieces = encode(arguments)
@@ -80,7 +80,7 @@ class RemotePipeline(_Remote[P]):
             raise
         if len(self._idle) < _IDLE_CALLERS_MAX:
             self._idle.append(caller)
-        if isinstance(content := answers[0].content, LockstepError):
+        if isinstance(content := answers[0][1], LockstepError):
             raise content
         return decode(content)
 
@@ -98,9 +98,13 @@ class _Answers:
 
     @staticmethod
     def _remove_reader(reference: weakref.ref[asyncio.AbstractEventLoop], descriptor: int, caller: Handle) -> None:
+        def remove(loop: asyncio.AbstractEventLoop) -> None:
+            loop.remove_reader(descriptor)
+            caller.free()
+
         if loop := reference():
             with contextlib.suppress(RuntimeError):
-                loop.call_soon_threadsafe(lambda: (loop.remove_reader(descriptor), caller.free()))
+                loop.call_soon_threadsafe(remove, loop)
 
     def _take(self) -> None:
         try:

@@ -153,7 +153,7 @@ class Pipeline(Generic[P]):
         parameters = self.signature.parameters.values()
         if not parameters or any(parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD) for parameter in parameters):
             raise TypeError(f'The pipeline "{name}" must have at least one parameter, and no *arguments or **keywords.')
-        traced = inspect.BoundArguments(self.signature, {parameter.name: _Flow() for parameter in parameters})  # type: ignore[arg-type]
+        traced = inspect.BoundArguments(self.signature, {parameter.name: _Flow() for parameter in parameters})
         numbers = {id(flow): number for number, flow in enumerate(traced.arguments.values())}
 
         def number(flow: _Flow) -> int:

@@ -131,7 +131,7 @@ def test_a_pipeline_runs_in_this_process_and_refuses_logic_between_its_stages():
     assert lockstep.pipeline(lambda a, *, b=1: add(double(a), b))(5) == 11
     assert double([1, 2]) == [2, 4]
     for wrong in [lambda a: a, lambda a: add(a, 1), lambda a: double(a) if a else a, lambda a: double(a[0]), lambda *a: double(a)]:
-        with pytest.raises(TypeError, match="stage|parameter"):
+        with pytest.raises(TypeError, match=r"stage|parameter"):
             lockstep.pipeline(wrong)
 
 
@@ -156,6 +156,12 @@ def test_large_arrays_can_be_changed_and_kept_while_further_requests_pass(remote
     for number, (array, result) in enumerate(zip(arrays, kept, strict=True)):
         assert (array == number).all() and (result == 2 * number).all() and result.flags.aligned
         assert result.shape == ((1001, 300) if number % 2 else (150, 1001))
+
+
+def test_small_arrays_keep_their_type_and_shape(remote):
+    for array in [np.eye(3, 2).T, np.array(3), np.zeros((0, 2)), np.ones(2, ">i2"), np.ones(2, object), np.ones(2, "m8[s]"), np.ones(2, bool)]:
+        result = remote("fine", array).value
+        assert result.dtype == array.dtype and np.array_equal(result, array + array)
 
 
 def test_tensors_keep_their_type_and_shape(remote):
@@ -192,7 +198,10 @@ def test_http_takes_json_and_forms_and_names_each_mistake(served):
     assert served.post(form, Content_Type="multipart/form-data; boundary=x")[1]["value"] == encoded
     for body in [{}, [], b"{", {"order": "fine", "other": 1}, {"order": "fine", "value": "?"}]:
         assert served.post(body)[0] == 400
-    assert served.post({"order": "raise"}) == (500, {"error": "stageFailed", "message": 'The stage "act" has failed: ValueError: no such order'})
+    assert served.post({"order": "raise"}) == (
+        500,
+        {"error": "stageFailed", "message": 'The stage "act" has failed: ValueError: no such order'},
+    )
     assert served.post({"order": "rest"}, Lockstep_Timeout="0.05")[0] == 504
 
 
@@ -228,7 +237,9 @@ def test_requests_outlive_the_member_and_the_fork_servers_and_the_command_ends_i
             assert [answer.result().value for answer in answers] == [0, 1, 2]
     descendants = served.processes("")
     with socket.create_connection(("127.0.0.1", served.port)) as connection:
-        request = b"POST / HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer secret\r\nContent-Type: application/json\r\nContent-Length: 16\r\n\r\n"
+        request = (
+            b"POST / HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer secret\r\nContent-Type: application/json\r\nContent-Length: 16\r\n\r\n"
+        )
         connection.sendall(request + b'{"order":"rest"}')
         served.post({"order": "fine"}, Authorization="Bearer secret")
         served.process.terminate()
@@ -240,7 +251,8 @@ def test_requests_outlive_the_member_and_the_fork_servers_and_the_command_ends_i
 def test_a_stage_that_starts_threads_is_loaded_by_each_worker_of_another_clusters_client(processes, tmp_path, name, monkeypatch):
     source = APP.replace(
         "self.loader = os.getpid()",
-        "import ctypes; c = ctypes.CDLL(None); c.pthread_create(ctypes.byref(ctypes.c_ulong()), None, c.pause, None); self.loader = os.getpid()",
+        "import ctypes; c = ctypes.CDLL(None); self.loader = os.getpid(); "
+        "c.pthread_create(ctypes.byref(ctypes.c_ulong()), None, c.pause, None)",
     )
     monkeypatch.syspath_prepend(tmp_path)
     with lockstep.join(name, "a", expecting=1), lockstep.connect(name) as client:

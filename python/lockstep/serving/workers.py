@@ -77,7 +77,7 @@ def _run_batch(stage: Stage, input_count: int, worker: Handle) -> None:
     if not (items := collect(worker, 20 * SLICE_SECONDS)):
         return
     try:
-        values: list[Any] = [decode(item.content) for item in items]  # type: ignore[arg-type]
+        values: list[Any] = [decode(content) for _, content in items]  # type: ignore[arg-type]
         results = stage.loaded(*(values[first::input_count] for first in range(input_count)))
         if isinstance(results, str | bytes | dict | set) or not hasattr(results, "__iter__"):
             raise TypeError(f"It has returned a {type(results).__name__}. Return a list with one result for each request.")

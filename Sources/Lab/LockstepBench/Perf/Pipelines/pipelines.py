@@ -82,7 +82,6 @@ async def with_ray(build):
         handle = await asyncio.to_thread(serve.run, build(serve, deployment), route_prefix=None)
         yield handle.remote
     finally:
-        await serve.shutdown_async()
         ray.shutdown()
 
 
