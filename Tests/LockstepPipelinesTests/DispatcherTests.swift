@@ -139,6 +139,16 @@ struct DispatcherTests {
         #expect(bench.answers == [1: .setAside])
     }
 
+    @Test("A worker that fails five requests in a row is replaced, and bad requests do not empty the pool")
+    func spoiledWorker() throws {
+        let bench = try Bench(StageOptions(workers: 1...1), workers: [10, 11])
+        for request: UInt8 in 1...20 {
+            bench.submit(request...request)
+            bench.send(.failed(PipelineError(.stageFailed, "")), from: request <= 5 ? 11 : 10)
+        }
+        #expect(bench.answers.count == 20 && Array(bench.pool.workers.keys) == [10])
+    }
+
     @Test("A request that could not meet its deadline is refused at once, and a more patient one is accepted")
     func overload() throws {
         let bench = try Bench(StageOptions(workers: 1...1), workers: [10])

@@ -81,7 +81,8 @@ class Pieces:
     def add(self, value: Any) -> None:
         """Adds a value. With large buffers it has a table of sizes, the pickle and the buffers, each at a multiple of 64 bytes."""
         first, numpy = len(self._kept), sys.modules.get("numpy")
-        if numpy and type(value) is numpy.ndarray and value.nbytes <= _INLINE_BYTES_MAX and value.dtype.isbuiltin == 1 and value.dtype != "O":
+        is_small = numpy and type(value) is numpy.ndarray and value.nbytes <= _INLINE_BYTES_MAX
+        if is_small and value.flags.writeable and value.dtype.isbuiltin == 1 and value.dtype != "O":
             # A small array, such as an embedding, is the usual value. Its own pickle would take several times as long.
             data = _ARRAY + pickle.dumps((value.shape, value.dtype.str, bytearray(value.tobytes())), 5)
         elif numpy and "torch" in sys.modules:

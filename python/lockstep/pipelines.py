@@ -110,7 +110,7 @@ def stage(
         timeout: The seconds after which a worker that has not finished its batch is killed.
         attempts: The number of workers that may die with one request before the request is set aside.
         shares_memory: True loads the model once for each host, and forks the workers. False loads it in each worker. None forks
-            unless loading has started threads, as CUDA does, because a fork would lack them.
+            unless loading has started a thread, which a fork would lack, or has left a connection open, which the forks would share.
     """
     lower, upper = workers if isinstance(workers, tuple | list) else (workers, workers)
 

@@ -159,7 +159,15 @@ def test_large_arrays_can_be_changed_and_kept_while_further_requests_pass(remote
 
 
 def test_small_arrays_keep_their_type_and_shape(remote):
-    for array in [np.eye(3, 2).T, np.array(3), np.zeros((0, 2)), np.ones(2, ">i2"), np.ones(2, object), np.ones(2, "m8[s]"), np.ones(2, bool)]:
+    for array in [
+        np.eye(3, 2).T,
+        np.array(3),
+        np.zeros((0, 2)),
+        np.ones(2, ">i2"),
+        np.ones(2, object),
+        np.ones(2, "m8[s]"),
+        np.ones(2, bool),
+    ]:
         result = remote("fine", array).value
         assert result.dtype == array.dtype and np.array_equal(result, array + array)
 
@@ -259,6 +267,23 @@ def test_a_stage_that_starts_threads_is_loaded_by_each_worker_of_another_cluster
         Served(processes, tmp_path, source, "--client", "--no-http", LOCKSTEP_CLUSTER=name)
         answer = client.pipeline("app")("fine", 1)
         assert answer.loader == answer.worker
+
+
+@pytest.mark.parametrize("place", ["self.loader = os.getpid()", "import lockstep"], ids=["loading", "import"])
+def test_workers_never_share_a_connection(processes, tmp_path, place):
+    source = APP.replace(place, f"{place}; import socket; globals()['link'] = socket.socketpair(); globals()['opener'] = os.getpid()")
+    served = Served(processes, tmp_path, source.replace("Answer(value, self.loader,", "Answer(value, opener,"))
+    _, answer = served.post({"order": "fine"})
+    assert answer["loader"] == answer["worker"]
+
+
+def test_forks_read_a_file_from_their_own_positions(processes, tmp_path):
+    source = APP.replace("self.loader = os.getpid()", "self.loader = os.getpid(); self.file = open(__file__, 'rb', 0)")
+    served = Served(processes, tmp_path, source.replace("Answer(value,", "Answer(self.file.read(10).decode(),"))
+    _, first = served.post({"order": "fine"})
+    os.kill(first["worker"], signal.SIGKILL)
+    _, second = served.post({"order": "fine"})
+    assert first["value"] == second["value"] == APP[:10] and first["loader"] == second["loader"]
 
 
 @pytest.mark.parametrize(

@@ -55,6 +55,9 @@ final class Dispatcher {
             route.finish(worker, of: stage, with: .success(packet.values), at: time)
         case (.failed(let error), .worker(let route, let stage, let worker)):
             route.finish(worker, of: stage, with: .failure(error), at: time)
+            guard route.pools[stage].takesForSpoiled(worker, at: time) else { break }
+            dismiss(worker, of: stage)
+            close(peer, at: time)
         default: outbox.closings.append(peer)
         }
     }

@@ -13,6 +13,8 @@ final class Pool {
         var batch: Batch?
         /// The time since which the worker has a batch, or has not been ready; nil while it is idle.
         var busySince: Int64?
+        /// The single requests for which the stage has thrown an error since this worker's last result.
+        var failuresInRow = 0
 
         init(_ peer: Peer, _ launched: Launched?, at time: Int64) {
             (self.peer, self.launched, busySince) = (peer, launched, time)
@@ -47,6 +49,7 @@ final class Pool {
     private var queue: Deque<(request: Request, since: Int64)> = []
     /// The parts of failed batches. They run before the queue, and take no other requests.
     private var retries: Deque<Batch> = []
+    private var replacedAt = Int64.min / 2
     private var grownAt = Int64.min / 2
     /// The start of the present measurement of the load, and the nanoseconds for which workers have been busy since then.
     private var (measuredSince, busyTime): (Int64, Int64)
@@ -95,6 +98,14 @@ final class Pool {
             }
         }
         return exhausted
+    }
+
+    /// Returns true if a worker is to be replaced, because an error may have spoiled its process, as an error of a GPU does. Bad requests
+    /// look the same, so a pool replaces one worker in ten seconds at most.
+    func takesForSpoiled(_ worker: Worker, at time: Int64) -> Bool {
+        guard worker.launched != nil, worker.failuresInRow >= 5, time >= replacedAt + 10_000_000_000 else { return false }
+        replacedAt = time
+        return true
     }
 
     // MARK: - Requests

@@ -162,8 +162,11 @@ final class Route {
         else { return outbox.closings.append(worker.peer) }
         switch outcome {
         case .failure where count > 1: pools[stage].bisect(requests)
-        case .failure(let error): record(.failure(error), of: stage, for: requests[0], at: time)
+        case .failure(let error):
+            worker.failuresInRow += 1
+            record(.failure(error), of: stage, for: requests[0], at: time)
         case .success(let values):
+            worker.failuresInRow = 0
             for (request, value) in zip(requests, values) {
                 if case .kept(let kept) = value { keepers[kept.depot.id] = worker.peer }
                 record(value, of: stage, for: request, at: time)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import contextlib
 import functools
 import importlib
 import importlib.util
 import ipaddress
+import json
 import os
 import resource
 import signal
@@ -24,8 +24,8 @@ from .._library import library
 from ..pipelines import Pipeline
 from . import forking
 from .front import serve_front
-from .plan import Plan
-from .workers import HAS_THREADS, serve_forks
+from .plan import Outline, Plan
+from .workers import CANNOT_SHARE, serve_forks
 
 
 class _Failure(Exception):
@@ -52,9 +52,11 @@ def _parser() -> argparse.ArgumentParser:
     add("--client", action="store_true", help="be no member, and add workers to the running cluster LOCKSTEP_CLUSTER")
     add("--stages", metavar="NAMES", help="the stages that run on this host, separated by commas (default: all)")
     add("--announce", metavar="HOST", help="a name of this host, at which workers of other hosts fetch large results directly")
+    add("--outline", help=argparse.SUPPRESS)
     return parser
 
 
+@functools.cache
 def _import(target: str) -> Pipeline[...]:
     """Imports a file under its own name, so that its classes can be pickled."""
     file, _, name = target.partition(":")
@@ -71,9 +73,21 @@ def _import(target: str) -> Pipeline[...]:
         raise _Failure(f'"{file}" has the pipelines {list(found)}. {advice}')
     if library.cache_info().currsize:
         raise _Failure(f'"{file}" connects to a cluster when it is imported. Move that code below `if __name__ == "__main__":`.')
-    if forking.has_native_threads():
-        forking.say(f'Importing "{file}" has started threads, which the workers will lack. Load models in the `__init__` of a stage.')
     return found[name] if name else next(iter(found.values()))
+
+
+def _outline(options: argparse.Namespace) -> tuple[str, list[Outline]]:
+    """Returns the name and the stages of the pipeline. If the import makes this process unfit for forks, it starts again without one."""
+    if options.outline:
+        name, outlines = json.loads(options.outline)
+        return name, [Outline(title, shares_memory or False, starts_empty) for title, shares_memory, starts_empty in outlines]
+    known, pipeline = forking.descriptors(), _import(options.file)
+    outlines = [Outline(stage.name, stage.shares_memory, stage.workers[0] + stage.standby == 0) for stage in pipeline.stages]
+    if obstacle := forking.obstacle(known):
+        forking.say(f'Importing "{options.file}" {obstacle}, so each worker imports the file and loads its own model.')
+        sys.stdout.flush()
+        os.execv(sys.executable, [*sys.orig_argv, "--outline", json.dumps([pipeline.name, outlines])])
+    return pipeline.name, outlines
 
 
 def _listen(options: argparse.Namespace, token: str | None) -> socket.socket:
@@ -111,8 +125,8 @@ def _plan(options: argparse.Namespace) -> Plan:
     if token is not None and not (token := token.strip()):
         raise _Failure("The token is empty. Choose a long one.")
     listener, tls = None if options.no_http else _listen(options, token), _tls(options)
-    pipeline = _import(options.file)
-    names = [stage.name for stage in pipeline.stages]
+    title, outlines = _outline(options)
+    names = [outline.name for outline in outlines]
     chosen = names if options.stages is None else [name for name in options.stages.split(",") if name]
     if unknown := set(chosen) - set(names):
         raise _Failure(f"--stages names {sorted(unknown)}, and the stages of the pipeline are {names}.")
@@ -120,13 +134,16 @@ def _plan(options: argparse.Namespace) -> Plan:
     # A member that is given a name is meant to join others, and must not found a cluster of its own by mistake.
     if not {"LOCKSTEP_NAME", "LOCKSTEP_SEEDS"} & set(os.environ):
         member |= {"name": "serve", "expecting": 1}
-    stages = [number for number, name in enumerate(names) if name in chosen]
+    stages = {number: outline for number, outline in enumerate(outlines) if outline.name in chosen}
     cluster = os.environ.get("LOCKSTEP_CLUSTER", f"serve-{options.port}")
-    return Plan(pipeline, stages, cluster, None if options.client else member, options.announce, listener, tls, token, options.timeout)
+    pipeline = functools.partial(_import, options.file)
+    return Plan(
+        title, pipeline, stages, cluster, None if options.client else member, options.announce, listener, tls, token, options.timeout
+    )
 
 
 def _greeting(plan: Plan) -> str:
-    text = f'The pipeline "{plan.pipeline.name}" runs in the cluster "{plan.cluster}" (process {os.getpid()}).'
+    text = f'The pipeline "{plan.name}" runs in the cluster "{plan.cluster}" (process {os.getpid()}).'
     if plan.listener:
         host, port = plan.listener.getsockname()[:2]
         text += f" Send requests to {'https' if plan.tls else 'http'}://{f'[{host}]' if ':' in host else host}:{port}/."
@@ -135,8 +152,7 @@ def _greeting(plan: Plan) -> str:
 
 def _supervise(plan: Plan, children: dict[int, int | None]) -> int:
     """Keeps the front and the fork servers running. `children` has the stage of each process, or None for the front."""
-    stages, signals, was_ready = plan.pipeline.stages, [], False
-    shares_memory = {number: stages[number].shares_memory for number in plan.stages}
+    stages, signals, was_ready = plan.stages, [], False
     starts: dict[int | None, float] = dict.fromkeys([None, *plan.stages], 0)
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda number, _: signals.append(number))
@@ -144,7 +160,7 @@ def _supervise(plan: Plan, children: dict[int, int | None]) -> int:
     def body(stage: int | None) -> Callable[[], int | None]:
         if stage is None:
             return lambda: asyncio.run(serve_front(plan))
-        return functools.partial(serve_forks, plan, stage, shares_memory[stage])
+        return functools.partial(serve_forks, plan, stage)
 
     while not signals:
         for stage in [stage for stage, start in starts.items() if start <= time.monotonic()]:
@@ -153,27 +169,34 @@ def _supervise(plan: Plan, children: dict[int, int | None]) -> int:
         for process, code in list(forking.ended(list(children))):
             stage = children.pop(process)
             title = "The front process" if stage is None else f'The fork server of the stage "{stages[stage].name}"'
-            if stage is not None and code == HAS_THREADS and shares_memory[stage] is None:
-                forking.say(f'Loading the stage "{stages[stage].name}" has started threads, so each worker loads its own copy.')
-                shares_memory[stage], starts[stage] = False, 0
+            if stage is not None:
+                plan.is_loaded[stage] = 0
+            if stage is not None and code == CANNOT_SHARE and stages[stage].shares_memory is None:
+                stages[stage], starts[stage] = stages[stage]._replace(shares_memory=False), 0
             elif was_ready:
                 forking.say(f"{title} {forking.describe(code)}, and starts again.")
                 starts[stage] = time.monotonic() + (code > 0)
             else:
                 forking.say(f"{title} {forking.describe(code)} while it started.")
                 return 1
-        if not was_ready and (was_ready := plan.is_ready):
+        if not was_ready and (was_ready := bool(plan.has_joined[0]) and not plan.unloaded):
             print(_greeting(plan), flush=True)
         time.sleep(0.05)
     # The workers stay until the front has answered its requests. A second signal ends that wait.
-    for front in [process for process, stage in children.items() if stage is None]:
-        os.kill(front, signal.SIGUSR1)
-        deadline = time.monotonic() + plan.timeout + 10
-        while len(signals) == 1 and time.monotonic() < deadline and front in children:
-            for process, _ in forking.ended([front]):
-                del children[process]
-            time.sleep(0.02)
+    plan.is_ending[0] = 1
+    _stop([process for process, stage in children.items() if stage is None], children, plan.timeout + 10, lambda: len(signals) > 1)
     return 0
+
+
+def _stop(processes: list[int], children: dict[int, int | None], seconds: float, gives_up: Callable[[], bool] = bool) -> None:
+    """Asks some children to end, and waits for that."""
+    for process in processes:
+        os.kill(process, signal.SIGUSR1)
+    deadline = time.monotonic() + seconds
+    while (processes := [process for process in processes if process in children]) and time.monotonic() < deadline and not gives_up():
+        for process, _ in forking.ended(processes):
+            del children[process]
+        time.sleep(0.02)
 
 
 def serve(arguments: list[str]) -> int:
@@ -194,7 +217,6 @@ def serve(arguments: list[str]) -> int:
     except KeyboardInterrupt:
         return 130
     finally:
+        _stop([process for process, stage in children.items() if stage is not None], children, seconds=2)
         for process in children:
-            with contextlib.suppress(OSError):
-                os.kill(process, signal.SIGKILL)
-                os.waitpid(process, 0)
+            forking.end(process)

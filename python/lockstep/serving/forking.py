@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import fcntl
+import gc
 import os
 import signal
+import stat
 import sys
 import threading
 import traceback
@@ -25,6 +28,10 @@ def say(text: str) -> None:
         sys.stderr.flush()
 
 
+def report(error: BaseException) -> None:
+    say(f"Error: {error}" if isinstance(error, LockstepError) else "".join(traceback.format_exception(error)).rstrip())
+
+
 def start(name: str, body: Callable[[], int | None]) -> int:
     """Runs `body` in a fork, whose exit code is its result. Returns the ID of the process, which `ps` shows with the name."""
     parent = os.getpid()
@@ -35,15 +42,14 @@ def start(name: str, body: Callable[[], int | None]) -> int:
     try:
         _prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
         _prctl(_PR_SET_NAME, name.encode())
-        # A terminal and a service manager signal all processes. The command ends them in order, after the last answer.
+        os.setpgid(0, 0)
+        # A service manager signals all processes. The command ends them in order, after the last answer.
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, lambda *_: None)
         if os.getppid() == parent:
             code = body() or 0
-    except (LockstepError, OSError) as error:
-        say(f"{name}: {error}" if isinstance(error, LockstepError) else traceback.format_exc().rstrip())
-    except BaseException:
-        say(traceback.format_exc().rstrip())
+    except BaseException as error:
+        report(error)
     finally:
         with contextlib.suppress(Exception):
             sys.stdout.flush()
@@ -51,10 +57,14 @@ def start(name: str, body: Callable[[], int | None]) -> int:
 
 
 def ended(processes: list[int]) -> Iterator[tuple[int, int]]:
-    """Returns the ID and the exit code of each child that has ended. The code is negative for a signal."""
+    """Returns the ID and the exit code of each child that has ended. The code is negative for a signal.
+
+    The processes that such a child has started are killed.
+    """
     for process in processes:
         found, status = os.waitpid(process, os.WNOHANG)
         if found:
+            _end_group(process)
             yield process, os.waitstatus_to_exitcode(status)
 
 
@@ -62,9 +72,72 @@ def describe(code: int) -> str:
     return f"has ended with the code {code}" if code >= 0 else f"was killed by signal {-code} ({signal.strsignal(-code)})"
 
 
-def has_native_threads() -> bool:
-    """Returns True if a library has started threads that a fork would lack. The thread of jemalloc prepares for a fork."""
-    native = set(os.listdir("/proc/self/task")) - {str(thread.native_id) for thread in threading.enumerate()}
-    with contextlib.suppress(FileNotFoundError):
-        native = {thread for thread in native if not Path("/proc/self/task", thread, "comm").read_text().startswith("jemalloc")}
-    return bool(native)
+def end(process: int) -> None:
+    """Kills a child that has not been waited for, and the processes that it has started."""
+    os.kill(process, signal.SIGKILL)
+    os.waitpid(process, 0)
+    _end_group(process)
+
+
+def _end_group(process: int) -> None:
+    with contextlib.suppress(ProcessLookupError, PermissionError):
+        os.killpg(process, signal.SIGKILL)
+
+
+def descriptors() -> dict[int, str]:
+    """Returns the target of each open descriptor."""
+    found = {}
+    for name in os.listdir("/proc/self/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            found[int(name)] = os.readlink(f"/proc/self/fd/{name}")
+    return found
+
+
+def _is_read_only_file(number: int) -> bool:
+    return stat.S_ISREG(os.fstat(number).st_mode) and fcntl.fcntl(number, fcntl.F_GETFL) & os.O_ACCMODE == os.O_RDONLY
+
+
+def obstacle(known: dict[int, str]) -> str | None:
+    """Returns the reason why forks of this process would not work: they lack its threads, and would share its connections.
+
+    Args:
+        known: The descriptors that were open before the user's code ran.
+    """
+    # The client of Hugging Face keeps the connection of a download open, and opens another when it needs one.
+    if close_session := getattr(sys.modules.get("huggingface_hub.utils"), "close_session", None):
+        close_session()
+    gc.collect()
+    # Nothing waits for the thread of a progress bar, and jemalloc prepares for a fork.
+    harmless = {str(thread.native_id) for thread in threading.enumerate() if type(thread).__name__ == "TMonitor"} | {str(os.getpid())}
+    for thread in set(os.listdir("/proc/self/task")) - harmless:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if not Path("/proc/self/task", thread, "comm").read_text().startswith("jemalloc"):
+                return "has started a thread"
+    for number, target in descriptors().items() - known.items():
+        is_log = fcntl.fcntl(number, fcntl.F_GETFL) & os.O_APPEND or target in (known.get(1), known.get(2))
+        if not (is_log or _is_read_only_file(number) or target in ("/dev/null", "/dev/urandom")):
+            return f"has left {target} open"
+    return None
+
+
+def separate_from_parent() -> None:
+    """Gives a fork its own positions in the files that it reads, and its own random numbers."""
+    for number in descriptors():
+        if number > 2 and _is_read_only_file(number):
+            own = os.open(f"/proc/self/fd/{number}", os.O_RDONLY)
+            os.lseek(own, os.lseek(number, 0, os.SEEK_CUR), os.SEEK_SET)
+            os.dup2(own, number, inheritable=os.get_inheritable(number))
+            os.close(own)
+    # Python's own generator sees to this by itself.
+    for name in ("numpy.random", "torch"):
+        if module := sys.modules.get(name):
+            module.seed()
+
+
+def _restore_signals() -> None:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+
+# The processes that a stage starts must not inherit the handlers of `start`.
+os.register_at_fork(after_in_child=_restore_signals)

@@ -28,13 +28,13 @@ async def serve_front(plan: Plan) -> None:
         if plan.listener:
             from .http import serving
 
-            await stack.enter_async_context(serving(plan, client.pipeline(plan.pipeline), plan.listener))
+            await stack.enter_async_context(serving(plan, client.pipeline(plan.pipeline()), plan.listener))
         await _follow_orders(plan, client)
 
 
 async def _follow_orders(plan: Plan, client: AsyncClient) -> None:
     stages = (ctypes.c_size_t * len(plan.stages))(*plan.stages)
-    launcher = library().lockstep_launcher(client._handle, plan.pipeline._graph(), stages, len(stages), plan.launcher)
+    launcher = library().lockstep_launcher(client._handle, plan.pipeline()._graph(), stages, len(stages), plan.launcher)
     await run_async(finish(launcher))
     while True:
         operation = library().lockstep_orders(launcher)
@@ -42,4 +42,4 @@ async def _follow_orders(plan: Plan, client: AsyncClient) -> None:
             plan.wanted[order["stage"]] = order["count"]
             with contextlib.suppress(BlockingIOError):
                 os.write(plan.dismissals[order["stage"]][1], array("i", order["dismissed"]))
-        plan.note_front_is_ready()
+        plan.has_joined[0] = 1

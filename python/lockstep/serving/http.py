@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import contextlib
 import dataclasses
+import decimal
+import enum
 import hmac
 import json
+import math
+import os
 import socket
-from collections.abc import AsyncIterator, Mapping
+import time
+import uuid
+from collections.abc import AsyncIterator, Collection, Mapping
 from typing import Any
 
 from aiohttp import web
@@ -23,17 +30,29 @@ _STATUS = {"overloaded": 503, "timedOut": 504}
 
 
 def _plain(value: Any) -> Any:
-    """Returns a form of a result that JSON has."""
-    if hasattr(value, "tolist"):
-        return value.tolist()
-    if dataclasses.is_dataclass(value):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    if hasattr(value, "model_dump"):
-        return value.model_dump(mode="json")
+    """Returns a result with only the types that JSON has."""
+    if isinstance(value, enum.Enum):
+        return _plain(value.value)
+    if isinstance(value, float):
+        return value if math.isfinite(value) else None
+    if value is None or isinstance(value, str | int):
+        return value
     if isinstance(value, bytes | bytearray):
         return base64.b64encode(value).decode()
-    if isinstance(value, set | frozenset):
-        return list(value)
+    if hasattr(value, "tolist"):
+        return _plain(value.tolist())
+    if dataclasses.is_dataclass(value):
+        return {field.name: _plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
+    if hasattr(value, "model_dump"):
+        return _plain(value.model_dump(mode="json"))
+    if isinstance(value, Mapping):
+        return {_plain(key): _plain(entry) for key, entry in value.items()}
+    if isinstance(value, Collection):
+        return [_plain(element) for element in value]
+    if hasattr(value, "isoformat"):
+        return value.isoformat()
+    if isinstance(value, uuid.UUID | decimal.Decimal | os.PathLike):
+        return str(value)
     raise TypeError(f"JSON has no form for a {type(value).__name__}")
 
 
@@ -44,20 +63,29 @@ def _error(status: int, code: str, message: str) -> web.Response:
 
 class _Handler:
     def __init__(self, plan: Plan, pipeline: AsyncRemotePipeline[...]) -> None:
-        self._plan, self._pipeline = plan, pipeline
+        self._plan, self._pipeline, self.open_requests = plan, pipeline, 0
         # An annotation is a text in a module with `from __future__ import annotations`.
-        self._types = {name: getattr(p.annotation, "__name__", p.annotation) for name, p in plan.pipeline.signature.parameters.items()}
+        self._types = {name: getattr(p.annotation, "__name__", p.annotation) for name, p in plan.pipeline().signature.parameters.items()}
 
     async def health(self, request: web.Request) -> web.Response:
-        return web.json_response({"ready": True}) if self._plan.is_ready else _error(503, "starting", "The models are being loaded.")
+        if unloaded := self._plan.unloaded:
+            return _error(503, "notReady", f"The stages {unloaded} are not loaded. The command's output has any error.")
+        return web.json_response({"ready": True})
 
     async def call(self, request: web.Request) -> web.Response:
+        self.open_requests += 1
+        try:
+            return await self._call(request)
+        finally:
+            self.open_requests -= 1
+
+    async def _call(self, request: web.Request) -> web.Response:
         given = request.headers.get("Authorization", "").encode(errors="replace")
         if self._plan.token and not hmac.compare_digest(given, f"Bearer {self._plan.token}".encode()):
             return _error(401, "unauthorized", "The request lacks the right token. Send the header `Authorization: Bearer TOKEN`.")
         try:
             pipeline = self._pipeline.within(min(float(request.headers.get("Lockstep-Timeout", "inf")), self._plan.timeout))
-            arguments = self._plan.pipeline.arguments(**await self._arguments(request))
+            arguments = self._plan.pipeline().arguments(**await self._arguments(request))
         except (ValueError, TypeError, LookupError, RecursionError) as error:
             return _error(400, "invalid", f"The request does not fit the parameters {list(self._types)}: {error}")
         except web.HTTPRequestEntityTooLarge:
@@ -71,8 +99,8 @@ class _Handler:
         if isinstance(result, bytes | bytearray):
             return web.Response(body=result, content_type="application/octet-stream")
         try:
-            return web.Response(text=json.dumps(result, default=_plain, allow_nan=False) + "\n", content_type="application/json")
-        except (TypeError, ValueError) as error:
+            return web.Response(text=json.dumps(_plain(result)) + "\n", content_type="application/json")
+        except (TypeError, RecursionError) as error:
             return _error(500, "invalid", f"The result cannot be sent: {error}. Return plain data from the last stage.")
 
     async def _arguments(self, request: web.Request) -> Mapping[str, Any]:
@@ -105,10 +133,18 @@ async def serving(plan: Plan, pipeline: AsyncRemotePipeline[...], listener: sock
     """Serves during the `with` statement, and answers the open requests at its end."""
     handler, application = _Handler(plan, pipeline), web.Application(client_max_size=_BODY_BYTES_MAX)
     application.add_routes([web.post("/", handler.call), web.get("/health", handler.health)])
-    runner = web.AppRunner(application, access_log=None, handler_cancellation=True, shutdown_timeout=plan.timeout)
+    runner = web.AppRunner(application, access_log=None, handler_cancellation=True, shutdown_timeout=2)
     await runner.setup()
+    site = web.SockSite(runner, listener.dup(), ssl_context=plan.tls, backlog=4096)
+    await site.start()
     try:
-        await web.SockSite(runner, listener, ssl_context=plan.tls, backlog=4096).start()
         yield
     finally:
+        await site.stop()
+        if plan.is_ending[0]:
+            listener.shutdown(socket.SHUT_RDWR)
+        # `cleanup` would drop the rest of a body that is still arriving.
+        deadline = time.monotonic() + plan.timeout
+        while handler.open_requests and time.monotonic() < deadline:
+            await asyncio.sleep(0.01)
         await runner.cleanup()

@@ -8,16 +8,28 @@ import os
 import secrets
 import socket
 import ssl
-from typing import Any
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from ..pipelines import Pipeline
 
 
+class Outline(NamedTuple):
+    """The properties of a stage that a process needs which has not imported the user's file."""
+
+    name: str
+    shares_memory: bool | None
+    # True if the stage has no worker until a request comes.
+    starts_empty: bool
+
+
 @dataclasses.dataclass
 class Plan:
-    pipeline: Pipeline[...]
-    # The numbers of the stages that run on this host.
-    stages: list[int]
+    name: str
+    # Imports the user's file, unless this process or its parent has done so.
+    pipeline: Callable[[], Pipeline[...]]
+    # The stages that run on this host, by their numbers.
+    stages: dict[int, Outline]
     cluster: str
     # The settings of the member; None if this command is only a client.
     member: dict[str, Any] | None
@@ -31,16 +43,17 @@ class Plan:
     launcher: int = dataclasses.field(default_factory=lambda: secrets.randbits(63) | 1)
 
     def __post_init__(self) -> None:
-        # For each stage: the number of wanted workers, 1 if the model has been loaded, and a pipe for the IDs of workers to kill.
-        count = len(self.pipeline.stages)
-        words = memoryview(mmap.mmap(-1, 8 * count + 4)).cast("I")
-        self.wanted, self.is_loaded, self._front_is_ready = words[:count], words[count:-1], words[-1:]
-        self.dismissals = {stage: os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC) for stage in self.stages}
+        def shared_numbers(count: int) -> memoryview:
+            return memoryview(mmap.mmap(-1, 4 * count)).cast("I")
 
-    def note_front_is_ready(self) -> None:
-        self._front_is_ready[0] = 1
+        # For each stage: the number of wanted workers, 1 while the model can be loaded, and a pipe for the IDs of workers to kill.
+        count = 1 + max(self.stages, default=0)
+        self.wanted, self.is_loaded = shared_numbers(count), shared_numbers(count)
+        self.dismissals = {stage: os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC) for stage in self.stages}
+        # One number each, which becomes 1.
+        self.has_joined, self.is_ending = shared_numbers(1), shared_numbers(1)
 
     @property
-    def is_ready(self) -> bool:
-        """True once the front has joined the cluster, and all models have been loaded."""
-        return bool(self._front_is_ready[0]) and all(self.is_loaded[stage] for stage in self.stages)
+    def unloaded(self) -> list[str]:
+        """The names of the stages whose models are not loaded."""
+        return [outline.name for number, outline in self.stages.items() if not self.is_loaded[number]]

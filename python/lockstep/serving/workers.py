@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import gc
 import os
 import select
 import signal
-import sys
 import time
 import traceback
 from array import array
@@ -22,55 +22,68 @@ from . import forking
 from .plan import Plan
 
 # The exit code of a fork server whose model cannot be shared.
-HAS_THREADS = 3
+CANNOT_SHARE = 3
+# The exit code of a worker that has not begun to work.
+_CANNOT_LOAD = 78
 
 
-def serve_forks(plan: Plan, number: int, shares_memory: bool | None) -> int:
-    """Keeps as many workers as the dispatcher wants."""
-    stage, (dismissals, _) = plan.pipeline.stages[number], plan.dismissals[number]
+def serve_forks(plan: Plan, number: int) -> int:
+    """Keeps as many workers as the dispatcher wants, until SIGUSR1."""
+    outline, (dismissals, _) = plan.stages[number], plan.dismissals[number]
     if plan.listener:
         plan.listener.close()
-    if shares_memory is not False:
-        _ = stage.loaded
-        if shares_memory is None and forking.has_native_threads():
-            return HAS_THREADS
+    if outline.shares_memory is not False:
+        known = forking.descriptors()
+        _ = plan.pipeline().stages[number].loaded
+        if outline.shares_memory is None and (obstacle := forking.obstacle(known)):
+            forking.say(f'Loading the stage "{outline.name}" {obstacle}, so each worker loads its own copy.')
+            return CANNOT_SHARE
         # A collection in a worker would write to every object, and so copy its page.
         gc.freeze()
-    plan.is_loaded[number] |= shares_memory is not False or stage.workers[0] + stage.standby == 0
+    plan.is_loaded[number] = outline.shares_memory is not False or outline.starts_empty
     workers: list[int] = []
-    pause_end = 0.0
-    while True:
+    pause_end, signals = 0.0, []
+    signal.signal(signal.SIGUSR1, lambda *_: signals.append(1))
+    while not signals:
         for process, code in list(forking.ended(workers)):
             workers.remove(process)
-            forking.say(f'A worker of the stage "{stage.name}" (process {process}) {forking.describe(code)}.')
-            if not plan.is_loaded[number] and code > 0:
+            forking.say(f'A worker of the stage "{outline.name}" (process {process}) {forking.describe(code)}.')
+            if code == _CANNOT_LOAD and not plan.is_loaded[number]:
                 return 1
             # A worker that cannot start must not be started in a tight loop.
-            pause_end = time.monotonic() + (code == 1)
+            pause_end = time.monotonic() + (code == _CANNOT_LOAD)
         while len(workers) < plan.wanted[number] and time.monotonic() >= pause_end:
-            workers.append(forking.start(f"w:{stage.name}", lambda: _work(plan, number)))
+            workers.append(forking.start(f"w:{outline.name}", functools.partial(_work, plan, number, is_alone=not workers)))
         if select.select([dismissals], [], [], 0.05)[0]:
             for process in set(array("i", os.read(dismissals, 4096))).intersection(workers):
-                os.kill(process, signal.SIGKILL)
-                os.waitpid(process, 0)
+                forking.end(process)
                 workers.remove(process)
+    for process in workers:
+        forking.end(process)
+    return 0
 
 
-def _work(plan: Plan, number: int) -> None:
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    # All forks would otherwise draw the same numbers. Python's own generator sees to that by itself.
-    for name in ("numpy.random", "torch"):
-        if module := sys.modules.get(name):
-            module.seed()
-    stage = plan.pipeline.stages[number]
-    _ = stage.loaded
+def _work(plan: Plan, number: int, *, is_alone: bool) -> int:
+    """Runs batches. After SIGTERM it finishes its batch, and stays if the command is answering its last requests."""
+    stops: list[float] = []
+    signal.signal(signal.SIGTERM, lambda *_: stops.append(time.monotonic() + 0.2))
+    forking.separate_from_parent()
+    try:
+        pipeline = plan.pipeline()
+        stage = pipeline.stages[number]
+        _ = stage.loaded
+        client = connect(plan.cluster)
+        host = plan.announced_host and text(plan.announced_host, "--announce")
+        worker = library().lockstep_worker(client._handle, pipeline._graph(), number, plan.launcher, host)
+        run(finish(worker))
+    except Exception as error:
+        forking.report(error)
+        plan.is_loaded[number] &= not is_alone
+        return _CANNOT_LOAD
     plan.is_loaded[number] = 1
-    client = connect(plan.cluster)
-    host = plan.announced_host and text(plan.announced_host, "--announce")
-    worker = library().lockstep_worker(client._handle, plan.pipeline._graph(), number, plan.launcher, host)
-    run(finish(worker))
-    while True:
-        _run_batch(stage, len(plan.pipeline._inputs[number]), worker)
+    while not stops or plan.is_ending[0] or time.monotonic() < stops[0]:
+        _run_batch(stage, len(pipeline._inputs[number]), worker)
+    return 0
 
 
 def _run_batch(stage: Stage, input_count: int, worker: Handle) -> None:
