@@ -103,7 +103,9 @@ final class Pool {
     /// Returns true if a worker is to be replaced, because an error may have spoiled its process, as an error of a GPU does. Bad requests
     /// look the same, so a pool replaces one worker in ten seconds at most.
     func takesForSpoiled(_ worker: Worker, at time: Int64) -> Bool {
-        guard worker.launched != nil, worker.failuresInRow >= 5, time >= replacedAt + 10_000_000_000 else { return false }
+        guard worker.launched != nil, worker.failuresInRow >= 5, time >= replacedAt + 10_000_000_000 else {
+            return false
+        }
         replacedAt = time
         return true
     }
