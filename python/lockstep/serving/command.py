@@ -71,8 +71,6 @@ def _import(target: str) -> Pipeline[...]:
     if name not in found and (name or len(found) != 1):
         advice = f"Choose one, as in {file}:{next(iter(found))}." if found else "Define one with `@lockstep.pipeline`."
         raise _Failure(f'"{file}" has the pipelines {list(found)}. {advice}')
-    if library.cache_info().currsize:
-        raise _Failure(f'"{file}" connects to a cluster when it is imported. Move that code below `if __name__ == "__main__":`.')
     return found[name] if name else next(iter(found.values()))
 
 
@@ -82,6 +80,8 @@ def _outline(options: argparse.Namespace) -> tuple[str, list[Outline]]:
         name, outlines = json.loads(options.outline)
         return name, [Outline(title, shares_memory or False, starts_empty) for title, shares_memory, starts_empty in outlines]
     known, pipeline = forking.descriptors(), _import(options.file)
+    if library.cache_info().currsize:
+        raise _Failure(f'"{options.file}" connects to a cluster when it is imported. Move that code below `if __name__ == "__main__":`.')
     outlines = [Outline(stage.name, stage.shares_memory, stage.workers[0] + stage.standby == 0) for stage in pipeline.stages]
     if obstacle := forking.obstacle(known):
         forking.say(f'Importing "{options.file}" {obstacle}, so each worker imports the file and loads its own model.')
