@@ -47,13 +47,18 @@ enum NextRelease {
 
 /// A megabyte that counts how often it is encoded.
 struct Parcel: Codable {
-    static let encodings = Atomic(0)
+    /// Each parcel has its own counter, because hosting a vault encodes a sample parcel, and other tests do that at any time.
+    final class Counter: Sendable {
+        let encodings = Atomic(0)
+    }
+
+    let counter = Counter()
 
     init() {}
     init(from decoder: any Decoder) throws {}
 
     func encode(to encoder: any Encoder) throws {
-        Self.encodings.add(1, ordering: .relaxed)
+        counter.encodings.add(1, ordering: .relaxed)
         try Data(count: 1 << 20).encode(to: encoder)
     }
 }
@@ -225,11 +230,11 @@ struct LargeValueTests {
                     let error = await #expect(throws: LockstepError.self) { try await vault.put(value(4_000_000)) }
                     #expect(error?.code == .messageTooLarge)
                     #expect(error?.message.contains(/at least 40000\d\d bytes.*`valueLimitBytes` is 3000000/) == true)
-                    let before = Parcel.encodings.load(ordering: .relaxed)
+                    let parcel = Parcel()
                     #expect(
-                        await code { try await vault.put(parcels: Array(repeating: Parcel(), count: 1000)) }
+                        await code { try await vault.put(parcels: Array(repeating: parcel, count: 1000)) }
                             == .messageTooLarge)
-                    #expect(Parcel.encodings.load(ordering: .relaxed) - before == 3)
+                    #expect(parcel.counter.encodings.load(ordering: .relaxed) == 3)
                     let other = vault.on(vaults[1].group.members[nodes[1].membership.view.rank])
                     let result = await #expect(throws: LockstepError.self) { try await other.zeros(4_000_000) }
                     #expect(result?.code == .resultTooLarge)
