@@ -46,6 +46,9 @@ extension MeshLoop {
             guard let node = trunk.node, hasAllChannels(trunk) else { return }
             send(.whole, on: trunk)
             announce(node, trunk)
+        case (.reject(.malformed, _), _):
+            // The other node has refused the trunk, or is about to. Its reason arrives there, perhaps after this message.
+            drop(connection)
         case (.reject, _):
             close(connection)
         default:
