@@ -216,7 +216,6 @@ struct ServerTests {
             try await TestStore.run(on: nodes, shards: shards) { store in
                 let full = store.clients[1]
                 try await store.clients[0]("SET a 1", "RPUSH list x y")
-                // A shard that has just been hosted learns of the limit with the node's next sample of its memory.
                 for key in ["a", "c", "s"] { try await full.wait(for: "-OOM", in: "SET \(key) 1 XX") }
                 #expect(
                     try await full.replies(to: [["INCR", "a"], ["GET", "a"], ["LPOP", "list"]]).map { $0.prefix(4) }

@@ -63,7 +63,7 @@ final class MemoryWatch: Sendable {
         }
     }
 
-    /// Applies a sample to all groups, including those that were hosted since the last one.
+    /// Applies a sample to all groups.
     func note(usedBytes: Int) {
         let wasAtLimit = isAtLimit
         isFull.store(usedBytes >= (wasAtLimit ? resumeBytes : limitBytes), ordering: .relaxed)
@@ -80,10 +80,6 @@ final class MemoryWatch: Sendable {
             an update of `allowedAtMemoryLimit`, or restart the node with a higher `memoryLimitBytes`. If you have removed \
             state already, a restart frees the gaps that it has left.
             """)
-        for channel in registry.hosted {
-            let names = channel.options.allowedAtMemoryLimit
-            let allowed = Set(channel.schema.methods.filter { names.contains($0.baseName) }.map(\.number))
-            channel.queue.changeAdmission { $0.memory = isAtLimit ? (refusal, allowed) : nil }
-        }
+        registry.refuseGrowth(because: isAtLimit ? refusal : nil)
     }
 }

@@ -73,6 +73,12 @@ package final class CallChannel: Sendable {
         isSuperseded.store(true, ordering: .releasing)
     }
 
+    /// Refuses the updates that are not in ``GroupOptions/allowedAtMemoryLimit``; nil accepts them again.
+    func refuseGrowth(because error: LockstepError?) {
+        let allowed = Set(schema.methods.filter { options.allowedAtMemoryLimit.contains($0.baseName) }.map(\.number))
+        queue.changeAdmission { $0.memory = error.map { ($0, allowed) } }
+    }
+
     /// The actor's type name, for messages.
     var typeName: String { schema.type }
 

@@ -19,6 +19,8 @@ package final class GroupRegistry: Sendable {
     let logger: Logger
     let clock: HybridClock
     private let state = Mutex(State())
+    /// The error for new updates while the node is at its memory limit. Its lock is taken before that of `state`.
+    private let memoryRefusal = Mutex<LockstepError?>(nil)
 
     private struct State {
         var groups: [GroupID: CallChannel] = [:]
@@ -125,12 +127,23 @@ package final class GroupRegistry: Sendable {
 
     /// Marks a reserved group as hosted, so that it can be called.
     func publish(_ channel: CallChannel) {
-        state.withLock { state in
-            state.reserved.remove(channel.group)
-            guard state.departure == nil else { return }
-            state.groups[channel.group] = channel
-            let previous = state.hosted.lastIndex { $0.shard < channel.shard } ?? -1
-            state.hosted.insert(channel, at: previous + 1)
+        memoryRefusal.withLock { refusal in
+            if refusal != nil { channel.refuseGrowth(because: refusal) }
+            state.withLock { state in
+                state.reserved.remove(channel.group)
+                guard state.departure == nil else { return }
+                state.groups[channel.group] = channel
+                let previous = state.hosted.lastIndex { $0.shard < channel.shard } ?? -1
+                state.hosted.insert(channel, at: previous + 1)
+            }
+        }
+    }
+
+    /// Lets all groups, also those that are hosted later, refuse the updates that are not allowed at the memory limit; nil ends that.
+    func refuseGrowth(because error: LockstepError?) {
+        memoryRefusal.withLock { refusal in
+            refusal = error
+            for channel in hosted { channel.refuseGrowth(because: error) }
         }
     }
 

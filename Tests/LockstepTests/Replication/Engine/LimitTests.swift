@@ -17,6 +17,8 @@ struct LimitTests {
                 #expect(await code { _ = try await ledgers[0].deposit(1, to: "x") } == .overloaded)
                 #expect(await code { _ = try await ledgers[0].store(Array(repeating: 0, count: 5000)) } == .overloaded)
             }
+            let later = try await hostEverywhere("later", on: nodes) { Ledger(actorSystem: $0) }
+            #expect(await code { _ = try await later[0].deposit(1, to: "x") } == .overloaded)
             #expect(try await ledgers[1].deposit(5, to: "x") == 5)
             #expect(try await ledgers[0].withdraw(2, from: "x") == 3)
             #expect(try await ledgers[0].balance(of: "x") == 3)
