@@ -23,6 +23,7 @@ let clientMessages: [ClientMessage] = [
             baggage: [7, 8], arguments: [1, 2, 3])),
     .request(3, .query(query)),
     .request(3, .all(query)),
+    .request(3, .past(query, .time(Timestamp(nanoseconds: 5)))),
     .request(4, .watch("bank", clientKey, after: 8, seen: 2)),
     .unwatch(clientKey),
     .request(5, .keep("bank", clientKey)),

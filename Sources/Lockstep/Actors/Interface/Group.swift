@@ -217,8 +217,11 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
             return try await channel.queue.outcome(of: try channel.ask(method, consistency, within: timeout, arguments))
         case .client(let client):
             return try WireReader.value(in: try await client.ask(nil, method, consistency, within: timeout, arguments))
+        case .past(.client(let client), let point):
+            return try WireReader.value(in: try await client.ask(method, at: point, within: timeout, arguments))
         case .past(let present, let point):
-            return try await query(method, at: point, through: present.channel, arguments)
+            let channel = try present.channel
+            return try await channel.answer(try channel.query(method, .local, within: timeout, arguments), at: point)
         }
     }
 
@@ -232,8 +235,11 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
             let reply = try channel.ask(method, consistency, within: timeout, arguments)
             try await channel.queue.outcome(of: reply, as: Void.self)
         case .client(let client): _ = try await client.ask(nil, method, consistency, within: timeout, arguments)
+        case .past(.client(let client), let point):
+            _ = try await client.ask(method, at: point, within: timeout, arguments)
         case .past(let present, let point):
-            return try await query(method, at: point, through: present.channel, arguments)
+            let channel = try present.channel
+            return try await channel.answer(try channel.query(method, .local, within: timeout, arguments), at: point)
         }
     }
 }

@@ -75,6 +75,8 @@ struct ClientQuestion {
     let target: Target
     let isQuery: Bool
     let way: QueryWay
+    /// The point in the history that a query sees; nil for the present.
+    let point: PastPoint?
     let method: UInt32
     /// The encoded arguments, without the call's header.
     let arguments: [UInt8]

@@ -107,6 +107,14 @@ final class ClientChannel: Sendable {
         return try await reply.value(as: ClientAnswer.self).outcome.value
     }
 
+    /// Runs a query at a member, as of a point in the group's history.
+    nonisolated(nonsending) func ask(
+        _ method: UInt32, at point: PastPoint, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
+    ) async throws -> [UInt8] {
+        let reply = try begin(.any, method, .linearizable, at: point, within: timeout, arguments)
+        return try await reply.value(as: ClientAnswer.self).outcome.value
+    }
+
     /// Runs a query or a direct method on every replica.
     nonisolated(nonsending) func askAll(
         _ method: UInt32, within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
@@ -115,8 +123,8 @@ final class ClientChannel: Sendable {
     }
 
     private func begin(
-        _ target: ClientQuestion.Target, _ method: UInt32, _ consistency: Consistency, within timeout: Int64,
-        _ arguments: (inout CallArguments) throws -> Void
+        _ target: ClientQuestion.Target, _ method: UInt32, _ consistency: Consistency, at point: PastPoint? = nil,
+        within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> PendingReply {
         try Task.checkCancellation()
         let kind = schema.methods.first { $0.number == method }?.kind
@@ -127,7 +135,7 @@ final class ClientChannel: Sendable {
         }
         let isQuery = kind == .query
         let question = ClientQuestion(
-            target: target, isQuery: isQuery, way: isQuery ? consistency.way : .local, method: method,
+            target: target, isQuery: isQuery, way: isQuery ? consistency.way : .local, point: point, method: method,
             arguments: try encode(arguments))
         let reply = PendingReply(onCancel: isQuery ? .ends : .leavesUnknown)
         submit(.ask(question), reply, deadline: Self.deadline(timeout))

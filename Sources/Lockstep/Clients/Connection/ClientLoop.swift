@@ -693,7 +693,7 @@ extension ClientCall {
             let bytes = MemberCallBytes(
                 group: session.group, view: 0, way: question.way, patience: asksAll ? patience / 4 * 3 : patience,
                 payload: call.bytes)
-            return asksAll ? .all(bytes) : .query(bytes)
+            return asksAll ? .all(bytes) : question.point.map { .past(bytes, $0) } ?? .query(bytes)
         case .watch, .keep, .close:
             guard let key = session.key else { preconditionFailure("a session must be open before it goes on") }
             if case .watch = content {

@@ -86,12 +86,14 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     case close(GroupID, SessionKey)
     /// Asks for the outcome of an update.
     case outcome(GroupID, of: CallID)
+    /// Runs a query as of a point in the history of a durable group.
+    case past(MemberCallBytes, PastPoint)
 
     fileprivate var isValid: Bool {
         switch self {
         case .update(_, let id, let patience, _, let baggage, _):
             id.isPossible && patience >= 0 && baggage.count <= ClientLimit.baggageBytesMax
-        case .query(let call), .all(let call): call.isValid
+        case .query(let call), .all(let call), .past(let call, _): call.isValid
         case .outcome(_, let call):
             if case .member(let message) = call.origin { UInt16(exactly: message.rank) != nil } else { true }
         case .open, .watch, .keep, .close: true
@@ -106,7 +108,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         switch self {
         case .update(_, let id, _, _, _, _): id.session
         case .close(_, let session): session
-        case .open, .query, .all, .watch, .keep, .outcome: nil
+        case .open, .query, .all, .past, .watch, .keep, .outcome: nil
         }
     }
 
@@ -114,7 +116,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
     var argumentBytes: Int {
         switch self {
         case .update(_, _, _, _, _, let arguments): arguments.count
-        case .query(let call), .all(let call): call.payload.count
+        case .query(let call), .all(let call), .past(let call, _): call.payload.count
         case .open, .watch, .keep, .close, .outcome: 0
         }
     }
@@ -125,7 +127,7 @@ package enum ClientRequest: Hashable, Sendable, Codable {
             .keep(let group, _),
             .close(let group, _), .outcome(let group, _):
             group
-        case .query(let call), .all(let call): call.group
+        case .query(let call), .all(let call), .past(let call, _): call.group
         }
     }
 }

@@ -28,7 +28,8 @@ package struct ClientRequestHandler: Sendable {
                 try await order(
                     .ofClient(method, id, baggage: baggage, arguments: arguments, stamp: channel.clock.nanoseconds),
                     channel, patience: patience, number, reply)
-            case .query(let call): try ask(call, number, reply)
+            case .query(let call): try ask(call, at: nil, number, reply)
+            case .past(let call, let point): try ask(call, at: point, number, reply)
             case .all(let call): try await askAll(call, number, reply)
             case .keep(let group, let key), .watch(let group, let key, _, _):
                 // A watch needs a living session: its version would mean nothing in another history.
@@ -76,7 +77,8 @@ package struct ClientRequestHandler: Sendable {
         }
     }
 
-    private func ask(_ bytes: MemberCallBytes, _ number: UInt64, _ reply: @escaping Reply) throws {
+    private func ask(_ bytes: MemberCallBytes, at point: PastPoint?, _ number: UInt64, _ reply: @escaping Reply) throws
+    {
         let channel = try registry.channel(to: bytes.group)
         if let refusal = channel.queue.refusal { throw refusal }
         let view = registry.view
@@ -91,7 +93,17 @@ package struct ClientRequestHandler: Sendable {
                 reply(.refusal(number, because: LockstepError(.notExecuted, "The member did not run it: \(reason)")))
             }
         }
-        if !channel.queue.poller.run({ $0.serve(call) }) { throw LockstepError.hasLeft }
+        guard let point else {
+            if !channel.queue.poller.run({ $0.serve(call) }) { throw LockstepError.hasLeft }
+            return
+        }
+        let query = OutgoingQuery(
+            content: .asked(call), way: .local, deadline: call.deadline, reply: PendingReply(onCancel: .ends))
+        Task {
+            do { let _: Void = try await channel.answer(query, at: point) } catch {
+                reply(.refusal(number, because: error))
+            }
+        }
     }
 
     private func askAll(_ bytes: MemberCallBytes, _ number: UInt64, _ reply: @escaping Reply) async throws {

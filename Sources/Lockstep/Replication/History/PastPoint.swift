@@ -1,11 +1,12 @@
 import LockstepLog
 
 /// A moment in the history of a group: after all updates up to a version, or up to a time.
-enum PastPoint: Sendable, Hashable, CustomStringConvertible {
+@Wire
+package enum PastPoint: Sendable, Hashable, Codable, CustomStringConvertible {
     case version(UInt64)
     case time(Timestamp)
 
-    var description: String {
+    package var description: String {
         switch self {
         case .version(let version): "version \(version)"
         case .time(let time): "the time \(time)"

@@ -132,6 +132,24 @@ struct PastTests {
         }
     }
 
+    @Test("A client queries the past as a member does")
+    func client() async throws {
+        try await DurableCluster.with { cluster in
+            let own = try await cluster.startDiary(on: "a")[0]
+            let receipt = try await own.pipeline.add(7).receipt
+            try await own.add(8)
+            var configuration = ClientConfiguration(cluster: cluster.name)
+            configuration.key = cluster.configuration(of: "a", expecting: 1).key
+            let client = try await Client.connect(configuration)
+            let diary = try await client.group(Diary.self, "diary")
+            #expect(try await diary.at(time: receipt.time).all() == [7])
+            #expect(try await diary.at(version: receipt.version - 1).all() == [])
+            #expect(await code { _ = try await diary.at(time: Timestamp(nanoseconds: .max)).all() } == .historyUnavailable)
+            #expect(await code { try await diary.at(time: receipt.time).add(9) } == .unsupported)
+            await client.close()
+        }
+    }
+
     @Test("An in-memory group refuses receipts and queries of the past, and its handle stays small")
     func inMemory() async throws {
         #expect(MemoryLayout<GroupWay>.size == 8)
