@@ -36,6 +36,9 @@ from .teams import Reduction, Team
 
 __all__ = ["ElasticDDP", "Stateful"]
 
+if torch.__version__ < "2.14":
+    raise ImportError(f"lockstep.torch needs PyTorch 2.14 or later, and this is {torch.__version__}. Upgrade PyTorch.")
+
 _CLUSTER_KEY = "lockstep-cluster"
 _TEAM = "elastic"
 # Larger tensors travel in pieces, because the size of a call is limited.

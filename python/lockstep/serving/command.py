@@ -188,7 +188,7 @@ def _supervise(plan: Plan, children: dict[int, int | None]) -> int:
     return 0
 
 
-def _stop(processes: list[int], children: dict[int, int | None], seconds: float, gives_up: Callable[[], bool] = bool) -> None:
+def _stop(processes: list[int], children: dict[int, int | None], seconds: float, gives_up: Callable[[], bool] = lambda: False) -> None:
     """Asks some children to end, and waits for that."""
     for process in processes:
         os.kill(process, signal.SIGUSR1)

@@ -47,6 +47,9 @@ def _plain(value: Any) -> Any:
         return _plain(value.model_dump(mode="json"))
     if isinstance(value, Mapping):
         return {_plain(key): _plain(entry) for key, entry in value.items()}
+    if isinstance(value, list) and set(map(type, value)) == {float} and math.isfinite(sum(value)):
+        # This is many times faster for the long rows of an array.
+        return value
     if isinstance(value, Collection):
         return [_plain(element) for element in value]
     if hasattr(value, "isoformat"):
