@@ -100,6 +100,7 @@ let package = Package(
         .library(name: "LockstepCollections", targets: ["LockstepCollections"]),
         .library(name: "LockstepCollectives", targets: ["LockstepCollectives"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
+        .library(name: "LockstepFiles", targets: ["LockstepFiles"]),
         .library(name: "LockstepKafka", targets: ["LockstepKafka"]),
         // The shared library for C and Python.
         .library(name: "LockstepLibrary", type: .dynamic, targets: ["LockstepLibrary"]),
@@ -232,6 +233,16 @@ let package = Package(
             dependencies: ["CLockstep", "Lockstep", .product(name: "DequeModule", package: "swift-collections")],
             swiftSettings: swiftSettings),
         .target(
+            name: "LockstepFiles", dependencies: ["Lockstep", "LockstepCollections"], swiftSettings: swiftSettings),
+        .target(name: "CLockstepFuse", cSettings: cSettings),
+        .target(
+            name: "LockstepMount",
+            dependencies: [
+                "CLockstepFuse", "Lockstep", "LockstepFiles", "LockstepProcesses",
+                .product(name: "Logging", package: "swift-log"),
+            ],
+            swiftSettings: swiftSettings),
+        .target(
             name: "LockstepServing",
             dependencies: [
                 "Lockstep", "LockstepNetwork",
@@ -295,9 +306,9 @@ let package = Package(
             name: "LockstepCommand",
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollectives", "LockstepConsole",
-                "LockstepCoordination", "LockstepFabric", "LockstepKafka", "LockstepLog",
-                "LockstepMonitoring", "LockstepNetwork", "LockstepPipelines", "LockstepProcesses", "LockstepRedis",
-                "LockstepSettings",
+                "LockstepCoordination", "LockstepFabric", "LockstepFiles", "LockstepKafka", "LockstepLog",
+                "LockstepMonitoring", "LockstepMount", "LockstepNetwork", "LockstepPipelines", "LockstepProcesses",
+                "LockstepRedis", "LockstepSettings",
                 "LockstepShards", "LockstepStore", "LockstepStreams", argumentParser,
                 .product(name: "Logging", package: "swift-log"),
             ],
@@ -349,7 +360,9 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
             ],
             path: "Sources/Lab/LockstepBench",
-            resources: [.embedInCode("Perf/Python/measure.py"), .embedInCode("Perf/Pipelines/pipelines.py")],
+            resources: ["Files/files.py", "Pipelines/pipelines.py", "Python/measure.py"].map {
+                .embedInCode("Perf/\($0)")
+            },
             swiftSettings: swiftSettings
         ),
         .executableTarget(
@@ -429,6 +442,9 @@ let package = Package(
             dependencies: ["Lockstep", "LockstepKafka", "LockstepMonitoring", "LockstepStreams", "LockstepTesting"],
             swiftSettings: swiftSettings),
         .testTarget(
+            name: "LockstepFilesTests", dependencies: ["Lockstep", "LockstepFiles", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepPipelinesTests",
             dependencies: ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting"],
             swiftSettings: swiftSettings),
@@ -443,8 +459,8 @@ let package = Package(
         .testTarget(
             name: "LockstepMacrosTests",
             dependencies: [
-                "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepKafka",
-                "LockstepPipelines", "LockstepRedis",
+                "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepFiles",
+                "LockstepKafka", "LockstepPipelines", "LockstepRedis",
                 "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepStreams", "LockstepTesting",
             ],
             exclude: ["Fixtures"],

@@ -20,9 +20,8 @@ struct LockstepCommand: AsyncParsableCommand {
             """,
         version: "0.1.0",
         subcommands: [
-            StoreCommand.self, ServeCommand.self, StatusCommand.self, MembersCommand.self, DrainCommand.self,
-            RemoveCommand.self,
-            GroupCommand.self,
+            StoreCommand.self, MountCommand.self, ServeCommand.self, StatusCommand.self, MembersCommand.self,
+            DrainCommand.self, RemoveCommand.self, GroupCommand.self,
             ShardsCommand.self, SchemaCommand.self, LogCommand.self, DoctorCommand.self, CertificateCommand.self,
         ]
     )

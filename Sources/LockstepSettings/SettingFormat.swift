@@ -1,11 +1,11 @@
 import Lockstep
 
 /// The way in which a setting's value is written.
-struct SettingFormat<Value: Sendable>: Sendable {
+package struct SettingFormat<Value: Sendable>: Sendable {
     /// The end of the sentence "It must be …".
-    let form: String
+    package let form: String
     /// Returns nil for a text of another form.
-    let parse: @Sendable (String) -> Value?
+    package let parse: @Sendable (String) -> Value?
 
     func map<Other>(_ transform: @escaping @Sendable (Value) -> Other) -> SettingFormat<Other> {
         SettingFormat<Other>(form: form) { parse($0).map(transform) }
@@ -20,16 +20,16 @@ struct SettingFormat<Value: Sendable>: Sendable {
 }
 
 /// The formats of all settings.
-enum Formats {
+package enum Formats {
     static let name = SettingFormat<String>(form: "1 to 64 of `A-Z a-z 0-9 . _ -`") {
         NodeConfiguration.isName($0) ? $0 : nil
     }
     static let path = SettingFormat<String>(form: "a path") { $0 }
     static let count = SettingFormat<Int>(form: "a whole number") { Int($0) }
-    static let size = SettingFormat<Int>(form: "a whole number of bytes, `KiB`, `MiB` or `GiB`") {
+    package static let size = SettingFormat<Int>(form: "a whole number of bytes, `KiB`, `MiB` or `GiB`") {
         quantity($0, units: ["": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30])
     }
-    static let duration = SettingFormat<Duration>(form: "a whole number with `ms`, `s`, `m` or `h`") {
+    package static let duration = SettingFormat<Duration>(form: "a whole number with `ms`, `s`, `m` or `h`") {
         quantity($0, units: ["ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000]).map { .milliseconds($0) }
     }
     static let key = SettingFormat<ClusterKey>(form: "16 to 1024 bytes of random text") {

@@ -79,6 +79,7 @@ struct LocalStore {
             "kafka-port": command.kafkaPort.map { "\($0 + index)" }, "kafka-partitions": "\(command.kafkaPartitions)",
             "bind": command.bind,
             "announce": command.announce, "shards": "\(command.shards)", "replicas": command.replicas.map(String.init),
+            "files-size": command.filesSize.map(String.init), "files-history": command.filesHistory.map(String.init),
             "password-file": command.passwordFile, "tls-certificate": command.tlsCertificate, "tls-key": command.tlsKey,
             "monitoring": command.monitoringAddress.map { NodeAddress($0.host, port: $0.port + index).description },
             "parent": "\(getpid())",

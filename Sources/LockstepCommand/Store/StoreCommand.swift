@@ -5,6 +5,7 @@ import Lockstep
 import LockstepCollectives
 import LockstepConsole
 import LockstepCoordination
+import LockstepFiles
 import LockstepKafka
 import LockstepLog
 import LockstepPipelines
@@ -17,7 +18,7 @@ import Logging
 /// Runs a node of the store, or a whole cluster on this machine.
 struct StoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "store", abstract: "Run a replicated, durable store for Redis and Kafka clients.",
+        commandName: "store", abstract: "Run a replicated, durable store for Redis clients, Kafka clients and mounts.",
         discussion: """
             With --nodes, the command starts that many nodes on this machine, on consecutive ports, and starts a node again when it \
             ends. Without it, the command is one node. That node joins others by the settings LOCKSTEP_CLUSTER, LOCKSTEP_NAME, \
@@ -68,6 +69,18 @@ struct StoreCommand: AsyncParsableCommand {
     )
     var replicas: Int?
 
+    @Option(
+        help: ArgumentHelp(
+            "The most bytes that the files of 'lockstep mount' may take. By default the size of the last start, or 1GiB.",
+            valueName: "size"), transform: Formats.size.value)
+    var filesSize: Int?
+
+    @Option(
+        help: ArgumentHelp(
+            "The bytes on each node's disk for the past of the files. (default: 2GiB)", valueName: "size"),
+        transform: Formats.size.value)
+    var filesHistory: Int?
+
     @Option(help: ArgumentHelp("The file with the password.", valueName: "path"))
     var passwordFile: String?
 
@@ -104,6 +117,8 @@ struct StoreCommand: AsyncParsableCommand {
         try ValidationError.check(kafkaPartitions, in: 1...1024, named: "--kafka-partitions")
         try ValidationError.check(shards, in: 1...1024, named: "--shards")
         try ValidationError.check(replicas ?? 1, in: 1...(nodes ?? 64), named: "--replicas")
+        try ValidationError.check(filesSize ?? 1, in: 1...1 << 62, named: "--files-size")
+        try ValidationError.check(filesHistory ?? 1, in: 1...1 << 62, named: "--files-history")
         guard (tlsCertificate == nil) == (tlsKey == nil) else {
             throw ValidationError("Give both --tls-certificate and --tls-key.")
         }
@@ -172,6 +187,7 @@ struct StoreCommand: AsyncParsableCommand {
         let namespace = try await node.namespace(
             shards: shards, placement: try rememberedReplicas().map { .replicas($0, atLeast: 1) } ?? .everyone)
         let streams = kafkaPort == nil ? nil : try await node.streams()
+        try await hostFiles(on: node)
         var settings = server
         settings.connectionsMax = min(
             server.connectionsMax, Int(clamping: limit.rlim_max / 8 * (streams == nil ? 6 : 3)))
@@ -209,6 +225,13 @@ struct StoreCommand: AsyncParsableCommand {
                 try await Task.sleep(for: .milliseconds(20))
             }
         }
+    }
+
+    private func hostFiles(on node: Node) async throws {
+        var options = GroupOptions(durability: .everyMember)
+        options.snapshots.retention = .bytes(filesHistory ?? 2 << 30)
+        let files = try await node.files(options: options)
+        if let filesSize { try await files.setCapacity(filesSize) }
     }
 
     /// Returns `--replicas`, or else the value of the last start. Without it, a restart would copy every shard to every node.

@@ -10,7 +10,7 @@ package struct PerfCommand: ParsableCommand {
             FabricCommand.self, MulticastCommand.self, CallsCommand.self, FailoverCommand.self, TransferCommand.self,
             CoordinationCommand.self, DurableCommand.self, StateCommand.self, ShardsCommand.self,
             BulkCommand.self, CollectivesCommand.self, StorePerfCommand.self, StreamsCommand.self, StreamsMember.self,
-            PythonCommand.self, PipelinesCommand.self, BulkMember.self, GalleryMember.self,
+            PythonCommand.self, PipelinesCommand.self, FilesCommand.self, BulkMember.self, GalleryMember.self,
             IdleCommand.self, FabricMember.self, MulticastMember.self, CallsMember.self, TransferMember.self,
             CoordinationMember.self, DurableMember.self, StateMember.self, ShardsMember.self,
             IdleMember.self,

@@ -1,0 +1,96 @@
+import ArgumentParser
+import CLockstep
+import FoundationEssentials
+import Glibc
+import Lockstep
+import LockstepConsole
+import LockstepFiles
+import LockstepMount
+import LockstepSettings
+import Logging
+
+/// Shows the files of a cluster in a directory of this machine.
+struct MountCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "mount", abstract: "Show the files of a running store in a directory.",
+        discussion: """
+            The command runs until it is ended or the directory is unmounted. On another host than the store's, it finds the store by the \
+            settings LOCKSTEP_CLUSTER, LOCKSTEP_SEEDS, LOCKSTEP_KEY_FILE and LOCKSTEP_SECURITY.
+
+            A time is a date such as 2026-12-24T18:00:00Z or 2026-12-24T19:00:00+01:00, a duration before now such as 10m, or the seconds \
+            since 1970 after an @.
+            """)
+
+    @Argument(help: "An existing directory.")
+    var directory: String
+
+    @Option(help: "The name of the cluster. The default is LOCKSTEP_CLUSTER, or the only cluster on this host.")
+    var cluster: String?
+
+    @Option(help: "The name of the files, if a program of your own hosts them under another name.")
+    var name = Files.defaultName
+
+    @Option(
+        help: ArgumentHelp("Show the files as they were at a time, read-only.", valueName: "time"), transform: Self.time
+    )
+    var at: Timestamp?
+
+    @Flag(help: "Let other users of this machine use the files, as far as their permissions allow.")
+    var allowOther = false
+
+    @Option(
+        help: ArgumentHelp(
+            "The time after which a silent mount loses its locks and open files. (default: 10s)", valueName: "duration"),
+        transform: Formats.duration.value)
+    var sessionTimeout: Duration?
+
+    static func time(_ text: String) throws -> Timestamp {
+        if let ago = Formats.duration.parse(text), ago < .seconds(1 << 32) {
+            return Timestamp(nanoseconds: lockstep_realtime_ns()) + (.zero - ago)
+        }
+        let dates = [true, false].lazy.compactMap {
+            try? Date.ISO8601FormatStyle(includingFractionalSeconds: $0).parse(text)
+        }
+        let seconds = text.hasPrefix("@") ? Double(text.dropFirst()) : dates.first?.timeIntervalSince1970
+        guard let seconds, (0..<9e9).contains(seconds) else {
+            throw ValidationError("It must be a time such as 2026-12-24T18:00:00Z, 10m or @1798135200.")
+        }
+        return Timestamp(nanoseconds: Int64(seconds * 1e9))
+    }
+
+    func run() async throws {
+        try await endWell {
+            var logger = Logger(label: "mount", factory: { StreamLogHandler.standardError(label: $0) })
+            logger.logLevel = .notice
+            let client = try await Client.connect(try clientConfiguration(), logger: logger)
+            do {
+                let mount = try await Mount(client, files: name, at: at, logger: logger)
+                try await mount.run(at: directory, allowsOthers: allowOther) {
+                    Terminal.writeLine(
+                        "\(directory) shows the files of \(client.configuration.cluster) (process \(getpid())).")
+                }
+            } catch {
+                await client.close()
+                guard let error = error as? MountError, error.isUnavailable else { throw error }
+                Terminal.writeLine(error.description)
+                // `EX_UNAVAILABLE` of `sysexits.h`.
+                throw ProgramExit(code: 69)
+            }
+            // This ends the session, so the locks of the mount are free at once.
+            await client.close()
+        }
+    }
+
+    private func clientConfiguration() throws -> ClientConfiguration {
+        var settings = NodeSettings()
+        if !settings.isSet("LOCKSTEP_CLUSTER") {
+            let cluster = try cluster ?? StatusAddress.all(inOne: nil)[0].cluster
+            settings.fallBack("LOCKSTEP_CLUSTER", to: cluster)
+        }
+        settings.fallBack("LOCKSTEP_NAME", to: "mount")
+        var configuration = try settings.clientConfiguration()
+        configuration.cluster = cluster ?? configuration.cluster
+        configuration.sessionTimeout = sessionTimeout ?? .seconds(10)
+        return configuration
+    }
+}

@@ -1,0 +1,235 @@
+import CLockstepFuse
+import Glibc
+import Lockstep
+import LockstepFiles
+import LockstepProcesses
+import Logging
+import Synchronization
+
+/// Shows a replicated file system in a directory. It keeps no file data: each request of the kernel is one call of the tree.
+package final class Mount: Sendable {
+    /// A process that may hold record locks, and the open file through which it has asked for one.
+    private struct Locker: Hashable {
+        let owner: UInt64
+        let handle: UInt64
+    }
+
+    private let client: Client
+    private let tree: TreeConnection
+    private let isPast: Bool
+    private let logger: Logger
+    /// The handles of this mount count up from a random number, so that they differ from those of other mounts.
+    private let firstHandle = UInt64.random(in: .min ... .max)
+    private let handleCount = Atomic<UInt64>(0)
+    /// The lockers of each file. Closing a descriptor costs an update only for them.
+    private let lockers = Mutex<[UInt64: Set<Locker>]>([:])
+    private let lastReport = Mutex<ContinuousClock.Instant?>(nil)
+
+    /// Opens the files of a cluster, at present or as they were at a time.
+    package init(_ client: Client, files name: String, at time: Timestamp?, logger: Logger) async throws {
+        (self.client, self.isPast, self.logger) = (client, time != nil, logger)
+        tree = try await TreeConnection(client, files: name, at: time, logger: logger)
+        _ = try await tree.call { try await $0.usage() }
+    }
+
+    /// Mounts a directory, calls `whenMounted`, and serves until the directory is unmounted or the process gets a signal to end.
+    package func run(at directory: String, allowsOthers: Bool, whenMounted: () -> Void) async throws(MountError) {
+        try Self.prepare(directory)
+        let options = ["default_permissions", "noatime", "subtype=lockstep", "fsname=\(client.configuration.cluster)"]
+        let session = try FuseSession(
+            at: directory, options: options + (isPast ? ["ro"] : []) + (allowsOthers ? ["allow_other"] : []),
+            isImmutable: isPast
+        ) { operation, request in
+            // The call leaves on this thread, so that the updates of the mount keep the order of the kernel's requests.
+            Task.immediate { await self.serve(operation, request) }
+        }
+        whenMounted()
+        let reader = isPast ? Task { try await keepPastLoaded() } : nil
+        await session.run()
+        reader?.cancel()
+        session.unmount()
+    }
+
+    /// Checks the directory, and removes a mount whose process has died.
+    private static func prepare(_ directory: String) throws(MountError) {
+        var status = stat()
+        if stat(directory, &status) != 0, errno == ENOTCONN {
+            let command = geteuid() == 0 ? ["umount", "--lazy"] : ["fusermount3", "-uz"]
+            _ = try? ChildProcess("/usr/bin/env", command + ["--", directory]).waitForExit()
+        }
+        guard stat(directory, &status) == 0 else {
+            throw MountError(
+                description:
+                    "\"\(directory)\" cannot be used: \(String(cString: strerror(errno))). Name an existing directory.")
+        }
+        guard status.st_mode & S_IFMT == S_IFDIR else {
+            throw MountError(description: "\"\(directory)\" is a file. Name a directory.")
+        }
+    }
+
+    /// A member drops the state of the past after a second without queries, and would have to load it again.
+    private func keepPastLoaded() async throws {
+        while true {
+            try await Task.sleep(for: .milliseconds(400))
+            _ = try? await tree.call { try await $0.usage() }
+        }
+    }
+
+    // MARK: - Requests
+
+    private nonisolated(nonsending) func serve(_ operation: FuseOperation, _ request: FuseRequest) async {
+        let answer: FuseAnswer
+        do {
+            answer = try await self.answer(operation, request)
+        } catch let error as FileError {
+            answer = .status(error.code.errorNumber)
+        } catch {
+            report(error)
+            answer = .status((error as? LockstepError)?.code == .overloaded ? ENOSPC : EIO)
+        }
+        guard !request.send(answer) else { return }
+        switch answer {
+        case .opened(let handle), .created(_, let handle): await close(handle)
+        default: break
+        }
+    }
+
+    private nonisolated(nonsending) func answer(_ operation: FuseOperation, _ request: FuseRequest) async throws
+        -> FuseAnswer
+    {
+        switch operation {
+        case .lookUp(let location):
+            return try await tree.call { try await $0.attributes(at: location, follows: false) }.map { .entry($0) }
+                ?? .status(ENOENT)
+        case .attributes(let file):
+            return try await tree.call { try await $0.attributes(at: Location(file), follows: false) }.map {
+                .attributes($0)
+            } ?? .status(ESTALE)
+        case .setAttributes(let change, let file, let handle):
+            return .attributes(
+                try await tree.call {
+                    try await $0.setAttributes(change, at: Location(file), follows: false, handle: handle)
+                })
+        case .readLink(let file): return .target(try await tree.call { try await $0.target(ofLink: Location(file)) })
+        case .create(let location, let new, let content):
+            return .entry(try await tree.call { try await $0.create(location, new, content: content) })
+        case .link(let file, let location):
+            return .entry(try await tree.call { try await $0.link(Location(file), as: location) })
+        case .remove(let location, let isDirectory):
+            try await tree.call { try await $0.remove(location, isDirectory: isDirectory) }
+        case .move(let source, let destination, let rule):
+            try await tree.call { try await $0.move(source, to: destination, rule) }
+        case .list(let file, let position, let bytesMax):
+            // The shortest entry takes 32 bytes.
+            let entries = try await tree.call {
+                try await $0.list(Location(file), after: position, count: max(1, bytesMax / 32))
+            }
+            return .entries(entries, bytesMax: bytesMax)
+        case .usage: return .usage(try await tree.call { try await $0.usage() })
+        case .open where isPast: return .opened(handle: 0)
+        case .open(let file, let truncates):
+            return .opened(
+                handle: try await open { try await $0.open(Location(file), as: $1, truncates: truncates) }.handle)
+        case .createAndOpen(let location, let new, let isExclusive, let truncates):
+            let (attributes, handle) = try await open {
+                try await $0.createAndOpen(location, new, as: $1, isExclusive: isExclusive, truncates: truncates)
+            }
+            return .created(attributes, handle: handle)
+        case .read(let file, let handle, let offset, let count):
+            return .bytes(
+                try await tree.call {
+                    try await $0.read(Location(file), from: offset, count: count, handle: isPast ? nil : handle)
+                })
+        case .write(let bytes, let file, let handle, let offset):
+            _ = try await tree.call { try await $0.write(bytes, to: Location(file), at: offset, handle: handle) }
+            return .written(bytes.count)
+        case .flush(let file, let handle, let owner):
+            guard forgetLockers(of: file, where: { $0.owner == owner }) else { break }
+            _ = try await tree.call { try await $0.lock(FileLock(handle: handle, owner: owner, .unlocked)) }
+        case .release(let file, let handle):
+            _ = forgetLockers(of: file) { $0.handle == handle }
+            // The kernel holds back further releases while twelve are unanswered.
+            Task.immediate { await self.close(handle) }
+        // Nothing can change the past, so each lock on it is granted.
+        case .lock where isPast: break
+        case .testLock where isPast: return .conflict(nil)
+        case .lock(let lock, let file, let waits): return .status(try await take(lock, on: file, waits: waits, request))
+        case .testLock(let lock):
+            return .conflict(try await tree.call { try await $0.conflict(with: lock) }.map(hidingOtherHosts))
+        }
+        return .status(0)
+    }
+
+    /// Logs why a call has failed, at most once a second.
+    private func report(_ error: any Error) {
+        let isDue = lastReport.withLock { last in
+            guard last.map({ $0 + .seconds(1) <= .now }) ?? true else { return false }
+            last = .now
+            return true
+        }
+        if isDue { logger.error("A file operation has failed: \(error)") }
+    }
+
+    // MARK: - Open files
+
+    private nonisolated(nonsending) func open(
+        _ body: nonisolated(nonsending) (FileTree.Handle, UInt64) async throws -> FileAttributes
+    ) async throws -> (
+        attributes: FileAttributes, handle: UInt64
+    ) {
+        let handle = firstHandle &+ handleCount.add(1, ordering: .relaxed).oldValue
+        do {
+            return (try await tree.call { try await body($0, handle) }, handle)
+        } catch let error as LockstepError where error.code == .outcomeUnknown {
+            Task { await close(handle) }
+            throw error
+        }
+    }
+
+    /// Closes a file, however long the cluster is out of reach. Otherwise its locks would stay as long as the session.
+    private nonisolated(nonsending) func close(_ handle: UInt64) async {
+        while !isPast, (try? await tree.call { try await $0.close(handle) }) == nil {
+            try? await Task.sleep(for: .seconds(1))
+        }
+    }
+
+    // MARK: - Locks
+
+    /// Takes or releases a lock. Returns the error number, or 0.
+    private nonisolated(nonsending) func take(_ lock: FileLock, on file: UInt64, waits: Bool, _ request: FuseRequest)
+        async throws -> Int32
+    {
+        var pause = Duration.milliseconds(1)
+        while true {
+            if !lock.isWholeFile, lock.mode != .unlocked {
+                lockers.withLock { _ = $0[file, default: []].insert(Locker(owner: lock.owner, handle: lock.handle)) }
+            }
+            if try await tree.call({ try await $0.lock(lock) }) { return 0 }
+            guard waits else { return EAGAIN }
+            // The waiter asks with queries, which write nothing to the log.
+            repeat {
+                try await Task.sleep(for: pause)
+                guard !request.isInterrupted else { return EINTR }
+                pause = min(pause * 2, .milliseconds(32))
+            } while try await tree.call({ try await $0.conflict(with: lock) }) != nil
+        }
+    }
+
+    /// Returns true if any locker was forgotten.
+    private func forgetLockers(of file: UInt64, where isGone: (Locker) -> Bool) -> Bool {
+        lockers.withLock { lockers in
+            guard let all = lockers[file], case let kept = all.filter({ !isGone($0) }), kept.count < all.count else {
+                return false
+            }
+            lockers[file] = kept.isEmpty ? nil : kept
+            return true
+        }
+    }
+
+    /// Removes the process ID from the lock of another mount, where it would name the wrong process.
+    private func hidingOtherHosts(_ lock: FileLock) -> FileLock {
+        var lock = lock
+        if lock.handle &- firstHandle >= handleCount.load(ordering: .relaxed) { lock.process = 0 }
+        return lock
+    }
+}

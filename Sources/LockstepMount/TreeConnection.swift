@@ -1,0 +1,65 @@
+import Lockstep
+import LockstepFiles
+import Logging
+import Synchronization
+
+/// The session of a mount with the tree. When a session has ended, the next call opens another one.
+final class TreeConnection: Sendable {
+    private struct State {
+        var tree: FileTree.Handle
+        /// The number of sessions that have ended.
+        var generation = 0
+        var renewal: Task<FileTree.Handle, any Error>?
+    }
+
+    private let client: Client
+    private let open: @Sendable () async throws -> FileTree.Handle
+    private let logger: Logger
+    private let state: Mutex<State>
+
+    init(_ client: Client, files name: String, at time: Timestamp?, logger: Logger) async throws {
+        (self.client, self.logger) = (client, logger)
+        open = {
+            let files = try await client.files(name)
+            return (time.map(files.at) ?? files).tree
+        }
+        state = Mutex(State(tree: try await open()))
+    }
+
+    /// Makes one call of the tree. The call is repeated after the errors that say that it has changed nothing and may succeed now.
+    nonisolated(nonsending) func call<Value>(_ body: nonisolated(nonsending) (FileTree.Handle) async throws -> Value)
+        async throws -> Value
+    {
+        let deadline = ContinuousClock.now + client.configuration.callTimeout
+        while true {
+            let (tree, generation) = state.withLock { ($0.tree, $0.generation) }
+            do {
+                return try await body(tree)
+            } catch let error as LockstepError
+                where [.sessionExpired, .groupDeleted].contains(error.code) && .now < deadline
+            {
+                try await renew(after: generation)
+            } catch let error as LockstepError where error.code == .noAnswer && .now < deadline {
+                // The member of a query has died.
+                try await Task.sleep(for: .milliseconds(1))
+            }
+        }
+    }
+
+    /// Opens one session for all calls that have found a session ended.
+    private func renew(after generation: Int) async throws {
+        let renewal = state.withLock { state -> Task<FileTree.Handle, any Error>? in
+            guard state.generation == generation else { return nil }
+            state.renewal = state.renewal ?? Task { [open] in try await open() }
+            return state.renewal
+        }
+        guard let result = await renewal?.result else { return }
+        try state.withLock { state in
+            if state.renewal == renewal { state.renewal = nil }
+            guard state.generation == generation else { return }
+            (state.tree, state.generation) = (try result.get(), generation + 1)
+            logger.warning(
+                "The session of the mount has ended. Its locks are released, and the files that were open give ESTALE.")
+        }
+    }
+}

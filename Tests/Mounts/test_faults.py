@@ -1,0 +1,116 @@
+"""What programs see when nodes and mounts die, when the files are full, and in the past."""
+
+import errno
+import fcntl
+import itertools
+import os
+import signal
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from conftest import ROOT
+
+ROUNDS = int(os.environ.get("MOUNT_ROUNDS", "1"))
+
+
+def error_of(function, *arguments):
+    with pytest.raises(OSError) as failure:
+        function(*arguments)
+    return failure.value.errno
+
+
+def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster):
+    """Each mount writes rising numbers to a file of its own, which two readers on each mount read. The sample runs beside them."""
+    cluster = cluster("--files-history=64MiB")
+    mounts, is_over = [cluster.mount(), cluster.mount()], threading.Event()
+    sample = [sys.executable, ROOT / "Samples/Checkpoints/checkpoints.py", "--bytes=1500000"]
+    saver, loader = cluster.start(*sample, "save", mounts[0]), cluster.start(*sample, "load", mounts[1])
+    # For each file, numbers that a finished call has written or read, and the number of the last write that has begun.
+    known, begun = [[0], [0]], [0, 0]
+
+    def write(own):
+        with open(mounts[own] / str(own), "r+b", buffering=0) as file:
+            while not is_over.is_set():
+                begun[own] += 1
+                os.pwrite(file.fileno(), begun[own].to_bytes(8) * 5000, 0)
+                known[own].append(begun[own])
+
+    def read(mount, own):
+        with open(mount / str(own), "rb", buffering=0) as file:
+            while not is_over.wait(0.002):
+                least = max(known[own][-5:])
+                content = os.pread(file.fileno(), 1 << 20, 0)
+                assert content == content[:8] * 5000
+                number = int.from_bytes(content[:8])
+                assert least <= number <= begun[own]
+                known[own].append(number)
+
+    for own in range(2):
+        (mounts[0] / str(own)).write_bytes(bytes(40_000))
+    with ThreadPoolExecutor(10) as pool:
+        work = [pool.submit(write, own) for own in range(2)]
+        work += [pool.submit(read, mount, own) for mount, own in itertools.product(mounts * 2, range(2))]
+        try:
+            for victims in [[0], [1], [0, 1, 2], [2]] * ROUNDS:
+                cluster.store.kill(*victims)
+                cluster.store.start_all()
+                goal = [number + 5 for number in begun]
+                while any(number < least for number, least in zip(begun, goal, strict=True)) and not any(task.done() for task in work):
+                    time.sleep(0.05)
+                assert "whole" in loader.stdout.readline()
+        finally:
+            is_over.set()
+        for task in work:
+            task.result()
+    assert (saver.poll(), loader.poll()) == (None, None)
+
+
+def test_closed_files_survive_the_death_of_all_nodes_and_of_the_mount(cluster):
+    cluster = cluster()
+    mount, content = cluster.mount(), os.urandom(3 << 20)
+    (mount / "a").write_bytes(content)
+    cluster.store.kill(0, 1, 2)
+    cluster.processes[mount].kill()
+    cluster.processes[mount].wait()
+    cluster.store.start_all()
+    assert (cluster.mount(at=mount) / "a").read_bytes() == content
+
+
+def test_a_mount_that_has_lost_its_session_loses_its_locks_and_open_files_and_goes_on(cluster):
+    cluster = cluster()
+    lost, other = cluster.mount("--session-timeout=2s"), cluster.mount()
+    with open(lost / "a", "wb", buffering=0) as holder, open(other / "a", "rb") as waiter:
+        fcntl.flock(holder, fcntl.LOCK_EX)
+        cluster.processes[lost].send_signal(signal.SIGSTOP)
+        try:
+            fcntl.flock(waiter, fcntl.LOCK_EX)
+        finally:
+            cluster.processes[lost].send_signal(signal.SIGCONT)
+        assert error_of(holder.write, b"late") == errno.ESTALE
+        (lost / "b").write_bytes(b"new")
+        assert (waiter.read(), (other / "b").read_bytes()) == (b"", b"new")
+
+
+def test_full_files_give_enospc_and_can_be_deleted(cluster):
+    mount = cluster("--files-size=2MiB").mount()
+    assert error_of((mount / "a").write_bytes, bytes(3 << 20)) == errno.ENOSPC
+    (mount / "a").unlink()
+    (mount / "b").write_bytes(bytes(1_900_000))
+
+
+def test_a_mount_of_the_past_shows_the_whole_tree_of_that_time_and_is_read_only(cluster):
+    cluster = cluster()
+    mount = cluster.mount()
+    (mount / "folder").mkdir()
+    (mount / "folder/a").write_text("old")
+    time.sleep(0.05)
+    then = time.time()
+    time.sleep(0.05)
+    (mount / "folder/a").write_text("new")
+    (mount / "folder").rename(mount / "moved")
+    past = cluster.mount(f"--at=@{then}")
+    assert (os.listdir(past), (past / "folder/a").read_text()) == (["folder"], "old")
+    assert error_of((past / "b").touch) == errno.EROFS

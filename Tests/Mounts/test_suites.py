@@ -1,0 +1,33 @@
+"""Other people's suites and programs on a mount. They are slow, so only `scripts/check files` runs them."""
+
+import os
+import subprocess
+
+from conftest import ROOT
+
+
+def run(*command, **variables):
+    subprocess.run(command, check=True, env=os.environ | variables)
+
+
+def test_the_file_tests_of_cpython(folders):
+    tests = ["test_posix", "test_fcntl", "test_fileio", "test_shutil", "test_tempfile"]
+    run("/usr/bin/python3", "-m", "test", "-W", "--tempdir", folders[0], *tests, TMPDIR=folders[0])
+
+
+def test_stress_ng(folders):
+    stressors = ["rename", "dentry", "hdd", "seek", "flock", "lockf", "lockofd", "link", "symlink", "dir"]
+    limits = ["--hdd-bytes=32M", "--seek-size=32M", "--dentries=256", "--dir-dirs=256"]
+    run("stress-ng", "--temp-path", folders[0], "--verify", "--timeout=5", *limits, *(f"--{name}=1" for name in stressors))
+
+
+def test_fio_verifies_on_one_mount_what_it_has_written_on_the_other(folders, tmp_path):
+    job = ["fio", "--name=v", "--size=8m", "--rw=randwrite", "--verify=crc32c", f"--aux-path={tmp_path}"]
+    run(*job, f"--directory={folders[0]}", "--do_verify=0")
+    run(*job, f"--directory={folders[1]}", "--verify_only")
+
+
+def test_git_checks_on_one_mount_what_it_has_cloned_on_the_other(folders):
+    run("git", "clone", "--quiet", "--depth=20", f"file://{ROOT}", folders[0] / "clone")
+    run("git", "-C", folders[1] / "clone", "fsck", "--strict")
+    run("git", "-C", folders[1] / "clone", "diff", "--exit-code")
