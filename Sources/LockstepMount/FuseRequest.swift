@@ -7,6 +7,8 @@ import LockstepFiles
 enum FuseOperation: Sendable {
     case lookUp(Location)
     case attributes(UInt64)
+    /// Root asks whether it may execute a file. The kernel answers this itself if it checks the permissions.
+    case mayExecute(UInt64)
     case setAttributes(AttributeChange, file: UInt64, handle: UInt64?)
     case readLink(UInt64)
     case create(Location, NewFile, content: Blob)

@@ -91,6 +91,10 @@ final class FuseSession: @unchecked Sendable {
         }
         all.lookup = { pass($0, .lookUp(location($1, $2))) }
         all.getattr = { request, file, _ in pass(request, .attributes(file)) }
+        all.access = { request, file, mask in
+            guard mask & X_OK != 0 else { return _ = FuseRequest(pointer: request).send(.status(0)) }
+            pass(request, .mayExecute(file))
+        }
         all.setattr = {
             pass($0, .setAttributes(AttributeChange($2!.pointee, chosen: $3), file: $1, handle: $4?.pointee.fh))
         }

@@ -35,11 +35,12 @@ package final class Mount: Sendable {
     /// Mounts a directory, calls `whenMounted`, and serves until the directory is unmounted or the process gets a signal to end.
     package func run(at directory: String, allowsOthers: Bool, whenMounted: () -> Void) async throws(MountError) {
         try Self.prepare(directory)
-        let options = ["default_permissions", "noatime", "subtype=lockstep", "fsname=\(client.configuration.cluster)"]
-        let session = try FuseSession(
-            at: directory, options: options + (isPast ? ["ro"] : []) + (allowsOthers ? ["allow_other"] : []),
-            isImmutable: isPast
-        ) { operation, request in
+        var options = ["noatime", "subtype=lockstep", "fsname=\(client.configuration.cluster)"]
+        // The kernel's checks cost a request for each directory of a path. A mount that only root can use needs none.
+        if allowsOthers || geteuid() != 0 { options.append("default_permissions") }
+        if allowsOthers { options.append("allow_other") }
+        if isPast { options.append("ro") }
+        let session = try FuseSession(at: directory, options: options, isImmutable: isPast) { operation, request in
             // The call leaves on this thread, so that the updates of the mount keep the order of the kernel's requests.
             Task.immediate { await self.serve(operation, request) }
         }
@@ -105,6 +106,11 @@ package final class Mount: Sendable {
             return try await tree.call { try await $0.attributes(at: Location(file), follows: false) }.map {
                 .attributes($0)
             } ?? .status(ESTALE)
+        case .mayExecute(let file):
+            guard let file = try await tree.call({ try await $0.attributes(at: Location(file), follows: false) }) else {
+                return .status(ESTALE)
+            }
+            return .status(file.kind == .directory || file.permissions & 0o111 != 0 ? 0 : EACCES)
         case .setAttributes(let change, let file, let handle):
             return .attributes(
                 try await tree.call {

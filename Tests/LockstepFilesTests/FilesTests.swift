@@ -50,7 +50,7 @@ struct FilesTests {
                 switch pick(below: 4) {
                 case 0:
                     try await files.truncate("a", to: offset)
-                    model = model.prefix(offset) + repeatElement(0, count: max(0, offset - model.count))
+                    model = Array(model.prefix(offset)) + repeatElement(0, count: max(0, offset - model.count))
                 case 1:
                     #expect(try await files.append(bytes, to: "a") == model.count)
                     model += bytes

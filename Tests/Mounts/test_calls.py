@@ -133,3 +133,22 @@ def test_an_append_that_the_kernel_does_not_announce_goes_to_the_size_of_the_las
         os.fstat(file.fileno())
         os.pwritev(file.fileno(), [b"y"], 0, os.RWF_APPEND)
     assert (folders[1] / "a").read_bytes() in [b"x234y", b"1234xy"]
+
+
+def test_only_a_file_with_the_permission_can_be_executed(folders):
+    (folders[0] / "program").write_text("#!/bin/sh\nexit 3\n")
+    assert not os.access(folders[1] / "program", os.X_OK)
+    (folders[0] / "program").chmod(0o755)
+    assert os.access(folders[1] / "program", os.X_OK)
+    assert subprocess.call(folders[1] / "program") == 3
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="Only root can act as another user.")
+def test_another_user_needs_the_permission(cluster):
+    cluster = cluster()
+    private, shared = cluster.mount(), cluster.mount("--allow-other")
+    os.chmod(cluster.store.folder, 0o755)
+    (private / "a").touch()
+    for mount, mode, may_read in [(private, 0o644, False), (shared, 0o644, True), (shared, 0o600, False)]:
+        (private / "a").chmod(mode)
+        assert (subprocess.call(["cat", mount / "a"], user=65534, group=65534, extra_groups=[]) == 0) == may_read

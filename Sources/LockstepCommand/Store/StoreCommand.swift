@@ -228,8 +228,11 @@ struct StoreCommand: AsyncParsableCommand {
     }
 
     private func hostFiles(on node: Node) async throws {
+        let history = filesHistory ?? 2 << 30
         var options = GroupOptions(durability: .everyMember)
-        options.snapshots.retention = .bytes(filesHistory ?? 2 << 30)
+        // Each snapshot writes all files again, which takes the disk from the writers.
+        options.snapshots.logBytes = min(256 << 20, max(1 << 20, history / 4))
+        options.snapshots.retention = .bytes(history)
         let files = try await node.files(options: options)
         if let filesSize { try await files.setCapacity(filesSize) }
     }
