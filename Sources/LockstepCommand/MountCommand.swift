@@ -15,7 +15,7 @@ struct MountCommand: AsyncParsableCommand {
         commandName: "mount", abstract: "Show the files of a running store in a directory.",
         discussion: """
             The command runs until it is ended or the directory is unmounted. On another host than the store's, it finds the store by the \
-            settings LOCKSTEP_CLUSTER, LOCKSTEP_SEEDS, LOCKSTEP_KEY_FILE and LOCKSTEP_SECURITY.
+            settings LOCKSTEP_CLUSTER, LOCKSTEP_SEEDS, LOCKSTEP_KEY_FILE, LOCKSTEP_SECURITY, and LOCKSTEP_NAME for the name in its certificate.
 
             A time is a date such as 2026-12-24T18:00:00Z or 2026-12-24T19:00:00+01:00, a duration before now such as 10m, or the seconds \
             since 1970 after an @.
@@ -52,13 +52,21 @@ struct MountCommand: AsyncParsableCommand {
             try? Date.ISO8601FormatStyle(includingFractionalSeconds: $0).parse(text)
         }
         let seconds = text.hasPrefix("@") ? Double(text.dropFirst()) : dates.first?.timeIntervalSince1970
-        guard let seconds, (0..<9e9).contains(seconds) else {
-            throw ValidationError("It must be a time such as 2026-12-24T18:00:00Z, 10m or @1798135200.")
+        // The parser would take 31 February for a day in March.
+        let day = (try? Date.ISO8601FormatStyle().parse("\(text.prefix(10))T00:00:00Z")).map(
+            Date.ISO8601FormatStyle().format)
+        guard let seconds, (0..<9e9).contains(seconds), day?.hasPrefix(text.prefix(10)) ?? true else {
+            throw ValidationError(
+                "It must be a date such as 2026-12-24T18:00:00Z, a whole number with `s`, `m` or `h`, or seconds after an @."
+            )
         }
         return Timestamp(nanoseconds: Int64(seconds * 1e9))
     }
 
     func run() async throws {
+        let past = at.map {
+            " as of \(Date.ISO8601FormatStyle().format(Date(timeIntervalSince1970: Double($0.nanoseconds) / 1e9)))"
+        }
         try await endWell {
             var logger = Logger(label: "mount", factory: { StreamLogHandler.standardError(label: $0) })
             logger.logLevel = .notice
@@ -67,7 +75,8 @@ struct MountCommand: AsyncParsableCommand {
                 let mount = try await Mount(client, files: name, at: at, logger: logger)
                 try await mount.run(at: directory, allowsOthers: allowOther) {
                     Terminal.writeLine(
-                        "\(directory) shows the files of \(client.configuration.cluster) (process \(getpid())).")
+                        "\(directory) shows the files of \(client.configuration.cluster)\(past ?? "") (process \(getpid()))."
+                    )
                 }
             } catch {
                 await client.close()

@@ -17,7 +17,7 @@ enum FuseOperation: Sendable {
     case move(Location, to: Location, MoveRule)
     case list(UInt64, after: UInt64, bytesMax: Int)
     case usage
-    case open(UInt64, truncates: Bool)
+    case open(UInt64, user: UInt32, truncates: Bool)
     case createAndOpen(Location, NewFile, isExclusive: Bool, truncates: Bool)
     case read(UInt64, handle: UInt64, offset: Int, count: Int)
     /// Without an offset, the bytes are appended.
@@ -54,6 +54,12 @@ struct FuseRequest: @unchecked Sendable {
 
     /// True if the calling process has received a signal.
     var isInterrupted: Bool { libfuse.req_interrupted(pointer) != 0 }
+
+    /// The calling thread.
+    var thread: pid_t { libfuse.req_ctx(pointer)!.pointee.pid }
+
+    /// The user of the calling process.
+    var user: UInt32 { libfuse.req_ctx(pointer)!.pointee.uid }
 
     /// Returns a file with a mode that belongs to the calling process.
     func newFile(_ mode: mode_t) -> NewFile {

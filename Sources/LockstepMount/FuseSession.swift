@@ -47,7 +47,7 @@ final class FuseSession: @unchecked Sendable {
         else {
             throw MountError(
                 description:
-                    "\"\(directory)\" cannot be mounted, for the reason above. Mounting needs /dev/fuse, and root or the package fuse3.",
+                    "\"\(directory)\" cannot be mounted, for the reason above. Fix that, and start the mount again.",
                 isUnavailable: true)
         }
     }
@@ -77,6 +77,18 @@ final class FuseSession: @unchecked Sendable {
 
     func unmount() { libfuse.session_unmount(session) }
 
+    /// Returns true if another process serves files at a directory.
+    static func isMounted(at directory: String) -> Bool {
+        guard let path = realpath(directory, nil) else { return false }
+        defer { free(path) }
+        guard let table = setmntent("/proc/self/mounts", "re") else { return false }
+        defer { endmntent(table) }
+        while let entry = getmntent(table)?.pointee {
+            if strcmp(entry.mnt_dir, path) == 0, strcmp(entry.mnt_type, "fuse.lockstep") == 0 { return true }
+        }
+        return false
+    }
+
     // MARK: - Operations
 
     /// Operations that are missing get `ENOSYS`, after which the kernel no longer sends them. That makes `fsync` succeed at once, which
@@ -84,7 +96,7 @@ final class FuseSession: @unchecked Sendable {
     private static var operations: fuse_lowlevel_ops {
         var all = fuse_lowlevel_ops()
         all.`init` = { _, connection in
-            // The kernel must cache nothing, and clears the set-user-ID bit itself.
+            // The kernel must cache nothing, and clears the set-user-ID bit itself when it changes attributes.
             let unwanted =
                 FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_ASYNC_DIO
             connection?.pointee.want &= ~UInt32(unwanted)
@@ -120,7 +132,9 @@ final class FuseSession: @unchecked Sendable {
             pass(request, .list(file, after: UInt64(clamping: offset), bytesMax: size))
         }
         all.statfs = { request, _ in pass(request, .usage) }
-        all.open = { pass($0, .open($1, truncates: $2!.pointee.flags & O_TRUNC != 0)) }
+        all.open = {
+            pass($0, .open($1, user: FuseRequest(pointer: $0).user, truncates: $2!.pointee.flags & O_TRUNC != 0))
+        }
         all.create = { request, parent, name, mode, file in
             let (flags, new) = (file!.pointee.flags, FuseRequest(pointer: request).newFile(mode))
             pass(

@@ -16,6 +16,7 @@ package final class Mount: Sendable {
 
     private let client: Client
     private let tree: TreeConnection
+    private let requests = OpenRequests()
     private let isPast: Bool
     private let logger: Logger
     /// The handles of this mount count up from a random number, so that they differ from those of other mounts.
@@ -42,19 +43,28 @@ package final class Mount: Sendable {
         if isPast { options.append("ro") }
         let session = try FuseSession(at: directory, options: options, isImmutable: isPast) { operation, request in
             // The call leaves on this thread, so that the updates of the mount keep the order of the kernel's requests.
-            Task.immediate { await self.serve(operation, request) }
+            let number = self.requests.add(request)
+            Task.immediate { await self.serve(operation, number) }
         }
         whenMounted()
         let reader = isPast ? Task { try await keepPastLoaded() } : nil
+        let watchdog = Task {
+            while true {
+                try await Task.sleep(for: .milliseconds(250))
+                requests.releaseKilledProcesses()
+            }
+        }
         await session.run()
         reader?.cancel()
+        watchdog.cancel()
         session.unmount()
     }
 
     /// Checks the directory, and removes a mount whose process has died.
     private static func prepare(_ directory: String) throws(MountError) {
-        var status = stat()
-        if stat(directory, &status) != 0, errno == ENOTCONN {
+        var (status, usage) = (stat(), statvfs())
+        // The kernel may have cached the attributes, but it asks for the usage each time.
+        if statvfs(directory, &usage) != 0, errno == ENOTCONN {
             let command = geteuid() == 0 ? ["umount", "--lazy"] : ["fusermount3", "-uz"]
             _ = try? ChildProcess("/usr/bin/env", command + ["--", directory]).waitForExit()
         }
@@ -65,6 +75,10 @@ package final class Mount: Sendable {
         }
         guard status.st_mode & S_IFMT == S_IFDIR else {
             throw MountError(description: "\"\(directory)\" is a file. Name a directory.")
+        }
+        guard !FuseSession.isMounted(at: directory) else {
+            throw MountError(
+                description: "\"\(directory)\" is mounted already. End that mount first, or name another directory.")
         }
     }
 
@@ -78,7 +92,7 @@ package final class Mount: Sendable {
 
     // MARK: - Requests
 
-    private nonisolated(nonsending) func serve(_ operation: FuseOperation, _ request: FuseRequest) async {
+    private nonisolated(nonsending) func serve(_ operation: FuseOperation, _ request: UInt64) async {
         let answer: FuseAnswer
         do {
             answer = try await self.answer(operation, request)
@@ -88,14 +102,14 @@ package final class Mount: Sendable {
             report(error)
             answer = .status((error as? LockstepError)?.code == .overloaded ? ENOSPC : EIO)
         }
-        guard !request.send(answer) else { return }
+        guard !requests.send(answer, to: request) else { return }
         switch answer {
         case .opened(let handle), .created(_, let handle): await close(handle)
         default: break
         }
     }
 
-    private nonisolated(nonsending) func answer(_ operation: FuseOperation, _ request: FuseRequest) async throws
+    private nonisolated(nonsending) func answer(_ operation: FuseOperation, _ request: UInt64) async throws
         -> FuseAnswer
     {
         switch operation {
@@ -133,9 +147,10 @@ package final class Mount: Sendable {
             return .entries(entries, bytesMax: bytesMax)
         case .usage: return .usage(try await tree.call { try await $0.usage() })
         case .open where isPast: return .opened(handle: 0)
-        case .open(let file, let truncates):
+        case .open(let file, let user, let truncates):
             return .opened(
-                handle: try await open { try await $0.open(Location(file), as: $1, truncates: truncates) }.handle)
+                handle: try await open { try await $0.open(Location(file), as: $1, for: user, truncates: truncates) }
+                    .handle)
         case .createAndOpen(let location, let new, let isExclusive, let truncates):
             let (attributes, handle) = try await open {
                 try await $0.createAndOpen(location, new, as: $1, isExclusive: isExclusive, truncates: truncates)
@@ -151,7 +166,7 @@ package final class Mount: Sendable {
             return .written(bytes.count)
         case .flush(let file, let handle, let owner):
             guard forgetLockers(of: file, where: { $0.owner == owner }) else { break }
-            _ = try await tree.call { try await $0.lock(FileLock(handle: handle, owner: owner, .unlocked)) }
+            _ = try await persist { try await $0.lock(FileLock(handle: handle, owner: owner, .unlocked)) }
         case .release(let file, let handle):
             _ = forgetLockers(of: file) { $0.handle == handle }
             // The kernel holds back further releases while twelve are unanswered.
@@ -192,17 +207,29 @@ package final class Mount: Sendable {
         }
     }
 
-    /// Closes a file, however long the cluster is out of reach. Otherwise its locks would stay as long as the session.
     private nonisolated(nonsending) func close(_ handle: UInt64) async {
-        while !isPast, (try? await tree.call { try await $0.close(handle) }) == nil {
-            try? await Task.sleep(for: .seconds(1))
+        if !isPast { try? await persist { try await $0.close(handle) } }
+    }
+
+    /// Makes a call that can be repeated, however long the cluster is out of reach. Otherwise a lock could stay without a holder.
+    private nonisolated(nonsending) func persist<Value>(
+        while isWanted: () -> Bool = { true }, _ body: nonisolated(nonsending) (FileTree.Handle) async throws -> Value
+    ) async throws -> Value {
+        while true {
+            do {
+                return try await tree.call(body)
+            } catch let error as LockstepError {
+                report(error)
+                try await Task.sleep(for: .milliseconds(250))
+                guard isWanted() else { throw error }
+            }
         }
     }
 
     // MARK: - Locks
 
     /// Takes or releases a lock. Returns the error number, or 0.
-    private nonisolated(nonsending) func take(_ lock: FileLock, on file: UInt64, waits: Bool, _ request: FuseRequest)
+    private nonisolated(nonsending) func take(_ lock: FileLock, on file: UInt64, waits: Bool, _ request: UInt64)
         async throws -> Int32
     {
         var pause = Duration.milliseconds(1)
@@ -210,14 +237,15 @@ package final class Mount: Sendable {
             if !lock.isWholeFile, lock.mode != .unlocked {
                 lockers.withLock { _ = $0[file, default: []].insert(Locker(owner: lock.owner, handle: lock.handle)) }
             }
-            if try await tree.call({ try await $0.lock(lock) }) { return 0 }
+            if try await persist(while: { requests.isOpen(request) }, { try await $0.lock(lock) }) { return 0 }
             guard waits else { return EAGAIN }
             // The waiter asks with queries, which write nothing to the log.
             repeat {
                 try await Task.sleep(for: pause)
-                guard !request.isInterrupted else { return EINTR }
+                guard !requests.isInterrupted(request) else { return EINTR }
                 pause = min(pause * 2, .milliseconds(32))
-            } while try await tree.call({ try await $0.conflict(with: lock) }) != nil
+            } while try await persist(while: { requests.isOpen(request) }, { try await $0.conflict(with: lock) }) != nil
+            guard requests.isOpen(request) else { return EINTR }
         }
     }
 

@@ -159,7 +159,9 @@ struct FilesTests {
             let clients = [try await Client.connect(configuration), try await Client.connect(configuration)]
             let (first, second) = (try await clients[0].files().tree, try await clients[1].files().tree)
             let file = Location(try await files.write([1], to: "a").id)
-            _ = try await (first.open(file, as: 1, truncates: false), second.open(file, as: 2, truncates: false))
+            _ = try await (
+                first.open(file, as: 1, for: 0, truncates: false), second.open(file, as: 2, for: 0, truncates: false)
+            )
             try await files.remove("a")
             #expect(try await first.lock(FileLock(handle: 1, owner: 1, .exclusive)))
             #expect(try await !second.lock(FileLock(handle: 2, owner: 2, .shared)))

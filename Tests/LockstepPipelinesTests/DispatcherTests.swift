@@ -149,6 +149,30 @@ struct DispatcherTests {
         #expect(bench.answers.count == 20 && Array(bench.pool.workers.keys) == [10])
     }
 
+    @Test("A worker that is about to be killed stays connected, so that it cannot come back for a batch")
+    func retiredWorker() throws {
+        let bench = try Bench(StageOptions(workers: 1...1), workers: [10])
+        for request: UInt8 in 1...5 {
+            bench.submit(request...request)
+            bench.send(.failed(PipelineError(.stageFailed, "")), from: 10)
+        }
+        #expect(bench.pool.workers.isEmpty && bench.dispatcher.connected.contains(10))
+        bench.pass(11_000)
+        #expect(!bench.dispatcher.connected.contains(10))
+    }
+
+    @Test("A stage whose time grows with its batch refuses requests before a batch is full")
+    func overloadWithLargeBatches() throws {
+        let bench = try Bench(StageOptions(batch: 128, workers: 1...1), workers: [10])
+        for round: UInt8 in 0..<20 {
+            bench.submit(round * 4 + 1...round * 4 + 4)
+            bench.pass(10 * (bench.batches[10]?.count ?? 0))
+            bench.finish(10)
+        }
+        bench.submit(101...200, milliseconds: 500)
+        #expect((50...70).contains(bench.answers.values.count { $0 == .overloaded }))
+    }
+
     @Test("A request that could not meet its deadline is refused at once, and a more patient one is accepted")
     func overload() throws {
         let bench = try Bench(StageOptions(workers: 1...1), workers: [10])

@@ -12,6 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from conftest import LOCKSTEP
 
 
 def race(function, arguments):
@@ -152,3 +153,21 @@ def test_another_user_needs_the_permission(cluster):
     for mount, mode, may_read in [(private, 0o644, False), (shared, 0o644, True), (shared, 0o600, False)]:
         (private / "a").chmod(mode)
         assert (subprocess.call(["cat", mount / "a"], user=65534, group=65534, extra_groups=[]) == 0) == may_read
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="Only root can act as another user.")
+def test_a_change_by_another_user_clears_the_set_user_id_bit(cluster):
+    cluster = cluster()
+    program = cluster.mount("--allow-other") / "program"
+    os.chmod(cluster.store.folder, 0o755)
+    program.touch()
+    for change in ["echo >>", ": >"]:
+        program.chmod(0o6777)
+        subprocess.run(f"{change} {program}", shell=True, check=True, user=65534, group=65534, extra_groups=[])
+        assert program.stat().st_mode & 0o7777 == 0o777
+
+
+def test_a_directory_is_not_mounted_twice(mounts):
+    cluster = mounts[0].parent.name
+    second = subprocess.run([LOCKSTEP, "mount", mounts[0], "--cluster", cluster], capture_output=True, text=True, timeout=60)
+    assert "is mounted already" in second.stdout + second.stderr

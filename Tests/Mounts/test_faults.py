@@ -94,6 +94,23 @@ def test_a_mount_that_has_lost_its_session_loses_its_locks_and_open_files_and_go
         assert (waiter.read(), (other / "b").read_bytes()) == (b"", b"new")
 
 
+def test_without_a_quorum_a_process_can_be_killed_and_a_request_for_a_lock_outlasts_its_timeout(cluster, monkeypatch):
+    cluster = cluster()
+    patient = cluster.mount()
+    monkeypatch.setenv("LOCKSTEP_CALL_TIMEOUT", "2s")
+    impatient = cluster.mount()
+    with open(impatient / "a", "w") as file, ThreadPoolExecutor() as pool:
+        cluster.store.kill(0, 1, 2)
+        locking, reader = pool.submit(fcntl.flock, file, fcntl.LOCK_EX), cluster.start("cat", patient / "a")
+        time.sleep(3)
+        try:
+            reader.terminate()
+            assert reader.wait(15) == -signal.SIGTERM
+        finally:
+            cluster.store.start_all()
+        locking.result()
+
+
 def test_full_files_give_enospc_and_can_be_deleted(cluster):
     mount = cluster("--files-size=2MiB").mount()
     assert error_of((mount / "a").write_bytes, bytes(3 << 20)) == errno.ENOSPC
@@ -112,5 +129,9 @@ def test_a_mount_of_the_past_shows_the_whole_tree_of_that_time_and_is_read_only(
     (mount / "folder/a").write_text("new")
     (mount / "folder").rename(mount / "moved")
     past = cluster.mount(f"--at=@{then}")
+    past.stat()
+    cluster.processes[past].kill()
+    cluster.processes[past].wait()
+    cluster.mount(f"--at=@{then}", at=past)
     assert (os.listdir(past), (past / "folder/a").read_text()) == (["folder"], "old")
     assert error_of((past / "b").touch) == errno.EROFS

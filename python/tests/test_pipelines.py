@@ -213,6 +213,26 @@ def test_http_takes_json_and_forms_and_names_each_mistake(served):
     assert served.post({"order": "rest"}, Lockstep_Timeout="0.05")[0] == 504
 
 
+def test_http_converts_optional_parameters_and_keeps_the_labels_of_tables(processes, tmp_path):
+    source = """
+import lockstep
+
+class Table(list):
+    def to_dict(self):
+        return {"size": self[0]}
+
+@lockstep.stage()
+def measure(pictures):
+    return [Table([len(picture or b"")]) for picture in pictures]
+
+@lockstep.pipeline
+def app(picture: bytes | None):
+    return measure(picture)
+"""
+    served = Served(processes, tmp_path, source)
+    assert [served.post({"picture": picture}) for picture in ["aGk=", None]] == [(200, {"size": 2}), (200, {"size": 0})]
+
+
 def test_the_article_survives_triple_load_and_killed_workers_in_one_view(processes, tmp_path):
     article = (Path(__file__).parents[2] / "docs/pipelines/README.md").read_text()
     served = Served(processes, tmp_path, re.search(r"```python\n(.*?)```", article, re.S)[1])

@@ -3,6 +3,7 @@
 
 #define FUSE_USE_VERSION 34
 #include <fuse3/fuse_lowlevel.h>
+#include <mntent.h>
 
 #define LOCKSTEP_FUSE_FUNCTIONS(each)                                                                                                    \
     each(add_direntry) each(opt_free_args) each(reply_attr) each(reply_buf) each(reply_create) each(reply_entry) each(reply_err)         \

@@ -77,7 +77,8 @@ struct StoreCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The bytes on each node's disk for the past of the files. (default: 2GiB)", valueName: "size"),
+            "The bytes on each node's disk for the past of the files. By default 2GiB, or a sixteenth of a smaller disk.",
+            valueName: "size"),
         transform: Formats.size.value)
     var filesHistory: Int?
 
@@ -228,7 +229,9 @@ struct StoreCommand: AsyncParsableCommand {
     }
 
     private func hostFiles(on node: Node) async throws {
-        let history = filesHistory ?? 2 << 30
+        var disk = statvfs()
+        let diskBytes = statvfs(directory, &disk) == 0 ? Int(clamping: disk.f_blocks * disk.f_frsize) : 0
+        let history = filesHistory ?? min(2 << 30, diskBytes > 0 ? diskBytes / 16 + 1 : .max)
         var options = GroupOptions(durability: .everyMember)
         // Each snapshot writes all files again, which takes the disk from the writers.
         options.snapshots.logBytes = min(256 << 20, max(1 << 20, history / 4))

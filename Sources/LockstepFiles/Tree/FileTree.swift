@@ -9,7 +9,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     package static let sizeMax = 1 << 62
     private static let (resultBytesMax, openFilesMax, locksMax) = (256 << 20, 250_000, 1000)
     /// The most blocks or orphans that one update removes. A timer removes the rest.
-    private static let removalsMax = 512
+    private static let removalsMax = 128
     /// The time for which a file outlives its last name, because a mount may have looked it up and be about to open it.
     private static let orphanNanoseconds: UInt64 = 2_000_000_000
 
@@ -298,6 +298,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         blocks.write(bytes, at: offset, of: inode.content)
         inode.attributes.size = max(inode.attributes.size, offset + bytes.count)
         inode.attributes.storedBytes += growth
+        if let handle, openFiles[handle]?.user != 0 { inode.dropPrivileges() }
         (inode.attributes.modified, inode.attributes.changed) = (context.now, context.now)
         save(inode)
         return offset
@@ -342,9 +343,11 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     // MARK: - Open files and locks
 
     /// Opens a file for a client. An open file outlives its names until it is closed or the client's session ends.
-    package distributed func open(_ location: Location, as handle: UInt64, truncates: Bool) throws -> FileAttributes {
+    package distributed func open(_ location: Location, as handle: UInt64, for user: UInt32, truncates: Bool) throws
+        -> FileAttributes
+    {
         let session = try session(opening: handle)
-        return open(try file(at: location, handle: nil), as: handle, in: session, truncates: truncates)
+        return open(try file(at: location, handle: nil), as: handle, for: user, in: session, truncates: truncates)
     }
 
     /// Creates a file and opens it. Unless `isExclusive`, a file that another mount has just created is opened instead.
@@ -360,12 +363,13 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
             let new = NewFile(
                 mode: FileAttributes.Kind.file.rawValue | new.mode & 0o7777, user: new.user, group: new.group)
             let id = make(new, at: name, content: Blob()).id
-            return open(try file(at: Location(id), handle: nil), as: handle, in: session, truncates: false)
+            return open(
+                try file(at: Location(id), handle: nil), as: handle, for: new.user, in: session, truncates: false)
         }
         // The kernel checks no permissions of a file that it believes to have created. After this error it looks the name up again.
         let isAllowed = new.user == 0 || new.user == present.attributes.user && present.attributes.mode & 0o600 == 0o600
         guard present.attributes.kind == .file, isAllowed else { throw FileError(.stale, location.path) }
-        return open(present, as: handle, in: session, truncates: truncates)
+        return open(present, as: handle, for: new.user, in: session, truncates: truncates)
     }
 
     private func session(opening handle: UInt64) throws(FileError) -> SessionKey {
@@ -374,11 +378,14 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         return session
     }
 
-    private func open(_ inode: Inode, as handle: UInt64, in session: SessionKey, truncates: Bool) -> FileAttributes {
+    private func open(_ inode: Inode, as handle: UInt64, for user: UInt32, in session: SessionKey, truncates: Bool)
+        -> FileAttributes
+    {
         var inode = inode
         if truncates { resize(&inode, to: 0) }
+        if truncates, user != 0 { inode.dropPrivileges() }
         inode.openCount += 1
-        openFiles[handle] = OpenFile(file: inode.id, session: session)
+        openFiles[handle] = OpenFile(file: inode.id, user: user, session: session)
         save(inode)
         return inode.attributes
     }
@@ -427,10 +434,11 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         capacity = bytes
     }
 
-    /// Checks that further bytes fit, and removes the orphans whose space they need.
+    /// Checks that further bytes fit, and removes the oldest orphans if they take too much beyond the capacity.
     private func reserve(_ bytes: Int, for location: Location) throws(FileError) {
         guard bytes <= 0 || usedBytes + bytes <= capacity else { throw FileError(.full, location.path) }
-        while usedBytes + orphanBytes + bytes > capacity, let oldest = orphans.first { removeOrphan(oldest.key) }
+        let limit = capacity + max(capacity / 2, 64 << 20)
+        while usedBytes + orphanBytes + bytes > limit, let oldest = orphans.first { removeOrphan(oldest.key) }
     }
 
     @discardableResult

@@ -61,6 +61,9 @@ struct Inode: Codable, Sendable {
     var id: UInt64 { attributes.id }
     var isDirectory: Bool { attributes.kind == .directory }
 
+    /// Clears the set-user-ID and set-group-ID bits, as Linux does when a user other than root changes the content.
+    mutating func dropPrivileges() { attributes.mode &= attributes.mode & 0o010 == 0 ? ~0o4000 : ~0o6000 }
+
     /// The bytes that the file counts against the capacity.
     var charge: Int {
         attributes.storedBytes + FileUsage.bytesPerName * (isDirectory ? 1 : max(1, attributes.linkCount))
@@ -85,6 +88,7 @@ struct Link: Codable, Sendable {
 @Wire
 struct OpenFile: Codable, Sendable {
     let file: UInt64
+    let user: UInt32
     let session: SessionKey
 }
 

@@ -10,12 +10,15 @@ final class Dispatcher {
         case caller(pipeline: String, encoding: String, Route?)
         case worker(Route, stage: Int, Pool.Worker)
         case launcher(Launcher)
+        /// A worker that its launcher is about to kill. If its connection were closed, it would come back and take a batch.
+        case dismissed(until: Int64)
 
         var route: Route? {
             switch self {
             case .caller(_, _, let route): route
             case .worker(let route, _, _): route
             case .launcher(let launcher): launcher.route
+            case .dismissed: nil
             }
         }
     }
@@ -56,8 +59,8 @@ final class Dispatcher {
         case (.failed(let error), .worker(let route, let stage, let worker)):
             route.finish(worker, of: stage, with: .failure(error), at: time)
             guard route.pools[stage].takesForSpoiled(worker, at: time) else { break }
-            dismiss(worker, of: stage)
-            close(peer, at: time)
+            retire(worker, of: stage, at: time)
+        case (_, .dismissed): break
         default: outbox.closings.append(peer)
         }
     }
@@ -66,6 +69,7 @@ final class Dispatcher {
     func remove(_ peer: Peer, wasSilent: Bool = false, at time: Int64) {
         guard let role = peers.removeValue(forKey: peer), let route = role.route else { return }
         switch role {
+        case .dismissed: break
         case .caller: route.remove(caller: peer, at: time)
         case .launcher: launchers.removeAll { $0.peer == peer }
         case .worker(_, let stage, let worker):
@@ -171,6 +175,7 @@ final class Dispatcher {
                 resize(stage, of: route, dismissesSurplus: pool.shrinkIfDue(at: time), at: time)
             }
         }
+        for case (let peer, .dismissed(let end)) in peers where end <= time { close(peer, at: time) }
         for launcher in launchers {
             if let orders = launcher.tick() { outbox.send(.orders(orders), to: launcher.peer) }
         }
@@ -188,10 +193,16 @@ final class Dispatcher {
             guard dismissesSurplus else { continue }
             for worker in pool.idle.filter({ $0.launched?.launcher == launcher.id }).prefix(max(0, own[place] - share))
             {
-                dismiss(worker, of: stage)
-                close(worker.peer, at: time)
+                retire(worker, of: stage, at: time)
             }
         }
+    }
+
+    /// Takes an idle worker out of its pool, and has it killed.
+    private func retire(_ worker: Pool.Worker, of stage: Int, at time: Int64) {
+        dismiss(worker, of: stage)
+        remove(worker.peer, at: time)
+        peers[worker.peer] = .dismissed(until: time + 10_000_000_000)
     }
 
     private func dismiss(_ worker: Pool.Worker, of stage: Int, afterTicks ticks: Int = 0) {

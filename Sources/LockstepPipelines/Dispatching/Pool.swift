@@ -44,6 +44,8 @@ final class Pool {
     var unfinished = 0
     /// A cautious estimate of the nanoseconds of one batch.
     private(set) var batchTime: Int64 = 0
+    /// A cautious estimate of the nanoseconds for each request of a batch that has several.
+    private(set) var requestTime: Int64 = 0
     var figures = StageFigures()
 
     private var queue: Deque<(request: Request, since: Int64)> = []
@@ -78,6 +80,7 @@ final class Pool {
         busyTime += time - max(since, measuredSince)
         // The estimate falls at once and rises slowly, so that one slow batch does not make the pipeline refuse requests.
         batchTime = min(time - since, batchTime + (time - since - batchTime) / 4)
+        if batch.requests.count > 1 { requestTime = batchTime / Int64(batch.requests.count) }
         figures.add(batchOf: batch.requests.count, nanoseconds: time - since)
         return batch
     }

@@ -79,12 +79,14 @@ final class Route {
             return overloaded("it has \(requestCount) requests with \(arguments.bytes) bytes of arguments")
         }
         let ownTime = pools.reduce(0) { $0 + $1.batchTime }
-        for (stage, pool) in pools.enumerated() where pool.unfinished >= pool.options.batch {
+        for (stage, pool) in pools.enumerated() {
             let bound = pool.options.workers.upperBound
-            let rounds =
-                pool.unfinished / pool.options.batch / (canGrow(stage) ? bound : max(1, min(bound, pool.workers.count)))
+            let share = pool.unfinished / (canGrow(stage) ? bound : max(1, min(bound, pool.workers.count)))
+            // The second estimate is for a stage whose time grows with its batch, which may never be full.
+            let wait = max(
+                Int64(share / pool.options.batch) * pool.batchTime, share > 1 ? Int64(share) * pool.requestTime : 0)
             // A margin keeps the accepted requests from waiting until just before their deadlines.
-            if rounds > 0, Int64(rounds) * pool.batchTime + ownTime > timeout / 10 * 9 {
+            if wait > 0, wait + ownTime > timeout / 10 * 9 {
                 return overloaded(
                     "the stage \"\(graph.stages[stage].name)\" could not finish its \(pool.unfinished) requests before the deadline"
                 )

@@ -12,6 +12,7 @@ import hmac
 import json
 import math
 import os
+import re
 import socket
 import time
 import uuid
@@ -39,6 +40,9 @@ def _plain(value: Any) -> Any:
         return value
     if isinstance(value, bytes | bytearray):
         return base64.b64encode(value).decode()
+    if hasattr(value, "to_dict"):
+        # The tables of pandas would lose their labels as lists.
+        return _plain(value.to_dict())
     if hasattr(value, "tolist"):
         return _plain(value.tolist())
     if dataclasses.is_dataclass(value):
@@ -59,6 +63,12 @@ def _plain(value: Any) -> Any:
     raise TypeError(f"JSON has no form for a {type(value).__name__}")
 
 
+def _type_name(annotation: Any) -> str:
+    """Returns the name of a type, without `| None`. An annotation is a text in a module with `from __future__ import annotations`."""
+    text = annotation.__name__ if isinstance(annotation, type) else str(annotation)
+    return re.sub(r"^(?:typing\.)?Optional\[(.*)]$|^(.*) \| None$", r"\1\2", text)
+
+
 def _error(status: int, code: str, message: str) -> web.Response:
     headers = {503: {"Retry-After": "1"}, 401: {"WWW-Authenticate": "Bearer"}}.get(status)
     return web.json_response({"error": code, "message": message}, status=status, headers=headers)
@@ -67,8 +77,7 @@ def _error(status: int, code: str, message: str) -> web.Response:
 class _Handler:
     def __init__(self, plan: Plan, pipeline: AsyncRemotePipeline[...]) -> None:
         self._plan, self._pipeline, self.open_requests = plan, pipeline, 0
-        # An annotation is a text in a module with `from __future__ import annotations`.
-        self._types = {name: getattr(p.annotation, "__name__", p.annotation) for name, p in plan.pipeline().signature.parameters.items()}
+        self._types = {name: _type_name(p.annotation) for name, p in plan.pipeline().signature.parameters.items()}
 
     async def health(self, request: web.Request) -> web.Response:
         if unloaded := self._plan.unloaded:
@@ -117,7 +126,7 @@ class _Handler:
         return {name: self._from_form(name, value) for name, value in (await request.post()).items()}
 
     def _from_json(self, name: str, value: Any) -> Any:
-        return base64.b64decode(value, validate=True) if self._types.get(name) == "bytes" else value
+        return base64.b64decode(value, validate=True) if self._types.get(name) == "bytes" and value is not None else value
 
     def _from_form(self, name: str, field: Any) -> Any:
         if isinstance(field, web.FileField):

@@ -104,7 +104,13 @@ def _run_batch(stage: Stage, input_count: int, worker: Handle) -> None:
             except Exception as error:
                 pieces.add_failure(_describe(error))
     except Exception as error:
-        library().lockstep_fail(worker, _describe(error))
+        if len(items) == input_count and isinstance(error, TypeError | ValueError | LookupError | AttributeError):
+            # Such an error comes from the request, so it must not get the worker replaced.
+            pieces = Pieces()
+            pieces.add_failure(_describe(error))
+            library().lockstep_reply(worker, *pieces.array())
+        else:
+            library().lockstep_fail(worker, _describe(error))
     else:
         library().lockstep_reply(worker, *pieces.array())
 
