@@ -101,7 +101,7 @@ struct FilesTests {
             #expect(try await files.list().map(\.name) == ["a", "empty", "loop", "outside", "second"])
             #expect(try await files.read("empty/../a") == [1])
             #expect(try await files.attributes(of: "/")?.linkCount == 4)
-            #expect(try await files.attributes(of: "second/link") == nil)
+            #expect(try await files.attributes(of: "second/b") == nil)
             #expect(try await files.target(ofLink: "second/link") == "../a/b")
         }
     }
@@ -152,8 +152,8 @@ struct FilesTests {
 
     @Test("An open file outlives its name, and the end of its session frees its locks and its space")
     func sessions() async throws {
-        try await withTestCluster(of: 1) { cluster in
-            let (files, node) = (try await hostFiles(on: cluster)[0], try cluster["a"].configuration)
+        try await withCluster(of: 1) { nodes in
+            let (files, node) = (try await nodes[0].files(options: GroupOptions()), nodes[0].configuration)
             var configuration = ClientConfiguration(cluster: node.cluster)
             configuration.key = node.key
             let clients = [try await Client.connect(configuration), try await Client.connect(configuration)]
