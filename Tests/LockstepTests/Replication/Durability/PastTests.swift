@@ -144,7 +144,8 @@ struct PastTests {
             let diary = try await client.group(Diary.self, "diary")
             #expect(try await diary.at(time: receipt.time).all() == [7])
             #expect(try await diary.at(version: receipt.version - 1).all() == [])
-            #expect(await code { _ = try await diary.at(time: Timestamp(nanoseconds: .max)).all() } == .historyUnavailable)
+            #expect(
+                await code { _ = try await diary.at(time: Timestamp(nanoseconds: .max)).all() } == .historyUnavailable)
             #expect(await code { try await diary.at(time: receipt.time).add(9) } == .unsupported)
             await client.close()
         }
