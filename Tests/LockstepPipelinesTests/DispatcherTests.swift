@@ -12,6 +12,7 @@ private final class Bench {
     private(set) var batches: [Peer: [UInt8]] = [:]
     private(set) var answers: [UInt64: PipelineError.Code?] = [:]
     private(set) var orders: [Peer: LaunchOrder] = [:]
+    private(set) var dismissed: [Int32] = []
     private(set) var refusals: [Peer] = []
 
     init(_ options: StageOptions, workers: [Peer]) throws {
@@ -38,9 +39,9 @@ private final class Bench {
         send(.results, batches.removeValue(forKey: worker)?.map { .bytes([$0]) } ?? [], from: worker)
     }
 
-    func kill(_ worker: Peer, wasSilent: Bool = false) {
+    func kill(_ worker: Peer) {
         batches[worker] = nil
-        dispatcher.remove(worker, wasSilent: wasSilent, at: time)
+        dispatcher.remove(worker, at: time)
         turn()
     }
 
@@ -68,7 +69,9 @@ private final class Bench {
                 for (number, value) in zip(numbers, packet.values) {
                     answers[number] = if case .failure(let error) = value { .some(error.code) } else { .some(nil) }
                 }
-            case .orders(let orders): self.orders[peer] = orders[0]
+            case .orders(let orders):
+                self.orders[peer] = orders[0]
+                dismissed += orders[0].dismissed
             case .refusal: refusals.append(peer)
             default: break
             }
@@ -107,10 +110,10 @@ struct DispatcherTests {
         bench.finish(11)
         bench.pass(19_900)
         #expect(bench.pool.size == 1 && bench.pool.workers.count == 2)
-        #expect(bench.orders[2] == LaunchOrder(stage: 0, count: 2, dismissed: [10]))
+        #expect(bench.orders[2]?.count == 2 && bench.dismissed == [10])
     }
 
-    @Test("Launchers share the wanted workers, and kill a worker that hangs or stays silent")
+    @Test("Launchers share the wanted workers, kill a worker that hangs, and learn of a worker that is silent")
     func launchers() throws {
         var options = StageOptions(workers: 3...3)
         options.timeout = .seconds(1)
@@ -119,11 +122,66 @@ struct DispatcherTests {
         bench.send(.hello(.launcher(bench.graph, stages: [0], id: 8)), from: 3)
         bench.submit(1...1)
         bench.pass(1100)
-        #expect(bench.orders[2] == LaunchOrder(stage: 0, count: 2, dismissed: [11]) && bench.orders[3]?.count == 1)
+        #expect(
+            bench.orders[2] == LaunchOrder(stage: 0, count: 2, connected: [10], dismissed: [11])
+                && bench.orders[3]?.count == 1)
         #expect(bench.batches[10] == [1])
-        bench.kill(10, wasSilent: true)
-        bench.pass(10_100)
-        #expect(bench.orders[2]?.dismissed == [10])
+        bench.kill(10)
+        bench.pass(100)
+        #expect(bench.orders[2]?.connected == [])
+    }
+
+    @Test(
+        "Other hosts stand in for a host that cannot load its model, until that host has a worker", arguments: [1, 2])
+    func launcherWithoutWorkers(wanted: Int) throws {
+        let bench = try Bench(StageOptions(workers: wanted...wanted), workers: [])
+        bench.send(.hello(.launcher(bench.graph, stages: [0], id: 7)), from: 2)
+        bench.send(.hello(.launcher(bench.graph, stages: [0], id: 8)), from: 3)
+        if wanted == 2 { bench.add(11, launcher: 8) }
+        bench.pass(1000)
+        #expect(bench.orders[2]?.count == 1 && bench.orders[3]?.count == wanted - 1)
+        bench.pass(2000)
+        #expect(bench.orders[2]?.count == 1 && bench.orders[3]?.count == wanted)
+        bench.add(10)
+        bench.pass(100)
+        #expect(bench.orders[2]?.count == 1 && bench.orders[3]?.count == wanted - 1)
+    }
+
+    @Test("Large results that wait for a slow stage stay within their limit, although all requests have started")
+    func largeResults() throws {
+        let stages = (0..<3).map { Graph.Stage(name: "s\($0)", inputs: [$0], options: StageOptions(workers: 1...1)) }
+        let graph = try Graph(name: "p", encoding: "", argumentCount: 1, stages: stages)
+        let route = Route(graph, loadMax: .init(bytes: 1 << 20, buffers: 0), Outbox(), at: 0)
+        let workers = (0..<3).map { Pool.Worker(Peer($0), nil, at: 0) }
+        for (pool, worker) in zip(route.pools, workers) {
+            pool.add(worker)
+            pool.free(worker, at: 0)
+        }
+        func run(_ stage: Int, resultBytes: Int) {
+            route.advance(to: 0)
+            guard workers[stage].batch != nil else { return }
+            let result = Value.bytes(Array(repeating: 0, count: resultBytes))
+            route.finish(workers[stage], of: stage, with: .success([result]), at: 0)
+        }
+        for number: UInt64 in 1...50 { route.submit(number, [.bytes([])], from: 9, timeout: 1, at: 0) { _ in false } }
+        for _ in 1...50 { run(0, resultBytes: 1) }
+        for _ in 1...50 { run(1, resultBytes: 1 << 18) }
+        #expect(route.pools[1].unfinished == 46)
+        for _ in 1...50 { for stage in [2, 1] { run(stage, resultBytes: 1 << 18) } }
+        #expect(route.isEmpty)
+    }
+
+    @Test("A request that has ended while it waited for a slow link is not sent")
+    func withdrawnRequests() {
+        var caller = CallerState(pipeline: "p", encoding: "")
+        caller.receive(Packet(.welcome), at: 0)
+        for request: UInt64 in 1...3 { caller.submit(request, [], deadline: request == 2 ? 5 : 100) }
+        caller.cancel(1)
+        guard case .submit(3, 90)? = caller.takeDeferredPacket(at: 10)?.message else {
+            Issue.record("The third request must come first, with the time that it has left.")
+            return
+        }
+        #expect(caller.takeDeferredPacket(at: 10) == nil)
     }
 
     @Test("A request is set aside only by the deaths of workers that have begun it")

@@ -108,7 +108,7 @@ private final class Simulation {
         let kind = random.oneIn(15) ? Kind.bad(stage: stage) : random.oneIn(30) ? .deadly(stage: stage) : .good
         let (number, deadline) = (requests.count, random.oneIn(10) ? time + 5_000_000 : 1 << 50)
         requests.append(Request(kind: kind, deadline: deadline))
-        callers[number % 2].role.submit(UInt64(number), [.bytes(argument(of: number))], deadline: deadline, at: time)
+        callers[number % 2].role.submit(UInt64(number), [.bytes(argument(of: number))], deadline: deadline)
     }
 
     private func cancel() {
@@ -216,10 +216,11 @@ private final class Simulation {
                 }
                 process.role.receive(packet, at: time)
                 if case .welcome = packet.message, flaw == .callerForgets, Party.self == CallerState.self {
-                    process.role.outbox = []
+                    while process.role.takeDeferredPacket(at: time) != nil {}
                 }
             }
             wire.up += exchange(&process.role.outbox, with: [])
+            if let packet = process.role.takeDeferredPacket(at: time) { wire.up.append(packet) }
         } else {
             lastID += 1
             let wire = Wire(lastID, dispatcher)

@@ -62,6 +62,15 @@ class Stage:
             return self.loaded(*inputs)
         if not all(isinstance(value, _Flow) for value in inputs):
             raise TypeError(f'The stage "{self.name}" can take only arguments of the pipeline and results of stages, and no constant.')
+        try:
+            # The method of a class takes the instance first.
+            function = self.function.__call__ if isinstance(self.function, type) else self.function
+            takes_instance = function is not self.function and inspect.isfunction(inspect.getattr_static(self.function, "__call__", None))
+            inspect.signature(function).bind(*[None] * (takes_instance + len(inputs)))
+        except TypeError as error:
+            raise TypeError(f'The stage "{self.name}" does not take {len(inputs)} inputs: {error}.') from None
+        except ValueError:
+            pass  # A built-in function may have no signature.
         return _Flow(self, inputs)
 
 

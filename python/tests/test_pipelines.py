@@ -204,7 +204,7 @@ def test_http_takes_json_and_forms_and_names_each_mistake(served):
     form = b'--x\r\nContent-Disposition: form-data; name="order"\r\n\r\nfine\r\n'
     form += b'--x\r\nContent-Disposition: form-data; name="value"; filename="a"\r\n\r\n\0\xff\r\n--x--\r\n'
     assert served.post(form, Content_Type="multipart/form-data; boundary=x")[1]["value"] == encoded
-    for body in [{}, [], b"{", {"order": "fine", "other": 1}, {"order": "fine", "value": "?"}]:
+    for body in [{}, [], b"{", {"order": "fine", "other": 1}, {"order": "fine", "value": "?"}, {"order": 1}]:
         assert served.post(body)[0] == 400
     assert served.post({"order": "raise"}) == (
         500,
@@ -274,6 +274,25 @@ def test_requests_outlive_the_member_and_the_fork_servers_and_the_command_ends_i
         assert connection.recv(100).startswith(b"HTTP/1.1 200")
     assert served.process.wait() == 0
     eventually(lambda: not any(os.path.exists(f"/proc/{process}/exe") for process in descendants))
+
+
+def test_a_frozen_worker_is_replaced_although_the_dispatcher_changes(processes, tmp_path):
+    served = Served(
+        processes,
+        tmp_path,
+        "import lockstep\nsame = lockstep.stage(name='s', workers=1)(lambda x: x)\napp = lockstep.pipeline(name='app')(lambda x: same(x))",
+    )
+    assert served.post({"x": 1}) == (200, 1)
+    time.sleep(0.5)
+    (worker,) = served.processes("w:")
+    os.kill(worker, signal.SIGSTOP)
+    os.kill(*served.processes("lockstep-front"), signal.SIGKILL)
+    eventually(lambda: worker not in served.processes("w:"))
+    assert served.post({"x": 2}) == (200, 2)
+
+
+def test_a_command_without_stages_only_serves_http(processes, tmp_path):
+    assert Served(processes, tmp_path, APP, "--stages=").post({"order": "fine"}, Lockstep_Timeout="0.2")[0] == 504
 
 
 def test_a_stage_that_starts_threads_is_loaded_by_each_worker_of_another_clusters_client(processes, tmp_path, name, monkeypatch):

@@ -379,7 +379,8 @@ void lockstep_fail(lockstep_handle worker, const char *reason);
 lockstep_handle lockstep_launcher(lockstep_handle client, const lockstep_graph *graph, const size_t *stages, size_t count, uint64_t id);
 
 /// Waits for the next orders for a launcher. `value` is an encoded array of maps, with the keys "stage", "count" for the least number
-/// of that stage's workers, and "dismissed" for the IDs of the processes to kill. Cancelling the operation closes the launcher.
+/// of that stage's workers, "connected" for the process IDs of the workers that the dispatcher hears from, and "dismissed" for the IDs
+/// of the processes to kill. Also kill a worker that was connected, and then stays away. Cancelling the operation closes the launcher.
 lockstep_handle lockstep_orders(lockstep_handle launcher);
 
 #ifdef __cplusplus

@@ -1,3 +1,4 @@
+import DequeModule
 import Dispatch
 import Lockstep
 
@@ -8,6 +9,8 @@ struct CallerState: Role {
     let hello: Hello
     var outbox: [Packet] = []
     private(set) var unanswered: [UInt64: (arguments: [Value], deadline: Int64)] = [:]
+    /// The requests that the present dispatcher has not been sent yet. They wait here, where they can still be withdrawn.
+    private var unsent: Deque<UInt64> = []
     private var answers: [Caller.Answer] = []
     private var isWelcome = false
     private let pipeline: String
@@ -20,7 +23,7 @@ struct CallerState: Role {
 
     mutating func takeAnswers() -> [Caller.Answer]? { answers.isEmpty ? nil : exchange(&answers, with: []) }
 
-    mutating func submit(_ request: UInt64, _ arguments: [Value], deadline: Int64, at time: Int64) {
+    mutating func submit(_ request: UInt64, _ arguments: [Value], deadline: Int64) {
         for case .failure(let error) in arguments { return answers.append((request, .failure(error))) }
         guard unanswered.count < Route.requestsMax else {
             let text =
@@ -28,7 +31,15 @@ struct CallerState: Role {
             return answers.append((request, .failure(PipelineError(.overloaded, text))))
         }
         unanswered[request] = (arguments, deadline)
-        if isWelcome { outbox.append(Packet(.submit(request, deadline - time), arguments)) }
+        if isWelcome { unsent.append(request) }
+    }
+
+    mutating func takeDeferredPacket(at time: Int64) -> Packet? {
+        while let request = unsent.popFirst() {
+            guard let (arguments, deadline) = unanswered[request], deadline > time else { continue }
+            return Packet(.submit(request, deadline - time), arguments)
+        }
+        return nil
     }
 
     mutating func cancel(_ request: UInt64) {
@@ -38,10 +49,7 @@ struct CallerState: Role {
     mutating func receive(_ packet: Packet, at time: Int64) {
         switch packet.message {
         case .welcome:
-            isWelcome = true
-            for (request, (arguments, deadline)) in unanswered.sorted(by: { $0.key < $1.key }) {
-                outbox.append(Packet(.submit(request, deadline - time), arguments))
-            }
+            (isWelcome, unsent) = (true, Deque(unanswered.keys.sorted()))
         case .answers(let requests):
             for (request, value) in zip(requests, packet.values) where unanswered.removeValue(forKey: request) != nil {
                 if case .lost = value {
@@ -54,10 +62,11 @@ struct CallerState: Role {
         }
     }
 
-    mutating func disconnect() { isWelcome = false }
+    mutating func disconnect() { (isWelcome, unsent) = (false, []) }
 
     /// The dispatcher keeps the deadlines, and can name the stage that is late. The caller keeps them if the dispatcher does not.
     mutating func tick(at time: Int64, obstacle: String?) {
+        unsent.removeAll { [unanswered] in unanswered[$0] == nil }
         let limit = isWelcome ? time - Pace.tickNanoseconds : time
         for (request, entry) in unanswered where entry.deadline <= limit {
             let text =
@@ -93,7 +102,7 @@ package final class Caller: Sendable {
     /// Sends a request, whose number must be new. It gets exactly one answer, unless it is cancelled or the caller ends.
     package func submit(_ request: UInt64, _ arguments: [Value], timeout: Duration?) {
         let deadline = (timeout ?? usualTimeout).deadline
-        uplink.update { state, _ in state.submit(request, arguments, deadline: deadline, at: now()) }
+        uplink.update { state, _ in state.submit(request, arguments, deadline: deadline) }
     }
 
     package func cancel(_ request: UInt64) { uplink.update { state, _ in state.cancel(request) } }

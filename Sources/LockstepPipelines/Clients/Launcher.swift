@@ -5,12 +5,13 @@ import Lockstep
 struct LauncherState: Role {
     let hello: Hello
     var outbox: [Packet] = []
-    var orders: [LaunchOrder] = []
+    /// The list is empty for a launcher without stages.
+    var orders: [LaunchOrder]?
 
-    var hasNews: Bool { !orders.isEmpty }
+    var hasNews: Bool { orders != nil }
 
     mutating func receive(_ packet: Packet, at time: Int64) {
-        if case .orders(let next) = packet.message { orders = (orders + next).suffix(4096) }
+        if case .orders(let next) = packet.message { orders = Array(((orders ?? []) + next).suffix(4096)) }
     }
 
     func disconnect() {}
@@ -31,7 +32,7 @@ package final class Launcher: Sendable {
     /// Waits for the next orders. Cancelling the task closes the launcher.
     package func nextOrders() async throws -> [LaunchOrder] {
         try await uplink.wait(on: queue) { [uplink] in
-            try uplink.wait(until: .max) { $0.hasNews ? exchange(&$0.orders, with: []) : nil }
+            try uplink.wait(until: .max) { $0.orders.take() }
         }
     }
 

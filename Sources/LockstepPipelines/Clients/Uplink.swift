@@ -13,10 +13,16 @@ protocol Role: Sendable {
 
     /// Handles a message of the dispatcher, of which the first is `welcome`.
     mutating func receive(_ packet: Packet, at time: Int64)
+    /// Returns a further packet, now that the connection has sent all earlier packets.
+    mutating func takeDeferredPacket(at time: Int64) -> Packet?
     /// Notes that the connection has ended.
     mutating func disconnect()
     /// - Parameter obstacle: The reason why the client has no dispatcher; nil if it has one.
     mutating func tick(at time: Int64, obstacle: String?)
+}
+
+extension Role {
+    func takeDeferredPacket(at time: Int64) -> Packet? { nil }
 }
 
 /// Runs the ticks of all clients. It is a thread of its own, so that busy tasks cannot make a worker seem dead.
@@ -188,6 +194,11 @@ final class Uplink<Party: Role>: Sendable {
     private func flush(_ state: inout State) {
         for packet in exchange(&state.role.outbox, with: []) {
             if let peer = state.peer { state.links.send(packet, to: peer) }
+        }
+        while let peer = state.peer, state.links.hasSentAll(to: peer),
+            let packet = state.role.takeDeferredPacket(at: now())
+        {
+            state.links.send(packet, to: peer)
         }
         if state.role.hasNews || state.end != nil { state.links.channels.wake.wake() }
     }

@@ -24,6 +24,8 @@ final class Dispatcher {
     }
 
     private static let pipelinesMax = 256
+    /// The ticks after which other launchers stand in for a launcher that has produced no worker.
+    private static let emptyTicksMax = 20
 
     let outbox = Outbox()
     private(set) var routes: [String: Route] = [:]
@@ -66,15 +68,13 @@ final class Dispatcher {
     }
 
     /// Forgets a peer whose connection has ended.
-    func remove(_ peer: Peer, wasSilent: Bool = false, at time: Int64) {
+    func remove(_ peer: Peer, at time: Int64) {
         guard let role = peers.removeValue(forKey: peer), let route = role.route else { return }
         switch role {
         case .dismissed: break
         case .caller: route.remove(caller: peer, at: time)
         case .launcher: launchers.removeAll { $0.peer == peer }
-        case .worker(_, let stage, let worker):
-            route.remove(worker, of: stage, at: time)
-            if wasSilent { dismiss(worker, of: stage, afterTicks: Pace.absentTicksMax) }
+        case .worker(_, let stage, let worker): route.remove(worker, of: stage, at: time)
         }
         if routes[route.graph.name] === route, !peers.values.contains(where: { $0.route === route }) {
             routes[route.graph.name] = nil
@@ -106,7 +106,6 @@ final class Dispatcher {
             )
             route.pools[stage].add(worker)
             peers[peer] = .worker(route, stage: stage, worker)
-            if let launched { launchers.first { $0.id == launched.launcher }?.pardon(launched.process) }
         case .launcher(let graph, let stages, let id):
             let launcher = Launcher(peer, id: id, stages: stages, of: try route(for: graph, stages: stages, at: time))
             for former in launchers where former.id == id { close(former.peer, at: time) }
@@ -177,22 +176,30 @@ final class Dispatcher {
         }
         for case (let peer, .dismissed(let end)) in peers where end <= time { close(peer, at: time) }
         for launcher in launchers {
-            if let orders = launcher.tick() { outbox.send(.orders(orders), to: launcher.peer) }
+            if let orders = launcher.takeOrders() { outbox.send(.orders(orders), to: launcher.peer) }
         }
     }
 
     /// Divides the wanted workers among the launchers. Workers that were started by other means count first.
+    ///
+    /// A launcher that produces no worker keeps its share, so that it goes on trying, and the other launchers make up for it.
     private func resize(_ stage: Int, of route: Route, dismissesSurplus: Bool, at time: Int64) {
-        let (pool, serving) = (route.pools[stage], launchers.filter { $0.serves(stage, of: route) })
-        guard !serving.isEmpty else { return }
-        let own = serving.map { launcher in pool.workers.values.count { $0.launched?.launcher == launcher.id } }
-        let wanted = max(0, pool.wanted - (pool.workers.count - own.reduce(0, +)))
-        for (place, launcher) in serving.enumerated() {
-            let share = (wanted + serving.count - 1 - place) / serving.count
-            launcher.counts[stage] = share
-            guard dismissesSurplus else { continue }
-            for worker in pool.idle.filter({ $0.launched?.launcher == launcher.id }).prefix(max(0, own[place] - share))
-            {
+        let pool = route.pools[stage]
+        // An uneven rest goes to the launchers that have the workers already.
+        let serving = launchers.filter { $0.serves(stage, of: route) }
+            .map { (launcher: $0, own: $0.processes(in: pool).count) }.sorted { $0.own > $1.own }
+        let wanted = max(0, pool.wanted - (pool.workers.count - serving.reduce(0) { $0 + $1.own }))
+        func share(_ place: Int, among count: Int) -> Int { (wanted + count - 1 - place) / count }
+        for (place, (launcher, own)) in serving.enumerated() {
+            launcher.counts[stage] = share(place, among: serving.count)
+            launcher.emptyTicks[stage] =
+                own > 0 ? 0 : launcher.emptyTicks[stage, default: 0] + min(1, launcher.counts[stage] ?? 0)
+        }
+        let able = serving.filter { $0.launcher.emptyTicks[stage, default: 0] <= Self.emptyTicksMax }
+        for (place, (launcher, own)) in able.enumerated() {
+            launcher.counts[stage] = share(place, among: able.count)
+            let surplus = dismissesSurplus ? max(0, own - share(place, among: able.count)) : 0
+            for worker in pool.idle.filter({ $0.launched?.launcher == launcher.id }).prefix(surplus) {
                 retire(worker, of: stage, at: time)
             }
         }
@@ -205,9 +212,9 @@ final class Dispatcher {
         peers[worker.peer] = .dismissed(until: time + 10_000_000_000)
     }
 
-    private func dismiss(_ worker: Pool.Worker, of stage: Int, afterTicks ticks: Int = 0) {
+    private func dismiss(_ worker: Pool.Worker, of stage: Int) {
         guard let launched = worker.launched else { return }
-        launchers.first { $0.id == launched.launcher }?.dismissals.append((stage, launched.process, ticks))
+        launchers.first { $0.id == launched.launcher }?.dismissals[stage, default: []].append(launched.process)
     }
 }
 
@@ -218,8 +225,11 @@ extension Dispatcher {
         let route: Route
         /// The number of workers that the launcher is to have, for each of its stages.
         var counts: [Int: Int]
-        var dismissals: [(stage: Int, process: Int32, ticks: Int)] = []
-        private var sentCounts: [Int: Int]?
+        /// The number of ticks for which the launcher has had a share of a stage's workers, and no worker.
+        var emptyTicks: [Int: Int] = [:]
+        /// The processes that the launcher has yet to be told to kill, by stage.
+        var dismissals: [Int: [Int32]] = [:]
+        private var sentOrders: [LaunchOrder]?
 
         init(_ peer: Peer, id: UInt64, stages: [Int], of route: Route) {
             (self.peer, self.id, self.route) = (peer, id, route)
@@ -228,18 +238,19 @@ extension Dispatcher {
 
         func serves(_ stage: Int, of route: Route) -> Bool { self.route === route && counts[stage] != nil }
 
-        /// Lets a worker live that was silent, and has come back.
-        func pardon(_ process: Int32) { dismissals.removeAll { $0.process == process && $0.ticks > 0 } }
+        /// Returns the launcher's workers that are connected, in ascending order.
+        func processes(in pool: Pool) -> [Int32] {
+            pool.workers.values.compactMap { $0.launched?.launcher == id ? $0.launched?.process : nil }.sorted()
+        }
 
         /// Returns the orders, if they have changed.
-        func tick() -> [LaunchOrder]? {
-            let due = dismissals.filter { $0.ticks == 0 }
-            dismissals = dismissals.filter { $0.ticks > 0 }.map { ($0.stage, $0.process, $0.ticks - 1) }
-            guard exchange(&sentCounts, with: counts) != counts || !due.isEmpty else { return nil }
-            return counts.keys.sorted().map { stage in
+        func takeOrders() -> [LaunchOrder]? {
+            let orders = counts.keys.sorted().map { stage in
                 LaunchOrder(
-                    stage: stage, count: counts[stage] ?? 0, dismissed: due.filter { $0.stage == stage }.map(\.process))
+                    stage: stage, count: counts[stage] ?? 0, connected: processes(in: route.pools[stage]),
+                    dismissed: dismissals.removeValue(forKey: stage) ?? [])
             }
+            return exchange(&sentOrders, with: orders) == orders ? nil : orders
         }
     }
 }

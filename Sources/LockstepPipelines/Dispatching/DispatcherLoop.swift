@@ -63,7 +63,7 @@ final class DispatcherLoop {
     private func tick(at time: Int64) {
         tickedAt = time
         for peer in links.tick(silentTicksMax: dispatcher.silentTicksMax) {
-            dispatcher.remove(peer, wasSilent: true, at: time)
+            dispatcher.remove(peer, at: time)
         }
         guard appointed?.id == links.channels.address?.id else {
             dispatcher.outbox.closings += dispatcher.connected

@@ -132,40 +132,38 @@ final class Pool {
     }
 
     /// Gives a batch to a worker, if both are there.
-    ///
-    /// - Parameter mayStart: False if only the requests that some stage has begun may run.
-    func assign(at time: Int64, mayStart: Bool) -> Worker? {
-        guard let due = growthTime(mayStart: mayStart) else { return nil }
+    func assign(_ eligible: Eligibility, at time: Int64) -> Worker? {
+        guard let due = growthTime(for: eligible) else { return nil }
         if running >= size {
             guard due <= time else { return nil }
             (size, grownAt) = (size + 1, time)
         }
         guard let worker = idle.popLast() else { return nil }
-        var batch = retries.popFirst() ?? takeFromQueue(at: time, mayStart: mayStart)
+        var batch = retries.popFirst() ?? takeFromQueue(eligible, at: time)
         batch.requests.removeAll(where: \.hasEnded)
         (worker.batch, worker.busySince, running) = (batch, time, running + 1)
         return worker
     }
 
     /// Returns the time at which a full pool grows for the requests that wait; nil if no request waits.
-    private func growthTime(mayStart: Bool) -> Int64? {
+    private func growthTime(for eligible: Eligibility) -> Int64? {
         while queue.first?.request.hasEnded == true { queue.removeFirst() }
         while retries.first?.requests.allSatisfy(\.hasEnded) == true { retries.removeFirst() }
-        let oldest = queue.first.flatMap { mayStart || $0.request.hasStarted ? $0.since : nil }
+        let oldest = queue.first { !$0.request.hasEnded && eligible.covers($0.request) }?.since
         guard let since = oldest ?? retries.first?.requests.first?.arrival else { return nil }
         guard size < options.workers.upperBound else { return .max }
         return size == 0 ? since : max(since, grownAt) + options.targetWait.nanoseconds
     }
 
-    /// Returns the time at which ``assign(at:mayStart:)`` has work although nothing has happened.
-    func deadline(mayStart: Bool) -> Int64 { running >= size ? growthTime(mayStart: mayStart) ?? .max : .max }
+    /// Returns the time at which ``assign(_:at:)`` has work although nothing has happened.
+    func deadline(for eligible: Eligibility) -> Int64 { running >= size ? growthTime(for: eligible) ?? .max : .max }
 
-    private func takeFromQueue(at time: Int64, mayStart: Bool) -> Batch {
+    private func takeFromQueue(_ eligible: Eligibility, at time: Int64) -> Batch {
         var (requests, inlineBytes, buffers) = ([Request](), 0, 0)
         while requests.count < options.batch, inlineBytes < Self.inlineBytesMax, buffers < Self.buffersMax,
-            let (request, since) = queue.first, mayStart || request.hasStarted || request.hasEnded
+            let place = queue.firstIndex(where: { eligible.covers($0.request) })
         {
-            queue.removeFirst()
+            let (request, since) = queue.remove(at: place)
             guard !request.hasEnded else { continue }
             request.hasStarted = true
             requests.append(request)

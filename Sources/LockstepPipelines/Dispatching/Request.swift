@@ -10,6 +10,8 @@ final class Request {
     var done: UInt64
     /// The number of times that the request has begun again. After the first time, its workers keep no results.
     var restarts = 0
+    /// The number of results in ``values`` that are too large to be passed in a message.
+    var largeResults = 0
     var (hasStarted, hasEnded) = (false, false)
     /// The number of workers that have died with the request, by stage.
     var deaths: [Int: Int] = [:]
@@ -21,4 +23,19 @@ final class Request {
     }
 
     func has(_ value: Int) -> Bool { done & 1 << UInt64(value) != 0 }
+}
+
+/// The requests that a stage may run. A pipeline whose waiting results are at their limit runs only the requests that free memory.
+enum Eligibility {
+    case all
+    case started
+    case withLargeResult
+
+    func covers(_ request: Request) -> Bool {
+        switch self {
+        case .all: true
+        case .started: request.hasStarted
+        case .withLargeResult: request.largeResults > 0
+        }
+    }
 }

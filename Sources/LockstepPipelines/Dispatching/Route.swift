@@ -25,7 +25,8 @@ final class Route {
     /// No request has an earlier deadline.
     private var earliestDeadline = Int64.max
     private var (arguments, results) = (Load(), Load())
-    /// The limit of ``arguments``, above which requests are refused, and of ``results``, above which no further request starts.
+    private var largeResults = 0
+    /// The limit of ``arguments``, above which requests are refused, and of ``results``, above which not all requests may run.
     private let loadMax: Load
     /// The workers that keep values, by the IDs of their depots.
     private var keepers: [UInt64: Peer] = [:]
@@ -124,8 +125,15 @@ final class Route {
 
     private func drop(_ index: Int, of request: Request) {
         guard let value = request.values[index].take() else { return }
-        if index < graph.argumentCount { arguments.add(value, times: -1) } else { results.add(value, times: -1) }
+        if index < graph.argumentCount { arguments.add(value, times: -1) } else { count(value, of: request, times: -1) }
         release(value)
+    }
+
+    private func count(_ result: Value, of request: Request, times: Int) {
+        results.add(result, times: times)
+        guard result.byteCount > Value.inlineBytesMax else { return }
+        request.largeResults += times
+        largeResults += times
     }
 
     private func release(_ value: Value) {
@@ -189,7 +197,7 @@ final class Route {
         let result = graph.result(of: stage)
         request.values[result] = value
         request.done |= 1 << UInt64(result)
-        results.add(value, times: 1)
+        count(value, of: request, times: 1)
         pools[stage].unfinished -= 1
         for input in pools[stage].inputs
         where input >= graph.argumentCount && takers[input].allSatisfy({ request.has(graph.result(of: $0)) }) {
@@ -215,11 +223,13 @@ final class Route {
 
     // MARK: - Time
 
-    private var mayStart: Bool { !results.exceeds(loadMax) }
+    private var eligible: Eligibility {
+        !results.exceeds(loadMax) ? .all : largeResults > 0 ? .withLargeResult : .started
+    }
 
     /// The time at which ``advance(to:)`` has work although nothing has happened.
     var deadline: Int64 {
-        pools.reduce(requestCount > 0 ? earliestDeadline : .max) { min($0, $1.deadline(mayStart: mayStart)) }
+        pools.reduce(requestCount > 0 ? earliestDeadline : .max) { min($0, $1.deadline(for: eligible)) }
     }
 
     /// Ends the requests that are late, and gives batches to free workers.
@@ -227,7 +237,7 @@ final class Route {
         if earliestDeadline <= time { endLateRequests(at: time) }
         // The later stages come first, because their requests are older.
         for (stage, pool) in pools.enumerated().reversed() {
-            while let worker = pool.assign(at: time, mayStart: mayStart), let batch = worker.batch {
+            while let worker = pool.assign(eligible, at: time), let batch = worker.batch {
                 var values: [Value] = []
                 for request in batch.requests {
                     for input in pool.inputs { values.append(request.values[input] ?? .lost) }

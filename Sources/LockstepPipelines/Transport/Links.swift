@@ -85,6 +85,9 @@ final class Links {
 
     // MARK: - Sending
 
+    /// Returns true if no packet waits for room in a peer's connection.
+    func hasSentAll(to peer: Peer) -> Bool { links[peer]?.unsent.isEmpty == true }
+
     func send(_ packet: Packet, to peer: Peer) {
         guard let link = links[peer] else { return }
         let entries = packet.values.map { value -> Entry in

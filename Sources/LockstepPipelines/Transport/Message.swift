@@ -54,6 +54,8 @@ package struct LaunchOrder: Sendable, Hashable, Codable {
     package let stage: Int
     /// The number of workers that the launcher is to have at least.
     package let count: Int
+    /// The launcher's workers that are connected. The launcher kills a worker that was connected, and then stays away.
+    package let connected: [Int32]
     /// The processes that the launcher is to kill, because they are not needed or hang.
     package let dismissed: [Int32]
 }
@@ -110,6 +112,6 @@ enum Pace {
     static let ticksPerPing = 3
     /// The silence after which a worker, a depot or the dispatcher counts as dead. A killed process is noticed at once.
     static let silentTicksMax = 15
-    /// The silence after which a caller or a launcher counts as dead, and after which a launcher kills a worker that counts as dead.
+    /// The silence after which a caller or a launcher counts as dead.
     static let absentTicksMax = 100
 }

@@ -40,6 +40,8 @@ async def _follow_orders(plan: Plan, client: AsyncClient) -> None:
         operation = library().lockstep_orders(launcher)
         for order in wire.decode((await run_async(finish(operation))).value):
             plan.wanted[order["stage"]] = order["count"]
+            connected = plan.connected[order["stage"]]
+            connected[:] = array("I", (order["connected"] + [0] * len(connected))[: len(connected)])
             with contextlib.suppress(BlockingIOError):
                 os.write(plan.dismissals[order["stage"]][1], array("i", order["dismissed"]))
         plan.has_joined[0] = 1

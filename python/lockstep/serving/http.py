@@ -28,6 +28,8 @@ from .plan import Plan
 
 _BODY_BYTES_MAX = 64 << 20
 _STATUS = {"overloaded": 503, "timedOut": 504}
+# The values that JSON may have for a parameter with one of these annotations.
+_JSON_TYPES: dict[str, Any] = {"str": str, "bytes": str, "int": int, "float": int | float, "bool": bool, "list": list, "dict": dict}
 
 
 def _plain(value: Any) -> Any:
@@ -40,13 +42,13 @@ def _plain(value: Any) -> Any:
         return value
     if isinstance(value, bytes | bytearray):
         return base64.b64encode(value).decode()
+    if dataclasses.is_dataclass(value):
+        return {field.name: _plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
     if hasattr(value, "to_dict"):
         # The tables of pandas would lose their labels as lists.
         return _plain(value.to_dict())
     if hasattr(value, "tolist"):
         return _plain(value.tolist())
-    if dataclasses.is_dataclass(value):
-        return {field.name: _plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
     if hasattr(value, "model_dump"):
         return _plain(value.model_dump(mode="json"))
     if isinstance(value, Mapping):
@@ -70,7 +72,7 @@ def _type_name(annotation: Any) -> str:
 
 
 def _error(status: int, code: str, message: str) -> web.Response:
-    headers = {503: {"Retry-After": "1"}, 401: {"WWW-Authenticate": "Bearer"}}.get(status)
+    headers = {503: {"Retry-After": "1"}, 401: {"WWW-Authenticate": "Bearer"}, 405: {"Allow": "POST"}}.get(status)
     return web.json_response({"error": code, "message": message}, status=status, headers=headers)
 
 
@@ -78,6 +80,9 @@ class _Handler:
     def __init__(self, plan: Plan, pipeline: AsyncRemotePipeline[...]) -> None:
         self._plan, self._pipeline, self.open_requests = plan, pipeline, 0
         self._types = {name: _type_name(p.annotation) for name, p in plan.pipeline().signature.parameters.items()}
+
+    async def explain(self, request: web.Request) -> web.Response:
+        return _error(405, "invalid", "Send a POST request with a JSON object or a form, which has a field for each parameter.")
 
     async def health(self, request: web.Request) -> web.Response:
         if unloaded := self._plan.unloaded:
@@ -97,6 +102,9 @@ class _Handler:
             return _error(401, "unauthorized", "The request lacks the right token. Send the header `Authorization: Bearer TOKEN`.")
         try:
             pipeline = self._pipeline.within(min(float(request.headers.get("Lockstep-Timeout", "inf")), self._plan.timeout))
+        except ValueError:
+            return _error(400, "invalid", "The header Lockstep-Timeout must be a positive number of seconds.")
+        try:
             arguments = self._plan.pipeline().arguments(**await self._arguments(request))
         except (ValueError, TypeError, LookupError, RecursionError) as error:
             return _error(400, "invalid", f"The request does not fit the parameters {list(self._types)}: {error}")
@@ -126,7 +134,14 @@ class _Handler:
         return {name: self._from_form(name, value) for name, value in (await request.post()).items()}
 
     def _from_json(self, name: str, value: Any) -> Any:
-        return base64.b64decode(value, validate=True) if self._types.get(name) == "bytes" and value is not None else value
+        kind = self._types.get(name, "")
+        if value is None:
+            return None
+        if not isinstance(value, _JSON_TYPES.get(kind.partition("[")[0] if kind.endswith("]") and "|" not in kind else kind, object)):
+            raise TypeError(f'"{name}" must be of the type {kind}, and is of the type {type(value).__name__}')
+        if kind == "list[bytes]":
+            return [base64.b64decode(element, validate=True) for element in value]
+        return base64.b64decode(value, validate=True) if kind == "bytes" else value
 
     def _from_form(self, name: str, field: Any) -> Any:
         if isinstance(field, web.FileField):
@@ -144,7 +159,7 @@ class _Handler:
 async def serving(plan: Plan, pipeline: AsyncRemotePipeline[...], listener: socket.socket) -> AsyncIterator[None]:
     """Serves during the `with` statement, and answers the open requests at its end."""
     handler, application = _Handler(plan, pipeline), web.Application(client_max_size=_BODY_BYTES_MAX)
-    application.add_routes([web.post("/", handler.call), web.get("/health", handler.health)])
+    application.add_routes([web.post("/", handler.call), web.get("/", handler.explain), web.get("/health", handler.health)])
     runner = web.AppRunner(application, access_log=None, handler_cancellation=True, shutdown_timeout=2)
     await runner.setup()
     site = web.SockSite(runner, listener.dup(), ssl_context=plan.tls, backlog=4096)

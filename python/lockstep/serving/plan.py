@@ -13,6 +13,9 @@ from typing import Any, NamedTuple
 
 from ..pipelines import Pipeline
 
+# The highest bound of a pool.
+_WORKERS_MAX = 1024
+
 
 class Outline(NamedTuple):
     """The properties of a stage that a process needs which has not imported the user's file."""
@@ -50,6 +53,8 @@ class Plan:
         count = 1 + max(self.stages, default=0)
         self.wanted, self.is_loaded = shared_numbers(count), shared_numbers(count)
         self.dismissals = {stage: os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC) for stage in self.stages}
+        # For each stage: the IDs of the workers that the dispatcher hears from, followed by zeros.
+        self.connected = {stage: shared_numbers(_WORKERS_MAX) for stage in self.stages}
         # One number each, which becomes 1.
         self.has_joined, self.is_ending = shared_numbers(1), shared_numbers(1)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import gc
+import itertools
 import os
 import select
 import signal
@@ -25,6 +26,8 @@ from .plan import Plan
 CANNOT_SHARE = 3
 # The exit code of a worker that has not begun to work.
 _CANNOT_LOAD = 78
+# The looks of a fork server, of which it takes 20 a second, after which a worker that the dispatcher no longer hears from is killed.
+_ABSENT_LOOKS_MAX = 200
 
 
 def serve_forks(plan: Plan, number: int) -> int:
@@ -42,6 +45,7 @@ def serve_forks(plan: Plan, number: int) -> int:
         gc.freeze()
     plan.is_loaded[number] = outline.shares_memory is not False or outline.starts_empty
     workers: list[int] = []
+    absences: dict[int, int] = {}
     pause_end, signals = 0.0, []
     signal.signal(signal.SIGUSR1, lambda *_: signals.append(1))
     while not signals:
@@ -54,8 +58,14 @@ def serve_forks(plan: Plan, number: int) -> int:
             pause_end = time.monotonic() + (code == _CANNOT_LOAD)
         while len(workers) < plan.wanted[number] and time.monotonic() >= pause_end:
             workers.append(forking.start(f"w:{outline.name}", functools.partial(_work, plan, number, is_alone=not workers)))
-        if select.select([dismissals], [], [], 0.05)[0]:
-            for process in set(array("i", os.read(dismissals, 4096))).intersection(workers):
+        unwanted = set(array("i", os.read(dismissals, 4096))) if select.select([dismissals], [], [], 0.05)[0] else set()
+        # A worker that has never been connected is still loading its model.
+        connected = set(itertools.takewhile(bool, plan.connected[number]))
+        absences = {process: absences[process] + 1 for process in workers if process in absences} | dict.fromkeys(connected, 0)
+        for process in list(workers):
+            if is_silent := absences.get(process, 0) > _ABSENT_LOOKS_MAX:
+                forking.say(f'A worker of the stage "{outline.name}" (process {process}) does not answer, and is replaced.')
+            if is_silent or process in unwanted:
                 forking.end(process)
                 workers.remove(process)
     for process in workers:
