@@ -37,6 +37,8 @@ package final class ClientCall: @unchecked Sendable {
     var retryAt: Int64 = 0
     /// The reason why the last attempt was refused.
     var refusal: LockstepError?
+    /// The time at which a member has first refused the call as overloaded.
+    var overloadedSince: Int64?
 
     init(_ content: Content, _ reply: PendingReply, in session: ClientSession? = nil, deadline: Int64) {
         self.content = content

@@ -12,6 +12,9 @@ package final class ClientLoop: SocketLoop {
     package static let messagesPerTurn = Int.max
     /// The time after which a search for a member tries further addresses, beside those that have not answered yet.
     private static let searchStep: Int64 = 200_000_000
+    /// The time for which a call is sent again that members refuse as overloaded. The later updates of its session wait behind it,
+    /// and they may be the ones that free memory.
+    private static let overloadPatience: Int64 = 1_000_000_000
 
     package let sockets: SocketSet<ClientMessage, ClientLink, ClientOrders.Order>
     package let orders: ClientOrders
@@ -546,6 +549,10 @@ package final class ClientLoop: SocketLoop {
             end(session, error)
         }
         let mayHaveRun = error.code == .outcomeUnknown
+        if error.code == .overloaded {
+            call.overloadedSince = call.overloadedSince ?? now()
+            if let since = call.overloadedSince, now() - since > Self.overloadPatience { return fail(call, error) }
+        }
         guard error.mayGoWellElsewhere, call.target == nil, call.mayBeSentAgain || !mayHaveRun else {
             return fail(call, error)
         }

@@ -27,6 +27,24 @@ struct LimitTests {
         }
     }
 
+    @Test("A client's update that all members refuse at their memory limits does not hold up one that frees memory")
+    func clientAtTheLimit() async throws {
+        try await withCluster(of: 1) { nodes in
+            var options = GroupOptions()
+            options.allowedAtMemoryLimit = ["withdraw"]
+            _ = try await hostEverywhere("ledger", on: nodes, options: options) { Ledger(actorSystem: $0) }
+            var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
+            (configuration.key, configuration.callTimeout) = (nodes[0].configuration.key, .seconds(3600))
+            let client = try await Client.connect(configuration)
+            let ledger = try await client.group(Ledger.self, "ledger")
+            _ = try await ledger.deposit(5, to: "x")
+            try #require(MemoryWatch(limitBytes: 100, nodes[0].lifecycle.incarnation.registry)).note(usedBytes: 100)
+            #expect(await code { _ = try await ledger.deposit(1, to: "x") } == .overloaded)
+            #expect(try await ledger.withdraw(2, from: "x") == 3)
+            await client.close()
+        }
+    }
+
     @Test("A node notices that its process is above `memoryLimitBytes`")
     func samplesItsProcess() async throws {
         try await withCluster(of: 1, configure: { $0.memoryLimitBytes = 1 << 20 }) { nodes in
