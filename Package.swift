@@ -104,6 +104,7 @@ let package = Package(
         .library(name: "LockstepKafka", targets: ["LockstepKafka"]),
         // The shared library for C and Python.
         .library(name: "LockstepLibrary", type: .dynamic, targets: ["LockstepLibrary"]),
+        .library(name: "LockstepMirror", targets: ["LockstepMirror"]),
         .library(name: "LockstepMonitoring", targets: ["LockstepMonitoring"]),
         .library(name: "LockstepPipelines", targets: ["LockstepPipelines"]),
         .library(name: "LockstepRedis", targets: ["LockstepRedis"]),
@@ -234,6 +235,13 @@ let package = Package(
             swiftSettings: swiftSettings),
         .target(
             name: "LockstepFiles", dependencies: ["Lockstep", "LockstepCollections"], swiftSettings: swiftSettings),
+        .target(
+            name: "LockstepMirror",
+            dependencies: [
+                "CLockstep", "Lockstep", "LockstepLog", .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "Logging", package: "swift-log"),
+            ],
+            swiftSettings: swiftSettings),
         .target(name: "CLockstepFuse", cSettings: cSettings),
         .target(
             name: "LockstepMount",
@@ -286,7 +294,8 @@ let package = Package(
         .target(
             name: "LockstepLibrary",
             dependencies: [
-                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepMonitoring",
+                "CLockstepLibrary", "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepMirror",
+                "LockstepMonitoring",
                 "LockstepNetwork", "LockstepPipelines",
                 "LockstepSettings", "LockstepShards", .product(name: "DequeModule", package: "swift-collections"),
             ],
@@ -307,7 +316,8 @@ let package = Package(
             dependencies: [
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollectives", "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFiles", "LockstepKafka", "LockstepLog",
-                "LockstepMonitoring", "LockstepMount", "LockstepNetwork", "LockstepPipelines", "LockstepProcesses",
+                "LockstepMirror", "LockstepMonitoring", "LockstepMount", "LockstepNetwork", "LockstepPipelines",
+                "LockstepProcesses",
                 "LockstepRedis", "LockstepSettings",
                 "LockstepShards", "LockstepStore", "LockstepStreams", argumentParser,
                 .product(name: "Logging", package: "swift-log"),
@@ -352,7 +362,7 @@ let package = Package(
                 "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollections", "LockstepCollectives",
                 "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepKafka", "LockstepLog",
-                "LockstepMonitoring",
+                "LockstepMirror", "LockstepMonitoring",
                 "LockstepNetwork", "LockstepProtocol", "LockstepSettings", "LockstepShards", "LockstepStreams",
                 "LockstepTesting",
                 argumentParser,
@@ -360,7 +370,7 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
             ],
             path: "Sources/Lab/LockstepBench",
-            resources: ["Files/files.py", "Pipelines/pipelines.py", "Python/measure.py"].map {
+            resources: ["Files/files.py", "Mirror/mirror.py", "Pipelines/pipelines.py", "Python/measure.py"].map {
                 .embedInCode("Perf/\($0)")
             },
             swiftSettings: swiftSettings
@@ -447,6 +457,13 @@ let package = Package(
         .testTarget(
             name: "LockstepPipelinesTests",
             dependencies: ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
+            name: "LockstepMirrorTests",
+            dependencies: [
+                "Lockstep", "LockstepLog", "LockstepMirror", "LockstepNetwork", "LockstepProcesses", "LockstepShards",
+                "LockstepTesting",
+            ],
             swiftSettings: swiftSettings),
         .testTarget(
             name: "LockstepMonitoringTests",

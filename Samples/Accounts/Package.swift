@@ -9,7 +9,9 @@ let package = Package(
             name: "Accounts",
             dependencies: [
                 .product(name: "Lockstep", package: "lockstep"),
+                .product(name: "LockstepMirror", package: "lockstep"),
                 .product(name: "LockstepMonitoring", package: "lockstep"),
+                .product(name: "LockstepSettings", package: "lockstep"),
                 .product(name: "LockstepShards", package: "lockstep"),
             ])
     ]

@@ -22,7 +22,8 @@ struct LockstepCommand: AsyncParsableCommand {
         subcommands: [
             StoreCommand.self, MountCommand.self, ServeCommand.self, StatusCommand.self, MembersCommand.self,
             DrainCommand.self, RemoveCommand.self, GroupCommand.self,
-            ShardsCommand.self, SchemaCommand.self, LogCommand.self, DoctorCommand.self, CertificateCommand.self,
+            ShardsCommand.self, SchemaCommand.self, LogCommand.self, MirrorCommand.self, DoctorCommand.self,
+            CertificateCommand.self,
         ]
     )
 }

@@ -14,9 +14,19 @@ extension NodeStatus {
             "members": members.map(\.json),
             "hearsMajority": hearsMajority,
             "tolerance": tolerance?.json,
+            "mirror": mirror?.json,
             "changes": changes.map(\.json),
             "rdma": rdma?.json,
             "groups": groups.map(\.json),
+        ]
+    }
+}
+
+extension MirrorStatus {
+    fileprivate var json: JSONObject {
+        [
+            "fence": "\(policy)", "isConnected": isConnected, "lagSeconds": lagSeconds, "lagBytes": lagBytes,
+            "lacksWitness": lacksWitness, "obstacle": obstacle, "refusal": refusal,
         ]
     }
 }

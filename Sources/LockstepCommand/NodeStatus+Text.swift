@@ -30,7 +30,8 @@ extension NodeStatus {
             families[group.id].map { text(ofShards: $0, map: group, rates: rates) }
                 ?? group.text(on: members[rank].name, hasMajority: hearsMajority)
         }.joined()
-        return head + silence + links + (rdma?.text ?? "") + changes.map(\.text).joined() + hosted
+        return head + silence + (mirror?.text ?? "") + links + (rdma?.text ?? "") + changes.map(\.text).joined()
+            + hosted
     }
 }
 
@@ -230,5 +231,13 @@ extension NodeStatus.Group {
             let result = method.signature.last ?? "Void"
             return "\(method.kind.rawValue.rightPadded(to: 6)) \(method.name): (\(parameters)) -> \(result)"
         }
+    }
+}
+
+extension MirrorStatus {
+    fileprivate var text: String {
+        let lag = lagSeconds < 10 ? "\(Int(lagSeconds * 1000)) ms" : "\(Int(lagSeconds)) s"
+        let notes = [obstacle, lacksWitness ? "The witness grants no lease." : nil, refusal].compactMap(\.self)
+        return "  mirror: \(lag) and \(lagBytes) bytes behind, \(policy)\n" + notes.map { "    \($0)\n" }.joined()
     }
 }

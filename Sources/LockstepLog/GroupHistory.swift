@@ -115,6 +115,13 @@ package struct GroupHistory: Sendable, Hashable, Codable {
         outline.truncate(to: snapshots.last?.position ?? LogPosition())
         mark = mark.map { min($0, end.index) }
     }
+
+    /// Begins anew at a position of another log. The history cannot be loaded until it has got a snapshot.
+    package mutating func begin(at position: LogPosition, of other: LogOutline) {
+        self = GroupHistory(number: number)
+        outline = other
+        outline.truncate(to: position)
+    }
 }
 
 /// The terms of a log and its end: enough to find the entries that two logs share.

@@ -12,6 +12,7 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
     case notEmpty(_ path: String)
     case unfinished(_ path: String)
     case backup(_ path: String)
+    case superseded(_ path: String)
 
     package var description: String {
         switch self {
@@ -49,6 +50,11 @@ package enum LogError: Error, Equatable, CustomStringConvertible {
                 "The backup or restore into \"\(path)\" is unfinished. Unless it still runs, remove the directory and begin again."
         case .backup(let path):
             return "The directory \"\(path)\" is a backup. Make a data directory from it with `lockstep log restore`."
+        case .superseded(let path):
+            return """
+                The mirror of this cluster was promoted, so the node with the data directory "\(path)" serves no more. Use the promoted \
+                cluster. Move the directory away, and run `lockstep mirror run` here to follow that cluster.
+                """
         case .empty(let path):
             return "There is no log in \"\(path)\". Name the `dataDirectory` of a node."
         }

@@ -88,7 +88,7 @@ package struct LogRecord: Sendable {
     package var isFull: Bool { bytes.count >= 1 << 17 }
 
     /// Appends the record that follows; false if this record is full, or `next` begins a term.
-    mutating func join(_ next: LogRecord) -> Bool {
+    package mutating func join(_ next: LogRecord) -> Bool {
         guard !isFull, next.end.term == end.term else { return false }
         bytes += next.bytes
         end = next.end
@@ -124,7 +124,7 @@ package struct LogRecord: Sendable {
     }
 
     /// Returns the entries between two indices.
-    func clamped(from first: UInt64, to last: UInt64) -> LogRecord {
+    package func clamped(from first: UInt64, to last: UInt64) -> LogRecord {
         let rest = start.index < first ? split { $1.index <= first }.tail : self
         return end.index > last ? rest.split { $1.index <= last }.head : rest
     }

@@ -263,24 +263,22 @@ package final class LogStore: Sendable {
 
     /// Applies changes, all or none, and frees the files that are no longer needed.
     package func apply(_ changes: [Change]) throws(LogError) {
-        try checkFiles()
-        var manifest = manifest
-        for (group, apply) in changes {
-            var history =
-                manifest.groups[group] ?? GroupHistory(number: (manifest.groups.values.map(\.number).max() ?? 0) + 1)
-            apply(&history)
-            manifest.groups[group] = history
-        }
-        try save(manifest)
-        try collect()
+        try change { for (group, apply) in changes { apply(&$0[creating: group]) } }
     }
 
     /// Removes groups and records deletions, all or none, and frees the files that are no longer needed.
     package func remove(_ groups: [String], recording deleted: [DeletedHistory]) throws(LogError) {
+        try change { manifest in
+            for group in groups { manifest.groups[group] = nil }
+            manifest.deleted = deleted
+        }
+    }
+
+    /// Changes the manifest in one step, and frees the files that are no longer needed.
+    package func change(_ body: (inout Manifest) -> Void) throws(LogError) {
         try checkFiles()
         var manifest = manifest
-        for group in groups { manifest.groups[group] = nil }
-        manifest.deleted = deleted
+        body(&manifest)
         try save(manifest)
         try collect()
     }

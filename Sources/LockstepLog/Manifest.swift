@@ -22,10 +22,10 @@ package struct Manifest: Sendable, Codable {
     /// The version of the layout of all files.
     package static let format: UInt64 = 4
 
-    package let owner: LogOwner
+    package var owner: LogOwner
     /// A random number: a directory that was lost and made anew is another one.
     package let identity: UInt64
-    package internal(set) var groups: [String: GroupHistory] = [:]
+    package var groups: [String: GroupHistory] = [:]
     /// The segment that is being written.
     package internal(set) var tail: Tail?
     /// The last segment in which batches were given up behind damage. It is kept for an operator.
@@ -36,6 +36,11 @@ package struct Manifest: Sendable, Codable {
     package var incompleteGroups: [String]?
     /// The latest deletions, oldest first; nil before the first deletion.
     package internal(set) var deleted: [DeletedHistory]?
+
+    /// The bytes that `LockstepMirror` keeps in the directory of a node, a mirror or a witness.
+    package var mirroring: [UInt8]?
+    /// True if the mirror of this directory's cluster was promoted, so that the node must not start again.
+    package var isSuperseded: Bool?
 
     package struct Tail: Sendable, Codable {
         package let segment: Segment
@@ -52,6 +57,12 @@ package struct Manifest: Sendable, Codable {
     /// The names of the files that are in use.
     package var files: Set<String> {
         Set(groups.values.flatMap(\.files) + [tail?.segment.file, damagedFile].compactMap(\.self))
+    }
+
+    /// The history of a group, which is created if it is missing.
+    package subscript(creating group: String) -> GroupHistory {
+        get { groups[group] ?? GroupHistory(number: (groups.values.map(\.number).max() ?? 0) + 1) }
+        set { groups[group] = newValue }
     }
 
     /// The bytes of each segment that some group still needs.

@@ -17,6 +17,7 @@ struct StatusDocument: Encodable {
     private let bucketSeconds = DurationCounts.bounds
     private let groups: [Group]
     private let disk: Disk?
+    private let mirror: Mirror?
     private let locks: [LockStatus]
     private let gauges: [Gauges]
     private let resources: [Resource]
@@ -48,6 +49,9 @@ struct StatusDocument: Encodable {
         pollers = report.pollers.map { Poller(mode: $0.mode.rawValue) }
         groups = report.groups.map(Group.init)
         disk = report.disk.map { Disk(path: $0.path, writtenBytes: $0.writtenBytes, writes: Histogram($0.writes)) }
+        mirror = report.mirror.map {
+            Mirror(fence: "\($0.policy)", isConnected: $0.isConnected, lagSeconds: $0.lagSeconds, lagBytes: $0.lagBytes)
+        }
         resources = report.resources.map {
             Resource(resource: $0.kind.rawValue, group: $0.group, used: $0.used, limit: $0.limit)
         }
@@ -79,6 +83,13 @@ struct StatusDocument: Encodable {
         let time: Double
         let reason: String
         let seconds: Double
+    }
+
+    private struct Mirror: Encodable {
+        let fence: String
+        let isConnected: Bool
+        let lagSeconds: Double
+        let lagBytes: Int
     }
 
     private struct Poller: Encodable {

@@ -50,6 +50,10 @@ package struct Setting: Sendable {
             "dataDirectory", \.dataDirectory, Formats.path.optional,
             "The directory for the write-ahead log and the snapshots of durable groups."),
         Setting(
+            "mirror", \.mirror, Formats.mirror.optional,
+            "The fence between this cluster and its mirror in another region. If not set, no mirror can follow the cluster."
+        ),
+        Setting(
             "monitoring", \.monitoring, Formats.address.map { .init(listen: $0) },
             "The address of the HTTP port for health checks, metrics and the live page."),
         Setting(

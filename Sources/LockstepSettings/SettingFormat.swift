@@ -35,8 +35,8 @@ package enum Formats {
     static let key = SettingFormat<ClusterKey>(form: "16 to 1024 bytes of random text") {
         ClusterKey.sizes.contains($0.utf8.count) ? .secret(Array($0.utf8)) : nil
     }
-    static let address = SettingFormat<NodeAddress>(form: "`HOST:PORT`") { NodeAddress($0) }
-    static let seeds = SettingFormat<[NodeAddress]>(form: "`HOST:PORT,…` with ports from 1 to 65535") {
+    package static let address = SettingFormat<NodeAddress>(form: "`HOST:PORT`") { NodeAddress($0) }
+    package static let seeds = SettingFormat<[NodeAddress]>(form: "`HOST:PORT,…` with ports from 1 to 65535") {
         list($0) { NodeAddress($0).flatMap { $0.port == 0 ? nil : $0 } }
     }
 
@@ -67,6 +67,12 @@ package enum Formats {
     static let security = SettingFormat<FabricChoice.Security>(form: "`tls[:FOLDER]` or `plaintext`") { text in
         if let folder = text.after("tls:") { return .tls(.folder(folder)) }
         return ["tls": .tls(), "plaintext": .plaintext][text]
+    }
+
+    static let mirror = SettingFormat<MirrorPolicy>(form: "`witness:HOST:PORT`, `stop-with-mirror` or `no-fence`") {
+        text in
+        text.after("witness:").flatMap(NodeAddress.init).map(MirrorPolicy.witness)
+            ?? [.stopWithMirror, .noFence].first { $0.description == text }
     }
 
     private static func quantity(_ text: String, units: [String: Int]) -> Int? {

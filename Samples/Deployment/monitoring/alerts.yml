@@ -78,6 +78,20 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full in four hours."
           reason: A node with a full disk leaves, and the disks of replicas fill together. Half an hour outlasts a snapshot.
+      - alert: LockstepMirrorLags
+        expr: lockstep_mirror_lag_seconds > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind."
+          reason: A forced promotion would lose that much. A healthy mirror is a fraction of a second behind, and two minutes outlast its restart.
+      - alert: LockstepMirrorWitnessMissing
+        expr: lockstep_mirror_witness_missing == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no lease from the witness of its mirror."
+          reason: The cluster stops if it loses its mirror too, and a forced promotion needs the witness.
       - alert: LockstepClockStepped
         expr: abs(lockstep_clock_step_seconds) > 1
         labels: {severity: warning}

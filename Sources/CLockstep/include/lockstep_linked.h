@@ -10,6 +10,9 @@ const void *lockstep_linked_network(void);
 // The server of monitoring ports, of `LockstepMonitoring`.
 const void *lockstep_linked_monitoring(void);
 
+// The server of mirrors, of `LockstepMirror`.
+const void *lockstep_linked_mirror(void);
+
 // The listener for the shutdown of a service group, of `LockstepServiceLifecycle`.
 const void *lockstep_linked_shutdown(void);
 

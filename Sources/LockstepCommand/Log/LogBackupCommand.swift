@@ -27,6 +27,10 @@ struct LogBackupCommand: ParsableCommand {
 
     func run() throws {
         let owner = try LogCommand.open(directory).manifest.owner
+        guard NodeConfiguration.isName(owner.node) else {
+            throw ProgramFailure(
+                "\"\(directory)\" belongs to a mirror or its witness. Back up the data directory of a node.")
+        }
         try LogCommand.copy(to: to) { copy in
             try Self.retryingWhileFilesChange {
                 let source = try LogCommand.open(directory)

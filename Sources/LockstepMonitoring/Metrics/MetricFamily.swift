@@ -68,6 +68,14 @@ extension NodeReport {
             single(
                 "lockstep_certificate_expiry_timestamp_seconds", "The time at which the node's certificate expires.",
                 certificateExpiry.map { Double($0) }),
+            single(
+                "lockstep_mirror_lag_seconds", "The age of the state that a promotion would give.", mirror?.lagSeconds),
+            single(
+                "lockstep_mirror_lag_bytes", "The size of the updates that a promotion would lack.",
+                mirror.map { Double($0.lagBytes) }),
+            single(
+                "lockstep_mirror_witness_missing", "1 if the node has no lease from the witness of its mirror.",
+                mirror.map { $0.lacksWitness ? 1 : 0 }),
             family("lockstep_problems", "The problems that the node reports.", by: topic) { index in
                 Double(problems.count { $0.topic == topics[index] })
             },

@@ -220,7 +220,7 @@ function showMembers(status) {
   show("members", present.length ? [...present, ...lost] : element("li", {}, "This node is in no view."));
 }
 
-function showTotals({ groups, disk, clients, pollers, resources }) {
+function showTotals({ groups, disk, clients, mirror, pollers, resources }) {
   const tile = (name, figure, ...notes) => element("div", {}, element("dt", {}, name),
     element("dd", {}, element("p", { class: "figure" }, figure), notes.map(note)));
   const space = resources.find(({ resource }) => resource === "disk_bytes");
@@ -231,6 +231,9 @@ function showTotals({ groups, disk, clients, pollers, resources }) {
     tile("Updates/s", rate(groups, "calls"), `${rate(groups, "queries")} queries/s`),
     tile("Latency, p99", ...latency(groups)),
     tile("Disk write, p99", ...writes, space && `${bytes(space.limit - space.used)} free`),
+    ...mirror
+      ? [tile("Mirror lag", duration(mirror.lagSeconds), mirror.isConnected ? bytes(mirror.lagBytes) : "not connected", mirror.fence)]
+      : [],
     tile("Clients", whole(clients)),
     tile("Pollers", pollers.length, list([...new Set(pollers.map(poller => poller.mode))], 3)));
 }

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepSettings
 import LockstepShards
 import Logging
 
@@ -12,12 +13,14 @@ struct Program {
         let number = arguments.last.flatMap(UInt16.init).map(Int.init)
         do {
             switch (arguments.first, number) {
-            case ("member", let port) where arguments.count > 1: try await serve(as: arguments[1], withPageAt: port)
+            case ("member", let port) where arguments.count > 1: try await serve(local(arguments[1], withPageAt: port))
+            case ("member", _): try await serve(NodeSettings().configuration())
             case ("open", _): try await open(connect())
             case ("transfer", let seconds?): try await transfer(for: seconds, in: connect())
+            case ("enrol", _): try await enrol(in: connect())
             case ("audit", _): try await audit(connect())
             default:
-                print("Usage: Accounts member NAME [PORT] | open | transfer SECONDS | audit")
+                print("Usage: Accounts member [NAME [PORT]] | open | transfer SECONDS | enrol | audit")
                 exit(64)
             }
         } catch let error as LockstepError {
@@ -26,11 +29,16 @@ struct Program {
         }
     }
 
-    static func serve(as name: String, withPageAt port: Int?) async throws {
+    /// Returns the configuration of a member on this host.
+    static func local(_ name: String, withPageAt port: Int?) -> NodeConfiguration {
         var configuration = NodeConfiguration(
             cluster: "accounts", name: name, expecting: 3, dataDirectory: "data/\(name)")
         if let port { configuration.monitoring = Monitoring(listen: NodeAddress("127.0.0.1", port: port)) }
-        let node = try await Node.join(configuration, logger: Logger(label: name))
+        return configuration
+    }
+
+    static func serve(_ configuration: NodeConfiguration) async throws {
+        let node = try await Node.join(configuration, logger: Logger(label: configuration.name))
         _ = try await node.host(
             "accounts", shards: 8, placement: .replicas(3), options: .init(durability: .everyMember)
         ) {
@@ -40,7 +48,10 @@ struct Program {
     }
 
     static func connect() async throws -> Accounts.Sharded {
-        try await Client.connect(ClientConfiguration(cluster: "accounts")).shards(Accounts.self, "accounts")
+        let configuration =
+            getenv("LOCKSTEP_CLUSTER") == nil
+            ? ClientConfiguration(cluster: "accounts") : try NodeSettings().clientConfiguration()
+        return try await Client.connect(configuration).shards(Accounts.self, "accounts")
     }
 
     static func open(_ accounts: Accounts.Sharded) async throws {
@@ -71,6 +82,19 @@ struct Program {
                 }
             }
             print("\(made) transfers made, \(refused) refused")
+        }
+    }
+
+    /// Opens further accounts without money, and prints the time of each answer. So an audit shows which of them a mirror has lost.
+    static func enrol(in accounts: Accounts.Sharded) async throws {
+        let first = try await accounts.all.count().reduce(0, +)
+        for number in first... {
+            try await accounts.open(number, with: 0)
+            var time = timeval()
+            gettimeofday(&time, nil)
+            print("\(number + 1) accounts at \(Double(time.tv_sec) + Double(time.tv_usec) / 1e6)")
+            fflush(nil)
+            try await Task.sleep(for: .milliseconds(10))
         }
     }
 

@@ -72,6 +72,9 @@ public struct NodeConfiguration: Sendable, Hashable {
     /// The directory in which this node keeps its durable groups (``GroupOptions/durability``). It is created if it is missing,
     /// and belongs to this node's name and cluster from then on.
     public var dataDirectory: String?
+    /// Lets a mirror in another region follow the durable groups, and chooses the fence between the regions; nil for no mirror. Give all
+    /// nodes the same policy.
+    public var mirror: MirrorPolicy?
     /// A node whose disk has not finished a write for this long, while those of other replicas have, leaves its
     /// cluster.
     public var diskTimeout: Duration = .seconds(5)
@@ -139,6 +142,14 @@ public struct NodeConfiguration: Sendable, Hashable {
         try Self.require(
             diskTimeout >= .milliseconds(20), "`diskTimeout` is \(diskTimeout); it must be 20 milliseconds or more.")
         try Self.require(dataDirectory != "", "`dataDirectory` is empty; it must be a path, or nil.")
+        try Self.require(
+            mirror == nil || dataDirectory != nil || !role.hosts,
+            "`mirror` is set, and a mirror follows only durable groups. Set `dataDirectory` too.")
+        if case .witness(let address) = mirror {
+            try Self.require(
+                address.isValid && address.port > 0,
+                "`mirror` names the witness \(address); it needs a host, and a port from 1 to 65535.")
+        }
         try Self.require(leaveTimeout > .zero, "`leaveTimeout` is \(leaveTimeout); it must be positive.")
         if let bytes = memoryLimitBytes {
             try Self.require(bytes > 0, "`memoryLimitBytes` is \(bytes); it must be positive, or nil.")

@@ -27,6 +27,8 @@ public struct NodeStatus: Sendable, Hashable, Codable {
     public internal(set) var hearsMajority = true
     /// The number of further failures that the cluster tolerates; nil if the node was too busy to report it.
     public internal(set) var tolerance: FailureTolerance?
+    /// The state of the mirror; nil without ``NodeConfiguration/mirror``.
+    public internal(set) var mirror: MirrorStatus?
 
     /// A member of the view.
     public struct Member: Sendable, Hashable, Codable {

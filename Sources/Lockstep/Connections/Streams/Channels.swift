@@ -8,11 +8,13 @@ package struct ChannelAddress: Hashable, Sendable, Codable {
     package let id: UInt64
     /// The port for other hosts.
     package let port: NodeAddress?
+    /// True for the channels on which a member serves its mirror.
+    package var isForMirror = false
 
     package init(id: UInt64, port: NodeAddress?) { (self.id, self.port) = (id, port) }
 
     /// The name of the abstract socket. The handshake signs it for connections between hosts too.
-    fileprivate var text: String { "lockstep-channels/\(String(id, radix: 16))" }
+    fileprivate var text: String { "lockstep-\(isForMirror ? "mirror" : "channels")/\(String(id, radix: 16))" }
 }
 
 /// The credentials with which a member or a client opens ``Channels``.
@@ -22,6 +24,17 @@ package struct ChannelCredentials: Sendable {
     /// Nil if the process cannot trust other hosts.
     let caller: StreamCaller?
     let logger: Logger
+}
+
+extension ChannelCredentials {
+    /// Loads the key, and the certificate if `security` asks for one. Without `security` the channels stay on this host.
+    package init(
+        name: String, cluster: String, key: ClusterKey, security: FabricChoice.Security?, logger: Logger
+    ) throws {
+        let identity = NodeIdentity(cluster: cluster, name: name)
+        let caller = try security.map { try StreamCaller($0, of: identity, logger: logger) }
+        self.init(identity: identity, key: try key.load(), caller: caller, logger: logger)
+    }
 }
 
 /// Direct connections between processes of a cluster, for data that needs no order. Both ends prove the cluster's key, and connections
@@ -68,14 +81,16 @@ package final class Channels: SocketLoop {
     }
 
     /// Creates channels that listen at a port of their own.
-    package convenience init(_ credentials: ChannelCredentials, at port: NodeAddress, onThisHost: Bool) async throws {
+    package convenience init(
+        _ credentials: ChannelCredentials, at port: NodeAddress, id: UInt64 = randomNumber(), onThisHost: Bool
+    ) async throws {
         guard let caller = credentials.caller else {
             throw LockstepError(
                 .invalidConfiguration, "A client without `seeds` cannot listen at \(port). Name a seed.")
         }
         let endpoint = try await StreamEndpoint(at: port, caller, logger: credentials.logger)
         try self.init(
-            credentials, at: ChannelAddress(id: randomNumber(), port: endpoint.address), onThisHost: onThisHost,
+            credentials, at: ChannelAddress(id: id, port: endpoint.address), onThisHost: onThisHost,
             comingIn: endpoint.channels)
         self.endpoint = endpoint
     }
@@ -105,7 +120,9 @@ package final class Channels: SocketLoop {
             {
                 socket
             } else {
-                address.port.flatMap { try? credentials.caller?.connect(to: $0, for: .channels) }
+                address.port.flatMap {
+                    try? credentials.caller?.connect(to: $0, for: address.isForMirror ? .mirror : .channels)
+                }
             }
         guard let socket else { return nil }
         let link = Link(socket, Handshake(as: .caller, at: address.text, key: credentials.key))

@@ -2,11 +2,12 @@ import Logging
 
 /// The port of a node for nodes of other hosts: all connections come in here, and state their purpose.
 final class StreamEndpoint: Sendable {
-    /// Connections of nodes that look for the cluster, of its nodes, of clients, and of ``Channels``.
+    /// Connections of nodes that look for the cluster, of its nodes, of clients, of ``Channels``, and of its mirror.
     let visitors: StreamQueue
     let nodes: StreamQueue
     let clients: StreamQueue
     let channels: StreamQueue
+    let mirrors: StreamQueue
     /// Connects to other nodes as this one.
     let caller: StreamCaller
     private let port: any StreamPort
@@ -17,13 +18,14 @@ final class StreamEndpoint: Sendable {
     /// - Throws: `RendezvousError.rejected` if the address is not available.
     init(at address: NodeAddress, _ caller: StreamCaller, logger: Logger) async throws {
         let (visitors, nodes, clients) = (try StreamQueue(), try StreamQueue(), try StreamQueue())
-        let channels = try StreamQueue()
-        self.channels = channels
+        let (channels, mirrors) = (try StreamQueue(), try StreamQueue())
+        (self.channels, self.mirrors) = (channels, mirrors)
         port = try await caller.network.listen(at: address, caller.security, logger: logger) { stream in
             switch stream.purpose {
             case .rendezvous: visitors.add(stream)
             case .clients: clients.add(stream)
             case .channels: channels.add(stream)
+            case .mirror: mirrors.add(stream)
             default: nodes.add(stream)
             }
         }
@@ -56,6 +58,6 @@ final class StreamEndpoint: Sendable {
     /// Frees the port.
     func close() {
         port.close()
-        for queue in [visitors, nodes, clients, channels] { queue.setOpen(false) }
+        for queue in [visitors, nodes, clients, channels, mirrors] { queue.setOpen(false) }
     }
 }

@@ -13,6 +13,8 @@ package enum StreamPurpose: UInt8, Sendable {
     case polling1, polling2, polling3, polling4, polling5, polling6, polling7
     /// The caller wants one of the ``Channels`` of a module.
     case channels
+    /// The caller is a mirror, and wants ``Channels`` that carry the logs.
+    case mirror
 
     private static let further: [StreamPurpose] = [
         .polling1, .polling2, .polling3, .polling4, .polling5, .polling6, .polling7,
@@ -30,7 +32,7 @@ package enum StreamPurpose: UInt8, Sendable {
     /// The channel of the fabric that a connection is for, nil if it is for none.
     var channel: FabricChannel? {
         switch self {
-        case .rendezvous, .mesh, .clients, .channels: nil
+        case .rendezvous, .mesh, .clients, .channels, .mirror: nil
         case .polling: .polling
         case .membership: .membership
         default: Self.further.firstIndex(of: self).map { .poller($0 + 1) }

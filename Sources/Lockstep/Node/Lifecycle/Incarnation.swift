@@ -18,6 +18,7 @@ final class Incarnation: Sendable {
     /// Nil if the node has no memory limit.
     let memoryWatch: MemoryWatch?
     let clientServer = Mutex<ClientServer?>(nil)
+    let mirrorService = Mutex<(any MirrorService)?>(nil)
     /// The reason why the node has left without the poller.
     private let abandonment = Mutex<LockstepError?>(nil)
     /// Answered when leaving no longer has to wait for the poller.
@@ -51,6 +52,7 @@ final class Incarnation: Sendable {
         -> Incarnation
     {
         let deadline = configuration.joinTimeout.deadline
+        if configuration.mirror != nil, configuration.role.hosts { _ = try LinkedModules.mirror() }
         var log: NodeLog?
         if let path = configuration.dataDirectory {
             log = try await NodeLog.open(LocalDisk(path), for: configuration, logger: logger)
@@ -90,8 +92,12 @@ final class Incarnation: Sendable {
         let incarnation = Incarnation(membership, registry, cluster: configuration.cluster, logger)
         do {
             try incarnation.watch(stallTimeout: configuration.stallTimeout)
+            if let node = MirroredNode(incarnation) {
+                let service = try LinkedModules.mirror().serve(node)
+                incarnation.mirrorService.withLock { $0 = service }
+            }
         } catch {
-            await incarnation.leave(because: error)
+            await incarnation.leave(because: error as? LockstepError ?? .hasLeft)
             throw error
         }
         incarnation.serveClients(configuration)
@@ -125,6 +131,7 @@ final class Incarnation: Sendable {
     private func stopWatching() {
         watchdogs.withLock(\.self).forEach { $0.stop() }
         memoryWatch?.stop()
+        mirrorService.withLock { $0.take() }?.stop()
     }
 
     func status(hashingState: Bool = false) async throws -> NodeStatus {
@@ -133,6 +140,7 @@ final class Incarnation: Sendable {
             hashingState: hashingState,
             link: { membership.inbox.link(to: $0.incarnation) })
         status.hearsMajority = await membership.asking == nil
+        status.mirror = mirrorService.withLock(\.self)?.status
         return status
     }
 

@@ -133,7 +133,8 @@ extension Incarnation {
             // A rolling restart must not go on between this node's joining and its hosting.
             report.obstacle = report.obstacle ?? "The node hosts no group yet."
         }
-        report.obstacle = report.obstacle ?? hosting.obstacle
+        report.mirror = mirrorService.withLock(\.self)?.status
+        report.obstacle = report.obstacle ?? report.mirror?.refusal ?? hosting.obstacle
         if case .tls(let credentials)? = membership.rendezvous.network?.endpoint.caller.security {
             report.certificateExpiry = credentials.validUntil
         }

@@ -5,7 +5,7 @@ public struct NodeProblem: Sendable, Hashable, Codable {
 
     /// The part of the system that a problem concerns.
     public enum Topic: String, Sendable, Codable, CaseIterable {
-        case node, member, group, poller, disk, quota, clock, resource
+        case node, member, group, poller, disk, quota, clock, resource, mirror
     }
 
     /// The urgency of the problem.
@@ -36,6 +36,7 @@ struct Diagnosis {
         checkNode(report)
         for group in report.groups { check(group, on: report.pollers[group.poller]) }
         checkMembers(report)
+        if let mirror = report.mirror { check(mirror) }
         for use in report.resources where use.fraction >= 0.9 { check(use) }
         if let earlier { checkGrowth(from: earlier, to: report) }
     }
@@ -146,6 +147,22 @@ struct Diagnosis {
         let shortDelay = text(GroupReport.shortDelay / .seconds(1))
         for name in report.oftenLate where !named.contains(name) {
             add(.warning, .member, "The member \"\(name)\" keeps delaying updates by \(shortDelay) or more.", advice)
+        }
+    }
+
+    private mutating func check(_ mirror: MirrorStatus) {
+        if mirror.lagSeconds >= 10 {
+            add(
+                .warning, .mirror,
+                "The mirror is \(text(mirror.lagSeconds)) behind. \(mirror.obstacle ?? "It receives the updates late.")",
+                "A forced promotion would lose that much. Check that `lockstep mirror run` runs, and check its link and its disk."
+            )
+        }
+        if mirror.lacksWitness {
+            add(
+                .warning, .mirror, "This node has no lease from its witness (\(mirror.policy)).",
+                "The cluster stops if it loses its mirror too. Start `lockstep mirror witness`; this node's log says why a running witness refuses."
+            )
         }
     }
 

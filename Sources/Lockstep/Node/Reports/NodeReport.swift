@@ -73,6 +73,8 @@ public struct NodeReport: Sendable {
     public internal(set) var groups: [GroupReport] = []
     /// The data directory; nil if the node has none.
     public internal(set) var disk: DiskReport?
+    /// The state of the mirror; nil without ``NodeConfiguration/mirror``.
+    public internal(set) var mirror: MirrorStatus?
     /// The time at which the node's certificate expires, in seconds since 1970; nil without TLS.
     public internal(set) var certificateExpiry: Int?
     /// The resources that have a limit, one entry for each kind. Among the resources of groups, the fullest counts.

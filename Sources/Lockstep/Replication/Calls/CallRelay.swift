@@ -132,6 +132,8 @@ extension CallChannel {
             }
         }
         if header.kind == .clientCall { try await queue.throttle.pass(by: deadline, in: group) }
+        // The parts of a long message get stamps of their own.
+        if header.kind == .forwarded { queue.clock?.note(header.stamp) }
         let reply = try await queue.send(message, for: .pipelining(deadline: deadline))
         if header.kind == .forwarded { return try await queue.outcome(of: reply) }
         return try WireWriter.bytes(of: await queue.outcome(of: reply, as: ClientAnswer.self))

@@ -57,7 +57,7 @@ package final class GroupRegistry: Sendable {
         callTimeout = configuration.callTimeout
         ringSize = configuration.ringBytes
         parts = PartBudget(ValueLimit(bytes: configuration.valueLimitBytes))
-        calls.serve(resultsWithin: parts.limit) { [weak self] call, reply in
+        calls.serve(resultsWithin: parts.limit, clock: clock) { [weak self] call, reply in
             guard let self else { return reply(.refused(LockstepError.hasLeft.message)) }
             CallRelay.take(call, in: self, reply: reply)
         }

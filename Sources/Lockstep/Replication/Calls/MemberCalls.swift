@@ -33,6 +33,8 @@ package final class MemberCalls: Sendable {
         var failure: LockstepError?
         var relay: Relay?
         var valueLimit = ValueLimit.usual
+        /// Answers carry its time, so that an update that follows an answer is later than the update that has given it.
+        var clock: HybridClock?
     }
 
     /// Takes a call between groups from a member, and replies once.
@@ -197,6 +199,7 @@ package final class MemberCalls: Sendable {
             if let mesh = state.withLock(\.mesh) { messages.noteReceipt(from: node, over: mesh) }
         case MemberReplyBytes.kind:
             guard let reply = try? MemberReplyBytes(checking: bytes), isAsked(node, reply.question) else { return }
+            if case .answered(_, _, let time) = reply { state.withLock(\.clock)?.note(time) }
             finish(reply.question, reply.reply)
         default:
             break
@@ -204,15 +207,16 @@ package final class MemberCalls: Sendable {
     }
 
     /// Sets the limit of the results that this node sends, and the function that takes the calls which other members relay through it.
-    func serve(resultsWithin limit: ValueLimit, relay: @escaping Relay) {
-        state.withLock { ($0.valueLimit, $0.relay) = (limit, relay) }
+    func serve(resultsWithin limit: ValueLimit, clock: HybridClock, relay: @escaping Relay) {
+        state.withLock { ($0.valueLimit, $0.clock, $0.relay) = (limit, clock, relay) }
     }
 
     /// Returns the function that sends the reply to a node's question.
     private func replying(to question: UInt64, of node: UInt64) -> @Sendable (MemberReply) -> Void {
         { [weak self] reply in
             guard let self, case (let mesh?, let limit) = state.withLock({ ($0.mesh, $0.valueLimit) }) else { return }
-            let bytes = MemberReplyBytes(question: question, reply.limited(to: limit)).bytes
+            let time = state.withLock(\.clock)?.latestUpdate ?? 0
+            let bytes = MemberReplyBytes(question: question, reply.limited(to: limit), at: time).bytes
             messages.send(MemberReplyBytes.kind, bytes, to: node, over: mesh)
         }
     }

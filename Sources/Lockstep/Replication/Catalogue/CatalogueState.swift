@@ -244,6 +244,11 @@ package struct CatalogueState: Codable, Sendable {
         return Set(others).union(stored.filter { groups[$0]?.hosts[me] == nil }).sorted()
     }
 
+    /// The durable groups that some member hosts, each with its origin.
+    var durableOrigins: [String: UInt64] {
+        groups.reduce(into: [:]) { if !$1.value.hosts.isEmpty { $0[$1.key] = $1.value.durable?.vote.origin } }
+    }
+
     /// Returns true if a member of the view runs a release without a group.
     func isInRollout(_ group: GroupID, in view: View) -> Bool {
         !complete.isEmpty && groups[group.name]?.isInRollout(in: view, complete: complete) == true

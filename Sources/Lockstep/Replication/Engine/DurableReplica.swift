@@ -25,7 +25,7 @@ final class DurableReplica: Replica {
     /// The end of the entries that were handed to the actor.
     var applied = LogPosition()
     /// The index up to which entries may run.
-    private var committed: UInt64 = 0
+    private(set) var committed: UInt64 = 0
     /// One bit for the place of each holder; nil until the holder set is established.
     private(set) var holders: UInt64?
     /// True if the holder set is thin, so that entries wait for their marks.
@@ -173,10 +173,13 @@ final class DurableReplica: Replica {
     private var mayRunNext: Bool {
         switch (stage, steps.first) {
         case (.loading, _), (.live, nil): false
-        case (_, .record(let record, _)): record.end.index <= committed
-        default: applied.index <= committed
+        case (_, .record(let record, _)): record.end.index <= committed && !isFenced
+        default: applied.index <= committed && !isFenced
         }
     }
+
+    /// True if the mirror may have been promoted. Entries are still logged and committed, and nothing runs.
+    private var isFenced: Bool { log.node.fence?.isOpen == false }
 
     private func runCommitted() -> Bool {
         guard let session, mayRunNext else { return false }
@@ -242,13 +245,17 @@ final class DurableReplica: Replica {
     private var isIdle: Bool { isLive && steps.isEmpty && open.isEmpty }
 
     func answer(_ queries: [OutgoingQuery]) {
+        if isFenced {
+            guard let refusal = log.node.fence?.refusal.withLock(\.self) else { return holdCaller(.queries(queries)) }
+            return InFlight.queries(queries).fail(refusal, queries: refusal)
+        }
         guard !isIdle else { return runner.answer(queries) }
         if isLive { runner.answer(queries.filter { $0.way == .local }) }
         let later = queries.filter { !isLive || $0.way != .local }
         if !later.isEmpty { holdCaller(.queries(later)) }
     }
 
-    func serve(_ call: MemberCall) { if isIdle { runner.serve(call) } else { holdCaller(.call(call)) } }
+    func serve(_ call: MemberCall) { if isIdle, !isFenced { runner.serve(call) } else { holdCaller(.call(call)) } }
 
     /// Holds a step that no ring limits. Now and then it drops those whose callers have given up.
     private func holdCaller(_ step: Step) {
@@ -269,7 +276,10 @@ final class DurableReplica: Replica {
         if isIdle || session == nil { runner.setRunsEffects(runsEffects) } else { hold(.runsEffects(runsEffects)) }
     }
 
-    func driveEffects() -> Int64? { isLive ? runner.driveEffects() : nil }
+    func driveEffects() -> Int64? {
+        guard isLive else { return nil }
+        return isFenced ? Duration.milliseconds(100).deadline : runner.driveEffects()
+    }
 
     func inspect(_ body: @escaping @Sendable ((any ReplicaState)?) -> Void) { runner.inspect(body) }
 

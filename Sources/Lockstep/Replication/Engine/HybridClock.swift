@@ -13,6 +13,9 @@ package final class HybridClock: Sendable {
     /// The time of this node, or of the latest update if that is ahead.
     var present: Timestamp { Timestamp(nanoseconds: max(base.nanoseconds, latest.load(ordering: .relaxed))) }
 
+    /// The time of the latest update that this node has run or heard of.
+    var latestUpdate: Int64 { latest.load(ordering: .relaxed) }
+
     /// Notes the time of an update, before any task can see that update.
     func note(_ time: Int64) { latest.max(time, ordering: .relaxed) }
 

@@ -63,28 +63,29 @@ extension MemberCallBytes: ControlValue {
 /// The reply to a call to one member, as it travels.
 @Wire
 enum MemberReplyBytes: Codable {
-    case answered(UInt64, EncodedOutcome)
+    /// The time is that of the latest update that has run on the member.
+    case answered(UInt64, EncodedOutcome, time: Int64)
     case refused(UInt64, String)
 
     /// The mesh's number for these messages.
     static let kind: UInt16 = 3
 
-    init(question: UInt64, _ reply: MemberReply) {
+    init(question: UInt64, _ reply: MemberReply, at time: Int64) {
         switch reply {
-        case .answered(let answer): self = .answered(question, EncodedOutcome(answer))
+        case .answered(let answer): self = .answered(question, EncodedOutcome(answer), time: time)
         case .refused(let reason): self = .refused(question, reason.cutToSentence)
         }
     }
 
     var question: UInt64 {
         switch self {
-        case .answered(let question, _), .refused(let question, _): question
+        case .answered(let question, _, _), .refused(let question, _): question
         }
     }
 
     var reply: MemberReply {
         switch self {
-        case .answered(_, let outcome): .answered(outcome.answer)
+        case .answered(_, let outcome, _): .answered(outcome.answer)
         case .refused(_, let reason): .refused(reason)
         }
     }

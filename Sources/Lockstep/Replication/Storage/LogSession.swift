@@ -20,6 +20,8 @@ final class LogSession: Sendable {
     let snapshotBase = Mutex<SnapshotBase?>(nil)
     /// Nil unless the replica is being loaded.
     let loadProgress = Mutex<LoadProgress?>(nil)
+    /// Gets each record that is appended, while a mirror follows the log.
+    let observer = Mutex<(@Sendable (LogRecord) -> Void)?>(nil)
 
     init(_ log: GroupLog, _ wake: @escaping @Sendable () -> Void) { (self.log, self.wake) = (log, wake) }
 
@@ -45,6 +47,7 @@ final class LogSession: Sendable {
 
     func append(_ record: LogRecord) {
         log.node.append(record, in: self)
+        if log.node.fence != nil { observer.withLock { $0?(record) } }
         if !log.node.rules.contains(.persistedBeforePublished) { notePersisted(record.end.index) }
     }
 

@@ -13,6 +13,8 @@ package final class NodeLog: Sendable {
     let logger: Logger
     /// The time at which the directory was locked. Its former process has granted no lease since.
     let lockedAt = now()
+    /// Nil unless the cluster has a mirror.
+    let fence: Fence?
     /// The votes that this node records in the directories of ended nodes.
     let proxyVotes = ProxyVotes()
     /// The groups whose next recovery may lose updates. An operator's consent counts for one start only.
@@ -61,6 +63,7 @@ package final class NodeLog: Sendable {
 
     private init(_ store: LogStore, _ configuration: NodeConfiguration, _ rules: Rules, _ logger: Logger) {
         (self.store, self.configuration, self.rules, self.logger) = (store, configuration, rules, logger)
+        fence = configuration.mirror.map { _ in Fence() }
         acceptedLosses = Mutex(Set(store.manifest.groups.filter(\.value.stored.acceptsLoss).keys))
     }
 
@@ -79,7 +82,9 @@ package final class NodeLog: Sendable {
         while true {
             do {
                 let store = try await read(within: configuration.joinTimeout) {
-                    try LogStore.open(disk, .create(empty), segmentBytes: segmentBytes)
+                    let store = try LogStore.open(disk, .create(empty), segmentBytes: segmentBytes)
+                    guard store.manifest.isSuperseded != true else { throw LogError.superseded(disk.path) }
+                    return store
                 }
                 return NodeLog(store, configuration, rules, logger)
             } catch let error as LockstepError where error.cause as? LogError == .locked(disk.path) && now() < patience

@@ -56,10 +56,13 @@ package struct Vote: Sendable, Hashable, Codable {
     package var sets: [HolderSet] = []
     /// The group's level, which never falls.
     package var level = 1
+    /// The number of times that the group has moved to a promoted mirror; nil for never. A witness tells the regions apart by it.
+    package var promotions: Int?
 
     /// Takes over the newer parts of another vote.
     mutating func merge(_ other: Vote) {
         (origin, term, level) = (origin == 0 ? other.origin : origin, max(term, other.term), max(level, other.level))
+        if other.promotions ?? 0 > promotions ?? 0 { promotions = other.promotions }
         guard let theirs = other.sets.last?.id else { return }
         if sets.last.map({ $0.id < theirs || $0.id == theirs && sets.count > other.sets.count }) ?? true {
             sets = other.sets
@@ -136,7 +139,7 @@ extension GroupHistory {
         stored.restore(as: origin, isComplete: isComplete)
     }
 
-    var skips: LogSkips {
+    package var skips: LogSkips {
         let stored = stored
         return LogSkips(stored.skipped, term: stored.skipTerm, snapshot: snapshots.last?.position.index ?? 0)
     }
@@ -170,7 +173,7 @@ extension LockstepError {
         let code: Code =
             switch error {
             case .failed, .damaged, .replaced: .storageFailed
-            case .locked, .otherOwner, .empty, .notEmpty, .unfinished, .backup: .invalidConfiguration
+            case .locked, .otherOwner, .empty, .notEmpty, .unfinished, .backup, .superseded: .invalidConfiguration
             case .newerFormat: .incompatible
             }
         self.init(code, error.description, cause: error)

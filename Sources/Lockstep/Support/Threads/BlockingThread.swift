@@ -35,7 +35,9 @@ package final class BlockingThread: Sendable {
     }
 
     /// Returns the result of long work on a thread of its own.
-    static func value<Value: Sendable>(named name: String, _ body: @escaping @Sendable () -> Value) async -> Value {
+    package static func value<Value: Sendable>(named name: String, _ body: @escaping @Sendable () -> Value) async
+        -> Value
+    {
         await withUnsafeContinuation { done in run(named: name) { done.resume(returning: body()) } }
     }
 
@@ -46,7 +48,9 @@ package final class BlockingThread: Sendable {
     }
 
     /// Blocks the calling thread until another one reports the end of some work, and throws its error.
-    static func wait(_ work: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) throws { try begin(work)() }
+    package static func wait(_ work: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) throws {
+        try begin(work)()
+    }
 
     /// Begins work on another thread, and returns the closure that waits for it.
     static func begin(_ work: (_ done: @escaping @Sendable ((any Error)?) -> Void) -> Void) -> () throws -> Void {

@@ -109,9 +109,10 @@ struct NetworkDamageTests {
             .answered(.failure(LockstepError(.methodThrew, "It is empty."))),
             .refused("It left."),
         ]
-        try Damage().check(replies.map { MemberReplyBytes(question: 6, $0).bytes }) { bytes in
+        try Damage().check(replies.map { MemberReplyBytes(question: 6, $0, at: 0).bytes }) { bytes in
             let reply = try MemberReplyBytes(checking: bytes)
-            return MemberReplyBytes(question: reply.question, reply.reply).bytes
+            let time: Int64 = if case .answered(_, _, let time) = reply { time } else { 0 }
+            return MemberReplyBytes(question: reply.question, reply.reply, at: time).bytes
         }
     }
 

@@ -370,7 +370,7 @@ struct OneMemberTests {
         }
         let answers: [EncodedAnswer] = [.success([1, 2]), .success([]), .failure(LockstepError(.methodThrew, "no"))]
         for answer in answers {
-            let read = try? MemberReplyBytes(checking: MemberReplyBytes(question: 7, .answered(answer)).bytes)
+            let read = try? MemberReplyBytes(checking: MemberReplyBytes(question: 7, .answered(answer), at: 0).bytes)
             #expect(read?.question == 7)
             switch (answer, read?.reply) {
             case (.success(let one), .answered(.success(let other))): #expect(one == other)
@@ -378,7 +378,7 @@ struct OneMemberTests {
             default: Issue.record("\(answer)")
             }
         }
-        let refused = try? MemberReplyBytes(checking: MemberReplyBytes(question: 8, .refused("why")).bytes)
+        let refused = try? MemberReplyBytes(checking: MemberReplyBytes(question: 8, .refused("why"), at: 0).bytes)
         #expect(refused?.question == 8)
         if case .refused("why") = refused?.reply {} else { Issue.record("a refusal must keep its reason") }
     }
@@ -391,7 +391,7 @@ struct OneMemberTests {
         calls.append(call.replacing("clerk".utf8, with: [UInt8](repeating: 0xFF, count: 5)))
         calls.append(MemberCallBytes(group: "clerk", view: 3, way: .local, patience: 1, payload: [1]).bytes)
         for bytes in calls { #expect(throws: ControlFlaw.self) { try MemberCallBytes(checking: bytes) } }
-        let reply = MemberReplyBytes(question: 7, .answered(.success([]))).bytes
+        let reply = MemberReplyBytes(question: 7, .answered(.success([])), at: 0).bytes
         var replies = reply.indices.map { Array(reply.prefix($0)) }
         replies += [reply.replacing("result".utf8, with: "insult".utf8), [1, 0, 0]]
         for bytes in replies { #expect(throws: ControlFlaw.self) { try MemberReplyBytes(checking: bytes) } }

@@ -1,0 +1,189 @@
+import CLockstep
+import Lockstep
+import LockstepLog
+import Logging
+import Synchronization
+
+/// The loop with which a member accepts its mirror, reports to it, and sends it the logs.
+final class MirrorFeed {
+    /// The state that other threads read or write.
+    final class Shared: Sendable {
+        struct Contact {
+            var isConnected = false
+            /// The last lag that the mirror has reported, with the time and the size of the node's log at that moment.
+            var (lag, time, bytesWritten) = (Lag(), now(), 0)
+        }
+
+        let contact = Mutex(Contact())
+        /// The survey that the pollers have finished.
+        fileprivate let survey = Mutex<MirroredNode.Survey??>(nil)
+    }
+
+    private final class Connection {
+        let link: Link<MirrorMessage, MemberMessage>
+        let shipper: LogShipper
+        /// The latest poll that has no survey yet.
+        var round: UInt64?
+        var standings: [String: Standing] = [:]
+        var deleted: Set<DeletedHistory> = []
+        var askAt: Int64 = 0
+
+        init(_ link: Link<MirrorMessage, MemberMessage>, _ node: MirroredNode) {
+            (self.link, shipper) = (link, LogShipper(node))
+        }
+    }
+
+    let channels: Channels
+    let shared = Shared()
+    private let node: MirroredNode
+    private let keeper: FenceKeeper
+    /// The connections that have not been welcomed.
+    private var strangers: [UInt64: Link<MirrorMessage, MemberMessage>] = [:]
+    private var mirror: Connection?
+    /// The poll for which the pollers are reading the logs.
+    private var surveying: (connection: Connection, report: Report)?
+    private var tickAt: Int64 = 0
+    private var hasMoreToSend = false
+
+    init(_ node: MirroredNode, _ keeper: FenceKeeper) throws {
+        (self.node, self.keeper, channels) = (node, keeper, try node.acceptChannels())
+    }
+
+    func turn() throws {
+        for (channel, event) in channels.takeEvents(waitingUntil: hasMoreToSend ? 0 : tickAt) {
+            switch event {
+            case .opened: break
+            case .message(let piece, _): try receive(piece, on: channel)
+            case .closed:
+                strangers[channel] = nil
+                guard channel == mirror?.link.channel else { break }
+                mirror = nil
+                shared.contact.withLock { $0.isConnected = false }
+                node.logger.warning("the connection with the mirror has ended")
+            }
+        }
+        if now() >= tickAt { tick() }
+        if let survey = shared.survey.withLock({ $0.take() }), let (connection, report) = surveying.take() {
+            finish(report, with: survey, for: connection)
+        }
+        beginSurvey()
+        mirror?.link.flush()
+        let batch = mirror.flatMap { $0.link.hasRoom ? $0.shipper.nextBatch() : nil } ?? []
+        mirror?.link.send(batch)
+        hasMoreToSend = !batch.isEmpty && mirror?.link.hasRoom == true
+    }
+
+    private func tick() {
+        tickAt = now() + Pace.tick
+        keeper.refresh()
+        for link in Array(strangers.values) + [mirror?.link].compactMap(\.self) where link.isSilent { link.close() }
+        guard let mirror, now() >= mirror.askAt else { return }
+        mirror.askAt = now() + Pace.renewal
+        mirror.link.send([.askLease(now())])
+    }
+
+    // MARK: - Receiving
+
+    private func receive(_ piece: [UInt8], on channel: UInt64) throws {
+        if let mirror, mirror.link.channel == channel {
+            for message in mirror.link.receive(piece) { try receive(message, from: mirror) }
+            return
+        }
+        let link = strangers[channel] ?? Link(channel, of: channels)
+        strangers[channel] = link
+        if case .hello(let greeting)? = link.receive(piece).first { try admit(link, greeting) }
+    }
+
+    private func admit(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting) throws {
+        let (record, name) = (keeper.record, node.configuration.name)
+        if let known = record.mirror, known != greeting.mirror, !greeting.replaced.contains(known) {
+            let isReplaced = record.replaced.contains(greeting.mirror)
+            let advice =
+                isReplaced
+                ? "That mirror has replaced this one. Remove this directory."
+                : "A cluster has one mirror. If that mirror is lost, and will never run or be promoted, add `--replace \(known)`."
+            return link.send([
+                .refusal("The node \"\(name)\" has the mirror \(known). \(advice)", isReplaced: isReplaced)
+            ])
+        }
+        guard record.mirror != greeting.mirror || greeting.session >= record.session else {
+            let sentence =
+                "The node \"\(name)\" has served a later copy of this mirror. Use that copy, or begin a new mirror."
+            return link.send([.refusal(sentence, isReplaced: false)])
+        }
+        try keeper.change { record in
+            (record.mirror, record.session, record.isPaused) = (greeting.mirror, greeting.session, greeting.pauses)
+            record.replaced.formUnion(greeting.replaced)
+        }
+        mirror?.link.close()
+        (strangers[link.channel], mirror, tickAt) = (nil, Connection(link, node), 0)
+        link.send([.welcome(node.policy)])
+        shared.contact.withLock { $0.isConnected = true }
+        node.logger.notice("the mirror has connected", metadata: ["mirror": "\(greeting.mirror)"])
+    }
+
+    private func receive(_ message: MirrorMessage, from mirror: Connection) throws {
+        switch message {
+        case .hello: mirror.link.close()
+        case .poll(let round, let lag):
+            mirror.round = round
+            shared.contact.withLock { [bytes = node.bytesWritten] contact in
+                guard lag.nanoseconds != nil else {
+                    return (contact.lag.bytes, contact.lag.obstacle) = (lag.bytes, lag.obstacle)
+                }
+                (contact.lag, contact.time, contact.bytesWritten) = (lag, now(), bytes)
+            }
+        case .follow(let stream, let group, let outline): mirror.shipper.follow(group, after: outline, as: stream)
+        case .unfollow(let stream): mirror.shipper.remove(stream)
+        case .wantSnapshot(let stream, let index): mirror.shipper.wantSnapshot(of: stream, from: index)
+        case .grant(let time): keeper.noteGrant(askedAt: time, byWitness: false)
+        case .supersede:
+            try keeper.supersede()
+            mirror.link.send([.superseded(hosts)])
+            // The mirror closes the connection when it has the answer. A node that ended at once might take the answer with it.
+            let deadline = now() + Pace.silenceMax
+            while now() < deadline, !channels.takeEvents(waitingUntil: deadline).contains(where: { $0.event.isClosing })
+            {
+                mirror.link.flush()
+            }
+            node.endAsSuperseded()
+        }
+    }
+
+    // MARK: - Reports
+
+    private var hosts: [UInt64] { node.view.members.filter { $0.role != .witness }.map(\.incarnation) }
+
+    private func beginSurvey() {
+        guard surveying == nil, let mirror, let round = mirror.round.take() else { return }
+        surveying = (mirror, Report(round: round, time: lockstep_realtime_ns(), hosts: hosts))
+        node.survey { [shared, wake = channels.wake] survey in
+            shared.survey.withLock { $0 = .some(survey) }
+            wake.wake()
+        }
+    }
+
+    /// Sends a report. The entries that it lets the shipper send come after it, so all entries before a report were committed before
+    /// its survey.
+    private func finish(_ report: Report, with survey: MirroredNode.Survey?, for mirror: Connection) {
+        var report = report
+        if let survey {
+            var standings = node.manifest.groups.mapValues { _ in Standing.dormant }
+            for group in survey.expected { standings[group] = .expected }
+            for (group, log) in survey.held { standings[group] = .held(origin: log.origin, end: log.end) }
+            let former = exchange(&mirror.standings, with: standings)
+            report.changed = standings.filter { former[$0.key] != $0.value }
+            report.removed = former.keys.filter { standings[$0] == nil }
+            if exchange(&mirror.deleted, with: survey.deleted) != survey.deleted {
+                report.deleted = Array(survey.deleted)
+            }
+            mirror.shipper.note(survey.held)
+            (report.isCurrent, report.backlogBytes) = (true, mirror.shipper.backlogBytes)
+        }
+        mirror.link.send([.report(report)])
+    }
+}
+
+extension Channels.Event {
+    fileprivate var isClosing: Bool { if case .closed = self { true } else { false } }
+}

@@ -1,0 +1,60 @@
+import Lockstep
+import Logging
+import Synchronization
+
+/// The threads with which one incarnation of a node serves its mirror, and calls its witness.
+private final class PrimaryService: MirrorService {
+    private let node: MirroredNode
+    private let keeper: FenceKeeper
+    private let shared: MirrorFeed.Shared
+    private let wakes = Mutex<[PollWake]>([])
+    private let isStopped = Atomic(false)
+
+    init(_ node: MirroredNode) throws {
+        keeper = try FenceKeeper(node)
+        nonisolated(unsafe) let feed = try MirrorFeed(node, keeper)
+        (self.node, shared) = (node, feed.shared)
+        // A thread of its own, so that a mirror that reads old logs from this node's disk cannot delay the lease.
+        if case .witness(let address) = node.policy {
+            nonisolated(unsafe) let caller = try WitnessCaller(at: address, for: node, keeper)
+            try start("lockstep-fence", waking: caller.channels.wake) { try caller.turn() }
+        }
+        try start("lockstep-mirror", waking: feed.channels.wake) { try feed.turn() }
+    }
+
+    /// - Parameter turn: Throws only if the node's log has ended, which ends the node too.
+    private func start(_ name: String, waking wake: PollWake, _ turn: @escaping @Sendable () throws -> Void) throws {
+        wakes.withLock { $0.append(wake) }
+        _ = try BlockingThread(name: name) { [self] in
+            while !isStopped.load(ordering: .relaxed), (try? turn()) != nil {}
+        }
+    }
+
+    var status: MirrorStatus {
+        var status = MirrorStatus(policy: node.policy)
+        let contact = shared.contact.withLock(\.self)
+        status.isConnected = contact.isConnected
+        status.lagSeconds = Double((contact.lag.nanoseconds ?? 0) + now() - contact.time) / 1e9
+        status.lagBytes = contact.lag.bytes + (contact.isConnected ? 0 : node.bytesWritten - contact.bytesWritten)
+        status.obstacle = contact.isConnected ? contact.lag.obstacle : "The mirror is not connected."
+        keeper.describe(in: &status)
+        return status
+    }
+
+    func stop() {
+        isStopped.store(true, ordering: .relaxed)
+        for wake in wakes.withLock(\.self) { wake.wake() }
+    }
+}
+
+private final class LinkedServer: MirrorServer {
+    static let shared = LinkedServer()
+
+    func serve(_ node: MirroredNode) throws -> any MirrorService { try PrimaryService(node) }
+}
+
+/// Gives `Lockstep` the server of mirrors. A program does not call this function.
+@_cdecl("lockstep_mirror")
+public func lockstepMirror() -> UnsafeRawPointer {
+    UnsafeRawPointer(Unmanaged.passUnretained(LinkedServer.shared).toOpaque())
+}

@@ -1,0 +1,70 @@
+import Lockstep
+import LockstepLog
+import Logging
+
+/// Asks a witness for a node's lease, again and again.
+final class WitnessCaller {
+    let channels: Channels
+    private let address: NodeAddress
+    private let node: MirroredNode
+    private let keeper: FenceKeeper
+    private var link: Link<WitnessAnswer, WitnessRequest>?
+    private var isOpen = false
+    private var askAt: Int64 = 0
+    private var lastProblem: String?
+
+    init(at address: NodeAddress, for node: MirroredNode, _ keeper: FenceKeeper) throws {
+        let configuration = node.configuration
+        channels = try Channels(
+            ChannelCredentials(
+                name: configuration.name, cluster: configuration.cluster, key: configuration.key,
+                security: configuration.fabric.security ?? .tls(), logger: node.logger))
+        (self.address, self.node, self.keeper) = (address, node, keeper)
+    }
+
+    func turn() throws {
+        for (channel, event) in channels.takeEvents(waitingUntil: askAt) where channel == link?.channel {
+            switch event {
+            case .opened: (isOpen, askAt) = (true, 0)
+            case .message(let piece, _): for answer in link?.receive(piece) ?? [] { try receive(answer) }
+            case .closed(let flaw):
+                (link, isOpen) = (nil, false)
+                note(flaw ?? "It cannot be reached.")
+            }
+        }
+        guard now() >= askAt else { return }
+        askAt = now() + Pace.renewal
+        if link?.isSilent == true { link?.close() }
+        if link == nil { link = channels.open(to: .ofWitness(at: address)).map { Link($0, of: channels) } }
+        guard isOpen else { return }
+        let record = keeper.record
+        link?.send([.lease(now(), promotions: record.promotions, replaced: record.replaced)])
+    }
+
+    private func receive(_ answer: WitnessAnswer) throws {
+        switch answer {
+        case .grant(let time):
+            keeper.noteGrant(askedAt: time, byWitness: true)
+            lastProblem = nil
+        case .superseded(let least):
+            // A node that has begun with an empty directory learns of the promotions with its first vote.
+            let votes = node.manifest.groups.values.map(\.stored.vote).filter { $0.origin != 0 }
+            guard let promotions = votes.map({ $0.promotions ?? 0 }).max() else {
+                return askAt = min(askAt, now() + Pace.tick)
+            }
+            guard promotions < least else {
+                try keeper.change { $0.promotions = max($0.promotions, promotions) }
+                return askAt = 0
+            }
+            try keeper.supersede()
+            node.endAsSuperseded()
+        case .refusal(let sentence): note(sentence)
+        case .revoked: link?.close()
+        }
+    }
+
+    private func note(_ problem: String) {
+        guard exchange(&lastProblem, with: problem) != problem else { return }
+        node.logger.warning("the witness grants no lease", metadata: ["witness": "\(address)", "reason": "\(problem)"])
+    }
+}

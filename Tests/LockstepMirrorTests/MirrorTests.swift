@@ -1,0 +1,168 @@
+import Lockstep
+import LockstepLog
+import LockstepShards
+import LockstepTesting
+import Testing
+
+@testable import LockstepMirror
+
+@Suite("A mirror in another region", .timeLimit(.minutes(2)))
+struct MirrorTests {
+    @Test("A planned promotion under load loses nothing, and the old region can take over again")
+    func plannedPromotion() async throws {
+        try await Regions.with { regions in
+            try await regions.startWitness()
+            var answered = 0
+            for (mirror, others) in [("west", "east"), ("east", "west")] {
+                try await regions.start(mirror == "west" ? "first" : others, "\(others)-b", "\(others)-c")
+                let journal = try await regions.hostJournal()
+                #expect(try await journal.length() >= answered)
+                regions.startMirror(mirror)
+                let writer = Task {
+                    var count = try await journal.add([])
+                    while let next = try? await journal.within(.seconds(3)).add([1]) { count = next }
+                    return count
+                }
+                try await regions.awaitMirror()
+                #expect(try await regions.promote(mirror, acceptingLoss: false).node == "a")
+                answered = try await writer.value
+                try await regions.running?.value
+                for node in regions.nodes { #expect(await refusal { try await node.run() }.contains("was promoted")) }
+                await regions.stopNodes()
+            }
+            #expect(await refusal { try await regions.start("first") }.contains("was promoted"))
+            #expect(await refusal { try await regions.promote("east", acceptingLoss: true) }.contains("is no mirror"))
+            try await regions.start("east", "new-b", "new-c")
+            #expect(try await regions.hostJournal().length() >= answered)
+        }
+    }
+
+    @Test("A forced promotion has no half of a transfer between shards, and the witness ends the old region first")
+    func forcedPromotion() async throws {
+        try await Regions.with { regions in
+            try await regions.startWitness()
+            try await regions.start("a", "b", "c")
+            let accounts = try await regions.hostAccounts()
+            regions.startMirror()
+            try await accounts.transfer(1000, from: 100, to: 101)
+            let writers = (0..<8).map { _ in
+                Task {
+                    while true { try await accounts.transfer(1, from: .random(in: 0..<20), to: .random(in: 0..<20)) }
+                }
+            }
+            try await regions.awaitMirror()
+            await regions.stopMirror()
+            try await accounts.transfer(5, from: 100, to: 101)
+            try await regions.promote(acceptingLoss: true)
+            for node in regions.nodes { #expect(await node.report().notReady != nil) }
+            for writer in writers { writer.cancel() }
+            await regions.stopNodes()
+            #expect(await refusal { try await regions.start("a") }.contains("was promoted"))
+            try await regions.start("mirror", "new-b", "new-c")
+            let promoted = try await regions.hostAccounts()
+            #expect(try await promoted.balances(of: Array(0..<20)).reduce(0, +) == 0)
+            #expect(try await promoted.balances(of: [100, 101]) == [-1000, 1000])
+        }
+    }
+
+    @Test("Without a witness the cluster stops with its mirror, and goes on with it")
+    func stopWithMirror() async throws {
+        try await Regions.with { regions in
+            regions.policy = .stopWithMirror
+            regions.startMirror()
+            try await regions.start("a")
+            let journal = try await regions.hostJournal()
+            #expect(try await journal.add([]) == 1)
+            await regions.stopMirror()
+            try await eventually { try await regions.nodes[0].status.mirror?.refusal != nil }
+            #expect(await refusal { try await journal.add([]) }.contains("no lease"))
+            #expect(await refusal { _ = try await journal.length() }.contains("no lease"))
+            regions.startMirror()
+            try await eventually { try await regions.nodes[0].status.mirror?.refusal == nil }
+            #expect(try await journal.add([]) == 2)
+        }
+    }
+
+    @Test("A mirror comes back from a snapshot when the log is gone, frees its own log, and forgets deleted groups")
+    func longOutage() async throws {
+        try await Regions.with { regions in
+            regions.options.snapshots.retention = .snapshots(1)
+            try await regions.start("a", "b")
+            let journals = try await hostEverywhere("journal", on: regions.nodes, options: regions.options) {
+                Journal(actorSystem: $0)
+            }
+            try await regions.hostJournal("other").add([])
+            regions.startMirror()
+            try await regions.awaitMirror()
+            await regions.stopMirror()
+            func write() async throws {
+                for _ in 0..<30 { try await journals[0].add(Array(repeating: 1, count: 100_000)) }
+                for journal in journals { _ = try await journal.group.takeSnapshot() }
+            }
+            try await write()
+            try await regions.nodes[0].delete("other")
+            regions.startMirror()
+            try await regions.awaitMirror()
+            try await write()
+            try await eventually {
+                (try? regions.manifest())?.groups["journal"]?.snapshots.first?.position.version == 60
+            }
+            try await regions.promote(acceptingLoss: false)
+            #expect(try Array(regions.manifest().groups.keys) == ["journal"])
+            await regions.stopNodes()
+            try await regions.start("mirror", "new-b")
+            #expect(try await regions.hostJournal().length() == 60)
+        }
+    }
+
+    @Test("A mirror follows through the loss of its source, and through a restart of all nodes")
+    func failover() async throws {
+        try await Regions.with { regions in
+            regions.startMirror()
+            for expected in [2, 4] {
+                try await regions.start("a", "b", "c")
+                let journal = try await regions.hostJournal()
+                try await journal.add([])
+                try await regions.awaitMirror()
+                await regions.nodes[2].leave()
+                #expect(try await journal.add([]) == expected)
+                try await regions.awaitMirror()
+                await regions.stopNodes()
+            }
+            try await regions.promote(acceptingLoss: true)
+            try await regions.start("mirror")
+            #expect(try await regions.hostJournal().length() == 4)
+        }
+    }
+
+    @Test("Another history, a second mirror and a node's directory are refused, and nothing is overwritten")
+    func refusals() async throws {
+        try await Regions.with { regions in
+            try await regions.start("a")
+            try await regions.hostJournal().add([])
+            regions.startMirror()
+            try await regions.awaitMirror()
+            await regions.stopMirror()
+            func outcome(_ directory: String) async -> String {
+                await refusal { try await regions.mirror(directory).run { _ in } }
+            }
+            let former = try #require(try regions.manifest().record() as MirrorRecord?).id
+            #expect(await outcome("second").contains("--replace \(former)"))
+            #expect(await outcome("a").contains("is no mirror"))
+            regions.startMirror("second", replacing: former)
+            try await regions.awaitMirror()
+            await regions.stopMirror()
+            #expect(await outcome("mirror").contains("has replaced"))
+            #expect(await refusal { try await regions.promote(acceptingLoss: true) }.contains("has replaced"))
+            await regions.stopNodes()
+            let groups = try regions.manifest("second").groups
+            for name: GroupID in ["journal", "unrelated"] {
+                try await regions.start("other-\(name)")
+                try await regions.hostJournal(name).add([])
+                #expect(await outcome("second").contains("another history"))
+                await regions.stopNodes()
+            }
+            #expect(try regions.manifest("second").groups == groups)
+        }
+    }
+}
