@@ -125,7 +125,7 @@ struct MirrorCommand: ParsableCommand {
                 Terminal.writeLine(
                     """
                     The mirror is promoted. "\(directory)" is now the data directory of the node "\(owner.node)" of the cluster \
-                    "\(owner.cluster)". Start that node with it, and start the other nodes with empty directories.
+                    "\(owner.cluster)". Start that node with it, and give the other nodes directories from `lockstep log prepare`.
                     """)
             }
         }

@@ -21,29 +21,35 @@ extension Mirror {
     ) async throws -> LogOwner {
         try await runBlocking(named: "lockstep-mirror") { isCancelled in
             let directory = try takeDirectory()
-            // The mirror has granted no lease since.
-            var leaseEnd = now() + Pace.grantTerm
             try directory.checkIsNotReplaced()
-            // Before the primary cluster is stopped.
+            // The checks come before the primary cluster is stopped.
             var cut = try verifiedCut(in: directory)
-            var hasEnded = false
-            if acceptsLoss, !directory.record.isDrained { say(describeLoss(in: directory, cut)) }
-            if !acceptsLoss, !directory.record.isDrained {
-                hasEnded = try drain(into: directory, until: isCancelled, say)
+            var promotions: Int {
+                cut.values.map { $0.stored.vote.promotions ?? 0 }.reduce(directory.record.promotions, max)
+            }
+            var witnesses: Set<NodeAddress> { Set(directory.record.policies.values.compactMap(\.witness)) }
+            if !directory.record.isDrained, acceptsLoss {
+                say(describeLoss(in: directory, cut))
+            } else if !directory.record.isDrained {
+                for witness in witnesses {
+                    _ = try revoke(at: witness, promotions: promotions, directory, isTrial: true)
+                }
+                try drain(into: directory, until: isCancelled, say)
                 cut = try verifiedCut(in: directory)
             }
-            let promotions = cut.values.map { $0.stored.vote.promotions ?? 0 }.max() ?? 0
-            let policies = Set(directory.record.policies.values)
-            for case .witness(let address) in policies {
-                do {
-                    leaseEnd = max(leaseEnd, try revoke(at: address, promotions: promotions, directory))
-                } catch let error as LockstepError where directory.record.isDrained && error.code == .timedOut {
+            // The mirror has granted no lease since it was stopped.
+            var leaseEnd = now() + Pace.grantTerm
+            for witness in witnesses {
+                if let end = try revoke(at: witness, promotions: promotions, directory, isTrial: false) {
+                    leaseEnd = max(leaseEnd, end)
+                } else {
                     say(
-                        "The witness at \(address) does not answer. The former cluster has stopped, so the promotion goes on."
+                        "The witness at \(witness) does not answer. The former cluster has ended, so the promotion goes on."
                     )
                 }
             }
-            if !hasEnded, policies != [.noFence] {
+            let policies = Set(directory.record.policies.values)
+            if !directory.record.isDrained, policies != [.noFence] {
                 say("The promotion waits until the leases of the former cluster have ended.")
                 while now() < leaseEnd, !isCancelled() { usleep(10_000) }
             }
@@ -51,15 +57,21 @@ extension Mirror {
             let owner = LogOwner(
                 cluster: cluster ?? directory.store.manifest.owner.cluster,
                 node: node ?? directory.record.policies.keys.min() ?? "a")
-            let origin = max(1, randomNumber())
+            let (origin, count) = (max(1, randomNumber()), promotions + 1)
+            let record = try WireWriter.bytes(of: NodeRecord(promotions: count))
             try directory.store.change { manifest in
-                (manifest.owner, manifest.mirroring) = (owner, nil)
+                (manifest.owner, manifest.mirroring) = (owner, record)
                 manifest.groups = cut.mapValues { history in
                     var history = history
                     history.restore(as: origin)
-                    history.stored.vote.promotions = promotions + 1
+                    history.stored.vote.promotions = count
                     return history
                 }
+            }
+            if policies.contains(.stopWithMirror) {
+                say(
+                    "The new cluster has no mirror yet. With the fence `stop-with-mirror`, it serves nothing until a mirror follows it."
+                )
             }
             return owner
         }
@@ -91,7 +103,16 @@ extension Mirror {
                 "\"\(path)\" has no state to promote yet. Let `lockstep mirror run` follow a cluster with durable groups first."
             )
         }
-        return try directory.groups.keys.reduce(into: [:]) { $0[$1] = try directory.verifiedCut(of: $1) }
+        return try directory.groups.keys.reduce(into: [:]) { cut, group in
+            do { cut[group] = try directory.verifiedCut(of: group) } catch {
+                throw LockstepError(
+                    .storageFailed,
+                    """
+                    The mirror was not promoted, because its copy of "\(group)" cannot be read. \(error) If the cluster still runs, let \
+                    `lockstep mirror run` fetch the group again. Otherwise restore a backup.
+                    """)
+            }
+        }
     }
 
     private func describeLoss(in directory: MirrorDirectory, _ cut: [String: GroupHistory]) -> String {
@@ -109,56 +130,70 @@ extension Mirror {
             These nodes have no fence: \(unfenced.joined(separator: ", ")). Make sure that they have ended, and cannot start again. \
             Otherwise both regions serve.
             """
-        return ([bound ?? "Updates after these may be lost."] + lines + (unfenced.isEmpty ? [] : [danger])).joined(
+        let fence =
+            "The fence is \(Set(directory.record.policies.values.map(\.description)).sorted().joined(separator: " and "))."
+        return ([bound ?? "Updates after these may be lost."] + lines + [unfenced.isEmpty ? fence : danger]).joined(
             separator: "\n")
     }
 
-    /// Stops the primary cluster, and takes its last updates. Returns true if all its members have ended for good.
-    private func drain(
-        into directory: MirrorDirectory, until isCancelled: () -> Bool, _ say: (String) -> Void
-    ) throws -> Bool {
+    /// Catches up, stops the primary cluster, takes its last updates, and ends its members for good.
+    private func drain(into directory: MirrorDirectory, until isCancelled: () -> Bool, _ say: (String) -> Void) throws {
         say(
-            "The promotion stops the cluster \"\(directory.store.manifest.owner.cluster)\", and takes its last updates."
+            "The promotion catches up with \"\(directory.store.manifest.owner.cluster)\", stops that cluster, and takes its last updates."
         )
-        let (follower, finder) = try makeFollower(directory, pauses: true)
+        let (follower, finder) = try makeFollower(directory, scrubs: false)
         var (deadline, bytes) = (now() + Self.patience, 0)
-        while !isCancelled(), now() < deadline {
+        while !isCancelled(), now() < deadline, follower.drained == nil {
             try follower.turn()
             if let error = finder.mistake { throw error }
-            if exchange(&bytes, with: follower.logs.bytesReceived) + (1 << 16) < bytes {
-                deadline = now() + Self.patience
+            // The cluster serves until the rest is small, which also shows that it has this mirror's history.
+            follower.pauses = follower.pauses || follower.lag.nanoseconds ?? .max < Pace.leaseTerm
+            if follower.logs.bytesReceived > bytes + (1 << 20), !follower.isBlocked {
+                (deadline, bytes) = (now() + Self.patience, follower.logs.bytesReceived)
             }
-            guard let hosts = follower.drainedHosts else { continue }
-            follower.noteCompleteness()
-            directory.record.isDrained = true
-            try directory.flush()
-            return try follower.supersede(hosts, by: now() + Pace.silenceMax)
         }
+        follower.noteCompleteness()
+        var problem = "it could not take the last updates. \(follower.obstacle ?? "The cluster does not answer.")"
+        if let reading = follower.drained {
+            directory.record.isDrained = try follower.supersede(after: reading)
+            problem = "the cluster has changed while its members were ended, so it may have answered further updates."
+        } else {
+            (follower.pauses, deadline) = (false, now() + Pace.silenceMax)
+            repeat { try follower.turn() } while follower.hasPausedMember && now() < deadline
+        }
+        try directory.flush()
+        guard !directory.record.isDrained else { return }
         throw LockstepError(
             .timedOut,
             """
-            The mirror was not promoted, because it could not take the last updates. \(follower.obstacle ?? "The cluster does not answer.")
-            Members that were reached serve again when `lockstep mirror run` runs.
+            The mirror was not promoted, because \(problem)
+            A member that is still paused serves again when `lockstep mirror run` reaches it.
 
             \(describeLoss(in: directory, try verifiedCut(in: directory)))
-            If the cluster is lost, add --accept-loss.
+            Try again. If the cluster is lost, add --accept-loss.
             """)
     }
 
-    /// Stops the leases of a witness, and returns the time at which its last lease has ended.
-    private func revoke(at address: NodeAddress, promotions: Int, _ directory: MirrorDirectory) throws -> Int64 {
+    /// Stops the leases of a witness, and returns the time at which its last lease has ended. Returns nil if the witness does not
+    /// answer, and the promotion does not depend on it.
+    private func revoke(at address: NodeAddress, promotions: Int, _ directory: MirrorDirectory, isTrial: Bool) throws
+        -> Int64?
+    {
+        let isNeeded = !isTrial && !directory.record.isDrained
         let attempt = directory.record.attempt ?? randomNumber()
         directory.record.attempt = attempt
         try directory.flush()
         let channels = try Channels(ChannelCredentials(configuration, betweenHosts: true, logger: logger))
         var (link, flaw) = (Link<WitnessAnswer, WitnessRequest>?.none, String?.none)
-        let deadline = now() + Self.patience
+        let deadline = now() + (isNeeded ? Self.patience : Pace.silenceMax)
         while now() < deadline {
             link = link ?? channels.open(to: .ofWitness(at: address)).map { Link($0, of: channels) }
             for (_, event) in channels.takeEvents(waitingUntil: now() + Pace.tick) {
                 switch event {
                 case .opened:
-                    link?.send([.revoke(promotions: promotions, mirror: directory.record.id, attempt: attempt)])
+                    link?.send([
+                        .revoke(promotions: promotions, mirror: directory.record.id, attempt: attempt, isTrial: isTrial)
+                    ])
                 case .closed(let problem):
                     (link, flaw) = (nil, problem ?? flaw)
                     usleep(100_000)
@@ -173,6 +208,7 @@ extension Mirror {
             }
             if link?.isSilent == true { link?.close() }
         }
+        guard isNeeded else { return nil }
         throw LockstepError(
             .timedOut,
             """
@@ -180,4 +216,8 @@ extension Mirror {
             \(flaw ?? "Start the witness, or repair the link.") If the witness is lost for good, start a new one at that address.
             """)
     }
+}
+
+extension MirrorPolicy {
+    fileprivate var witness: NodeAddress? { if case .witness(let address) = self { address } else { nil } }
 }

@@ -47,8 +47,7 @@ package struct Mirror: Sendable {
     ) throws {
         try directory.checkIsNotReplaced()
         if let replaced, replaced != directory.record.id { directory.record.replaced.insert(replaced) }
-        directory.record.isDrained = false
-        let (follower, finder) = try makeFollower(directory, pauses: false)
+        let (follower, finder) = try makeFollower(directory, scrubs: true)
         unlink("\(path)/\(Self.requestFile)")
         var (said, lookAt) = (String?.none, now() + 10 * Pace.tick)
         while !isCancelled(), access("\(path)/\(Self.requestFile)", F_OK) != 0 {
@@ -58,6 +57,7 @@ package struct Mirror: Sendable {
                 continue
             }
             lookAt = now() + 10 * Pace.tick
+            for damage in follower.damage { say("\(damage) The mirror fetches the group again.") }
             let sentence =
                 lag.nanoseconds ?? .max < 30 * Pace.tick
                 ? "The mirror \(directory.record.id) follows \"\(configuration.cluster)\" (process \(getpid()))."
@@ -82,15 +82,18 @@ package struct Mirror: Sendable {
         return nil
     }
 
-    func makeFollower(_ directory: MirrorDirectory, pauses: Bool) throws -> (Follower, MemberFinder) {
+    func makeFollower(_ directory: MirrorDirectory, scrubs: Bool) throws -> (Follower, MemberFinder) {
         var configuration = configuration
         if configuration.seeds.isEmpty { configuration.seeds = directory.record.seeds }
         directory.record.seeds = configuration.seeds
+        if !configuration.seeds.isEmpty {
+            configuration.seeds += directory.record.addresses.filter { !directory.record.seeds.contains($0) }
+        }
         try directory.flush()
         let credentials = try ChannelCredentials(
             configuration, betweenHosts: !configuration.seeds.isEmpty, logger: logger)
         let finder = MemberFinder(configuration, logger: logger)
-        return (try Follower(directory, credentials, pauses: pauses) { finder.members }, finder)
+        return (try Follower(directory, credentials, scrubs: scrubs) { finder.members }, finder)
     }
 }
 

@@ -29,7 +29,7 @@ struct WitnessState {
             record.replaced.formUnion(replaced)
             grantEnds[promotions] = time + Pace.grantTerm
             return .grant(askedAt)
-        case .revoke(let promotions, let mirror, let attempt):
+        case .revoke(let promotions, let mirror, let attempt, let isTrial):
             guard !record.replaced.contains(mirror) else {
                 return .refusal("Another mirror has replaced this one. Promote that mirror.")
             }
@@ -39,7 +39,7 @@ struct WitnessState {
                 return .refusal(
                     "Another mirror of this cluster, or a copy of this mirror, was promoted already. Use that cluster.")
             }
-            (record.promotions, record.attempt) = (promotions + 1, attempt)
+            if !isTrial { (record.promotions, record.attempt) = (promotions + 1, attempt) }
             let end = grantEnds.filter { $0.key <= promotions }.values.reduce(formerGrantEnd, max)
             return .revoked(wait: max(0, end - time))
         }

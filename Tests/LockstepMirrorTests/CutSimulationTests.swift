@@ -124,6 +124,20 @@ struct CutSimulationTests {
         }
     }
 
+    @Test("After a deletion the cut stays until it can pass all that had happened before")
+    func deletion() {
+        var finder = CutFinder()
+        for group in ["kept", "deleted"] { finder.begin(group, at: 1, time: 1, cut: 1, least: 0) }
+        finder.remove("deleted")
+        for index: UInt64 in 2...4 {
+            finder.add(CutFinder.Probe(base: finder.received, ends: ["kept": 4]))
+            finder.append([(index, Int64(index))], to: "kept")
+            #expect(finder.advance().isEmpty && finder.awaitsDeletion)
+        }
+        finder.add(CutFinder.Probe(base: finder.received, ends: ["kept": 4]))
+        #expect(finder.advance() == ["kept": 4] && !finder.awaitsDeletion)
+    }
+
     @Test("Without one of the rules, some entry lacks its cause", arguments: Simulation.Flaw.allCases)
     fileprivate func eachRuleIsNeeded(flaw: Simulation.Flaw) {
         #expect(

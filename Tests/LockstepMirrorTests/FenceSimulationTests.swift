@@ -22,7 +22,7 @@ private struct Simulation {
         for _ in 0..<300 where !(time >= promotedAt && time < leaseEnd) {
             switch random.pick(0...20) {
             case 0..<4: requests.append(.lease(time, promotions: 0, replaced: []))
-            case 4 where random.oneIn(4): requests.append(.revoke(promotions: 0, mirror: 1, attempt: 1))
+            case 4 where random.oneIn(4): requests.append(.revoke(promotions: 0, mirror: 1, attempt: 1, isTrial: false))
             case 5..<10 where !requests.isEmpty:
                 let answer = witness.answer(requests.remove(at: random.pick(0...requests.count - 1)), at: time)
                 if !random.oneIn(5) { answers.append(answer) }
@@ -67,7 +67,8 @@ struct FenceSimulationTests {
     func secondPromotion() {
         var witness = WitnessState(.init(), at: 0)
         func allows(promotions: Int, mirror: UInt64, attempt: UInt64) -> Bool {
-            if case .revoked = witness.answer(.revoke(promotions: promotions, mirror: mirror, attempt: attempt), at: 0)
+            if case .revoked = witness.answer(
+                .revoke(promotions: promotions, mirror: mirror, attempt: attempt, isTrial: false), at: 0)
             {
                 true
             } else {

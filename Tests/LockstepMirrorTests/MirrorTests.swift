@@ -83,6 +83,75 @@ struct MirrorTests {
         }
     }
 
+    @Test("A node does not obey a new fence before its mirror has heard of it")
+    func changedFence() async throws {
+        try await Regions.with { regions in
+            regions.policy = .stopWithMirror
+            regions.startMirror()
+            try await regions.start("a")
+            try await regions.hostJournal().add([])
+            await regions.stopMirror()
+            await regions.stopNodes()
+            regions.policy = .noFence
+            try await regions.start("a")
+            let journal = try await regions.hostJournal()
+            #expect(await refusal { _ = try await journal.within(.seconds(1)).length() } != "")
+            regions.startMirror()
+            #expect(try await journal.length() == 1)
+        }
+    }
+
+    @Test("Prepared nodes wait for the promoted node if that fails during its first start")
+    func promotedNodeFails() async throws {
+        try await Regions.with { regions in
+            try await regions.start("old")
+            try await regions.hostJournal().add([])
+            regions.startMirror()
+            try await regions.awaitMirror()
+            try await regions.promote(acceptingLoss: false)
+            await regions.stopNodes()
+            for node in ["b", "c"] {
+                try LogStore.prepare(LocalDisk(regions.path(node)), for: node, awaiting: regions.manifest())
+            }
+            try await regions.start("mirror", "b", "c")
+            await regions.nodes[0].leave()
+            let journals = try await hostEverywhere("journal", on: Array(regions.nodes[1...]), options: regions.options)
+            { Journal(actorSystem: $0) }
+            #expect(await refusal { try await journals[0].within(.seconds(1)).add([]) } != "")
+            await regions.stopNodes()
+            try await regions.start("mirror", "b", "c")
+            #expect(try await regions.hostJournal().length() == 1)
+        }
+    }
+
+    @Test("A new group that not all members host yet does not hold the mirror back")
+    func newGroup() async throws {
+        try await Regions.with { regions in
+            try await regions.start("a", "b")
+            _ = try await regions.nodes[0].host("new", options: regions.options) { Journal(actorSystem: $0) }
+            try await regions.hostJournal().add([])
+            regions.startMirror()
+            try await regions.awaitMirror()
+        }
+    }
+
+    @Test("A mirror fetches a group again whose file is damaged")
+    func damage() async throws {
+        try await Regions.with { regions in
+            try await regions.start("a")
+            try await regions.hostJournal().add([])
+            regions.startMirror()
+            try await regions.awaitMirror()
+            await regions.stopMirror()
+            let file = try #require(try regions.manifest().groups["journal"]?.snapshots.first?.top.file)
+            try LocalDisk(regions.path("mirror")).remove(file)
+            #expect(await refusal { try await regions.promote(acceptingLoss: false) }.contains("cannot be read"))
+            regions.startMirror()
+            try await eventually { (try? regions.manifest())?.groups["journal"]?.files.contains(file) == false }
+            try await regions.promote(acceptingLoss: false)
+        }
+    }
+
     @Test("A mirror comes back from a snapshot when the log is gone, frees its own log, and forgets deleted groups")
     func longOutage() async throws {
         try await Regions.with { regions in
@@ -158,8 +227,13 @@ struct MirrorTests {
             let groups = try regions.manifest("second").groups
             for name: GroupID in ["journal", "unrelated"] {
                 try await regions.start("other-\(name)")
-                try await regions.hostJournal(name).add([])
+                let journal = try await regions.hostJournal(name)
+                try await journal.add([])
                 #expect(await outcome("second").contains("another history"))
+                #expect(
+                    await refusal { try await regions.promote("second", acceptingLoss: false) }.contains(
+                        "another history"))
+                #expect(try await journal.add([]) == 2)
                 await regions.stopNodes()
             }
             #expect(try regions.manifest("second").groups == groups)

@@ -11,7 +11,8 @@ struct LogCommand: ParsableCommand {
         abstract: "Inspect, verify, back up and restore the data directories of durable groups.",
         subcommands: [
             LogDescribeCommand.self, LogVerifyCommand.self, LogExportCommand.self, LogBackupCommand.self,
-            LogRestoreCommand.self, LogReplayCommand.self, LogRecoverCommand.self, LogSkipCommand.self,
+            LogRestoreCommand.self, LogPrepareCommand.self, LogReplayCommand.self, LogRecoverCommand.self,
+            LogSkipCommand.self,
             LogPruneCommand.self, LogKeygenCommand.self,
         ]
     )

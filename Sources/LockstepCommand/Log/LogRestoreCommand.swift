@@ -9,8 +9,8 @@ struct LogRestoreCommand: ParsableCommand {
         commandName: "restore",
         abstract: "Create a data directory from a backup, to return the whole cluster to that backup.",
         discussion: """
-            Stop all nodes first, and restore the backup for one node. Give every other node either an empty data \
-            directory, or a directory restored from the same backup with the same --id. Then start all nodes \
+            Stop all nodes first, and restore the backup for one node. Give every other node either a directory \
+            from 'lockstep log prepare', or a directory restored from the same backup with the same --id. Then start all nodes \
             together. The restored cluster refuses data directories from before the restore.
 
             You do not need a backup to replace the disk of a single node. Start that node with an empty data \
@@ -33,10 +33,17 @@ struct LogRestoreCommand: ParsableCommand {
     @Option(help: "The number that the first restore printed. Pass it when you restore each further node.")
     var id: UInt64?
 
+    @Option(
+        help: ArgumentHelp(
+            "The number of promotions that the witness of the cluster's mirror asks for, if the backup is from before a promotion.",
+            valueName: "count"))
+    var promotions: Int?
+
     func validate() throws {
         guard id != 0 else {
             throw ValidationError("--id is 0; it must be the number that the first restore has printed.")
         }
+        try ValidationError.check(promotions ?? 1, in: 1...1_000_000, named: "--promotions")
         try ValidationError.check(clusterName: cluster)
         try ValidationError.check(nodeName: name)
     }
@@ -52,10 +59,11 @@ struct LogRestoreCommand: ParsableCommand {
         try LogCommand.copy(to: to) { copy in
             try copy.fill(from: source, as: manifest, coding: .wire) { group, history in
                 history.restore(as: origin, isComplete: source.manifest.incompleteGroups?.contains(group) != true)
+                if let promotions { history.stored.vote.promotions = promotions }
             }
         }
         Terminal.write(
-            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)\(source.manifest.gaps)Start the other nodes empty, or restore them with --id \(origin).\n"
+            "\"\(to)\" is the data directory of node \"\(name)\" of cluster \"\(cluster)\".\n\(source.manifest.summary)\(source.manifest.gaps)Give the other nodes directories from `lockstep log prepare`, or restore them with --id \(origin).\n"
         )
     }
 }

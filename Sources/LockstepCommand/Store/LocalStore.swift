@@ -1,6 +1,7 @@
 import Glibc
 import Lockstep
 import LockstepConsole
+import LockstepLog
 import LockstepProcesses
 
 /// The nodes of `lockstep store --nodes`, each a process of its own. They end when this process ends, however it ends.
@@ -46,12 +47,23 @@ struct LocalStore {
 
     /// Runs until the process is ended, or until the nodes cannot run.
     func run() async throws {
+        try prepareBesideRestoredNode()
         var children = Array(repeating: Child(), count: count)
         while children.contains(where: { $0.process != nil || $0.start != nil }) {
             for index in children.indices { try tend(&children[index], index) }
             try await Task.sleep(for: .milliseconds(20))
         }
         throw ProgramExit.failure
+    }
+
+    /// Lets the nodes that have no data wait for a node whose directory was restored or promoted.
+    private func prepareBesideRestoredNode() throws {
+        let disks = (0..<count).map { LocalDisk(Self.directory(ofNode: $0, in: command.directory)) }
+        let manifests = disks.map { try? LogStore.open($0, .read).manifest }
+        guard let restored = manifests.compactMap(\.self).first(where: \.isRestored) else { return }
+        for index in disks.indices where manifests[index] == nil {
+            try LogStore.prepare(disks[index], for: Self.name(ofNode: index), awaiting: restored)
+        }
     }
 
     /// Starts a node when its time has come, passes on its output, and notices its end.

@@ -45,6 +45,8 @@ struct CutFinder {
     private(set) var received: [String: UInt64] = [:]
     private var logs: [String: Log] = [:]
     private var probes: Deque<Probe> = []
+    /// The ends that the next cut must reach, because a group was deleted; nil if there is no such bound, and empty until a probe has it.
+    private var bound: [String: UInt64]?
     /// The most times that are remembered of one group. A cut that would need an earlier time is left out.
     private let timesMax: Int
 
@@ -58,9 +60,14 @@ struct CutFinder {
         (received[group], probes) = (index, [])
     }
 
-    mutating func remove(_ group: String) { (logs[group], received[group]) = (nil, nil) }
+    /// Forgets a deleted group. Its last entries will never come, and may be the causes of others. So the cut stays until it can pass
+    /// the ends of the next probe, which must be read after the deletion.
+    mutating func remove(_ group: String) { (logs[group], received[group], probes, bound) = (nil, nil, [], [:]) }
 
-    func allowsCuts(of group: String) -> Bool { logs[group]?.least != .max }
+    /// True if the cut has not passed the last deletion yet.
+    var awaitsDeletion: Bool { bound != nil }
+
+    func allowsCuts(of group: String) -> Bool { logs[group]?.least ?? .max != .max }
 
     /// Notes that a group can be cut from an index on.
     mutating func allowCuts(of group: String, from index: UInt64) { logs[group]?.least = index }
@@ -77,6 +84,7 @@ struct CutFinder {
     }
 
     mutating func add(_ probe: Probe) {
+        if bound?.isEmpty == true { bound = probe.ends }
         probes.append(probe)
         // The oldest probe stays, because it is the first to get its entries.
         if probes.count > Self.probesMax { probes.remove(at: 1) }
@@ -90,6 +98,7 @@ struct CutFinder {
             case .pending: return moved
             case .useless: break
             case .cut(let cut):
+                bound = nil
                 // The union of two cuts is a cut.
                 for (group, index) in cut {
                     guard var log = logs.removeValue(forKey: group) else { continue }
@@ -120,7 +129,7 @@ struct CutFinder {
             let earlier = log.count { $0.time < limit }
             guard earlier > 0 || log.cut >= log.times[0].index else { return .useless }
             let index = max(log.cut, earlier > 0 ? min(base, log.times[earlier - 1].index) : 0)
-            guard index >= log.least else { return .useless }
+            guard index >= max(log.least, bound?[group] ?? 0) else { return .useless }
             if index > log.cut { cut[group] = index }
         }
         return .cut(cut)

@@ -7,7 +7,12 @@ final class Follower {
     private final class Member {
         let name: String
         let link: Link<MemberMessage, MirrorMessage>
-        var isWelcome = false
+        let address: ChannelAddress
+        var leaseLink: Link<MemberMessage, MirrorMessage>?
+        var (isWelcome, isBound) = (false, false)
+        /// The pause that the member was asked for, and the first round after it has confirmed a pause.
+        var isToPause = false
+        var pausedRound: UInt64?
         var outbox: [MirrorMessage] = []
         /// The last poll that the member was sent, and its time.
         var poll = (round: UInt64(0), time: Int64.min)
@@ -16,11 +21,14 @@ final class Follower {
         /// The last round before which the member has delivered entries.
         var deliveredIn: UInt64 = 0
         var shortestRoundTrip = Int64.max
-        var snapshot: (stream: Stream, files: [SnapshotWriter])?
-        /// The hosts of the member's last view, once the member has ended for good.
-        var lastHosts: [UInt64]?
+        /// The stream whose snapshot is arriving.
+        var snapshot: Stream?
+        /// The member's answer to the order to end for good.
+        var hasEnded: Bool?
 
-        init(_ name: String, _ link: Link<MemberMessage, MirrorMessage>) { (self.name, self.link) = (name, link) }
+        init(_ name: String, at address: ChannelAddress, _ link: Link<MemberMessage, MirrorMessage>) {
+            (self.name, self.address, self.link) = (name, address, link)
+        }
 
         var isCurrent: Bool { report?.isCurrent == true }
 
@@ -66,8 +74,13 @@ final class Follower {
     private var deleted: Set<DeletedHistory> = []
     private var rounds: Deque<Round> = []
     private var (lastRound, probedRound): (UInt64, UInt64) = (0, 0)
-    /// The first round after the last member has accepted the greeting.
-    private var greetedRound: UInt64 = 0
+    /// True once a member has shown a history that the mirror has.
+    private var hasMatched = false
+    private let scrubber: Scrubber?
+    /// The damage that the mirror has found in its own files, and repairs.
+    private(set) var damage: [LogError] = []
+    /// True stops the primary cluster, for a planned promotion.
+    var pauses = false
     private var (pollAt, tickAt, pruneAt): (Int64, Int64, Int64) = (0, 0, 0)
     private var hasNewReport = false
     private var isSuperseding = false
@@ -76,14 +89,15 @@ final class Follower {
 
     /// - Parameters:
     ///   - view: Returns the members of the primary cluster, as far as they are known.
-    ///   - pauses: True stops the primary cluster, for a planned promotion.
+    ///   - scrubs: True reads the mirror's files from time to time.
     init(
-        _ directory: MirrorDirectory, _ credentials: ChannelCredentials, pauses: Bool,
+        _ directory: MirrorDirectory, _ credentials: ChannelCredentials, scrubs: Bool,
         view: @escaping () -> [View.Member]
     ) throws {
         let record = directory.record
-        greeting = Greeting(mirror: record.id, replaced: record.replaced, session: record.session, pauses: pauses)
-        (logs, channels) = (try MirroredLogs(directory, verifying: !pauses), try Channels(credentials))
+        greeting = Greeting(
+            mirror: record.id, replaced: record.replaced, session: record.session, promotions: record.promotions)
+        (logs, channels, scrubber) = (MirroredLogs(directory), try Channels(credentials), scrubs ? Scrubber() : nil)
         self.view = view
     }
 
@@ -92,6 +106,9 @@ final class Follower {
     /// - Throws: An error of the disk, or the reason why this directory cannot be the mirror of the cluster.
     func turn() throws {
         for (channel, event) in channels.takeEvents(waitingUntil: min(members.isEmpty ? .max : pollAt, tickAt)) {
+            if let member = members.values.first(where: { $0.leaseLink?.channel == channel }) {
+                try serveLeases(of: member, event)
+            }
             guard let (incarnation, member) = members.first(where: { $1.link.channel == channel }) else { continue }
             switch event {
             case .opened: member.link.send([.hello(greeting)])
@@ -99,7 +116,8 @@ final class Follower {
                 for message in member.link.receive(piece) { try receive(message, from: member) }
             case .closed(let flaw):
                 self.flaw = flaw ?? self.flaw
-                if member.lastHosts == nil { members[incarnation] = nil }
+                member.leaseLink?.close()
+                if member.hasEnded == nil { members[incarnation] = nil }
                 for source in streams.values where source.member === member { end(source) }
             }
         }
@@ -110,12 +128,15 @@ final class Follower {
         meter.note(logs.finder)
         if exchange(&hasNewReport, with: false), !isSuperseding { chooseSources() }
         if now() >= tickAt, !isSuperseding { try tick() }
-        if isSuperseding { tickAt = now() + Pace.tick; pollAt = tickAt }
+        if isSuperseding { (pollAt, tickAt) = (now() + Pace.tick, now() + Pace.tick) }
         flushLinks()
     }
 
     private func flushLinks() {
         for member in members.values {
+            if member.isWelcome, exchange(&member.isToPause, with: pauses) != pauses {
+                member.outbox.append(.pause(pauses))
+            }
             member.link.flush()
             member.link.send(exchange(&member.outbox, with: []))
         }
@@ -138,25 +159,43 @@ final class Follower {
         for host in hosts where members[host.incarnation] == nil {
             var address = host.channelAddress
             address.isForMirror = true
-            members[host.incarnation] = channels.open(to: address).map { Member(host.name, Link($0, of: channels)) }
+            members[host.incarnation] = channels.open(to: address).map {
+                Member(host.name, at: address, Link($0, of: channels))
+            }
+        }
+        for member in members.values where member.isWelcome {
+            if member.leaseLink?.isSilent == true { member.leaseLink?.close() }
+            member.leaseLink = member.leaseLink ?? channels.open(to: member.address).map { Link($0, of: channels) }
         }
         if !hosts.isEmpty, unconnected.isEmpty {
-            directory.record.isAttached = true
+            (directory.record.isAttached, directory.record.addresses) = (true, hosts.compactMap(\.address))
             directory.record.policies = directory.record.policies.filter { name, _ in hosts.contains { $0.name == name }
             }
         }
         for source in sources.values where !source.wantsSnapshot {
             guard let index = logs.wantedSnapshot(of: source.group) else { continue }
             source.wantsSnapshot = true
-            source.member.outbox.append(.wantSnapshot(source.stream, from: index))
+            source.member.outbox.append(
+                .wantSnapshot(source.stream, from: index, resuming: logs.progress(of: source.group)))
         }
         if directory.record.completeUntil == nil { noteCompleteness() }
         if now() >= pruneAt {
             pruneAt = now() + 10 * Pace.tick
             noteCompleteness()
-            try logs.prune()
+            try tidy()
         }
         try directory.flush()
+    }
+
+    /// Frees old history, and fetches anew the groups that are damaged, or that grow behind a cut that cannot move.
+    private func tidy() throws {
+        try logs.prune()
+        let damaged = scrubber?.tend(directory).filter { !logs.isStaged($0.key) } ?? [:]
+        damage = Array(damaged.values)
+        for group in Array(damaged.keys) + (isBlocked ? sources.keys.filter(logs.isStranded) : []) {
+            logs.spoil(group)
+            sources[group].map(end)
+        }
     }
 
     /// Records up to which time the cut is complete.
@@ -181,19 +220,37 @@ final class Follower {
 
     // MARK: - Receiving
 
+    private func serveLeases(of member: Member, _ event: Channels.Event) throws {
+        switch event {
+        case .opened: member.leaseLink?.send([.helloForLeases(greeting)])
+        case .closed: member.leaseLink = nil
+        case .message(let piece, _):
+            for case .askLease(let time) in member.leaseLink?.receive(piece) ?? [] {
+                // A grant makes a member record this mirror for good, so the member must not be of another cluster of the same name.
+                guard directory.record.isAttached, member.isBound || hasMatched || logs.groups.isEmpty, !pauses else {
+                    continue
+                }
+                // The policies are on disk first, because a promotion must know every witness.
+                try directory.flush()
+                member.leaseLink?.send([.grant(time)])
+            }
+        }
+    }
+
     private func receive(_ message: MemberMessage, from member: Member) throws {
         switch message {
-        case .welcome(let policy):
-            (member.isWelcome, greetedRound, flaw, tickAt) = (true, lastRound + 1, nil, 0)
+        case .welcome(let policy, let promotions, let isBound):
+            (member.isWelcome, member.isBound, flaw, tickAt) = (true, isBound, nil, 0)
             directory.record.policies[member.name] = policy
+            if isBound || logs.groups.isEmpty {
+                directory.record.promotions = max(directory.record.promotions, promotions)
+            }
+        case .paused(let isPaused): member.pausedRound = isPaused ? lastRound + 1 : nil
         case .refusal(let sentence, let isReplaced):
             directory.record.isReplaced = isReplaced
             try directory.flush()
             throw LockstepError(.invalidConfiguration, sentence)
-        case .askLease(let time):
-            // The policies are on disk first, because a promotion must know every witness.
-            try directory.flush()
-            if directory.record.isAttached, !greeting.pauses { member.outbox.append(.grant(time)) }
+        case .askLease: break
         case .report(let report): try receive(report, from: member)
         case .begin(let stream, let position, let outline):
             guard let source = streams[stream] else { return }
@@ -207,29 +264,21 @@ final class Follower {
             guard logs.append(LogRecord(start: start, end: end, bytes: bytes), to: source.group) else {
                 throw otherHistory(of: source.group)
             }
-        case .layer(let stream, let position, let isFirst):
-            let files = isFirst ? [] : member.snapshot?.files
-            member.snapshot = nil
-            guard streams[stream] != nil, let files else { return }
-            try files.last?.finish()
-            member.snapshot = (
-                stream,
-                files + [try directory.store.makeSnapshot(at: position, over: files.last?.snapshot.layers ?? [])]
-            )
-        case .frame(let bytes): try member.snapshot?.files.last?.append(bytes)
-        case .snapshotEnd:
-            guard let (stream, files) = member.snapshot.take(), let source = streams[stream] else { return }
-            try files.last?.finish()
-            try logs.add(files, to: source.group)
-            source.wantsSnapshot = false
+        case .snapshot(let stream, let original, let isResumed):
+            member.snapshot = stream
+            if !isResumed, let source = streams[stream] { try logs.beginSnapshot(original, of: source.group) }
+        case .frame(let bytes):
+            if let source = member.snapshot.flatMap({ streams[$0] }) { try logs.append(frame: bytes, to: source.group) }
+        case .layerEnd:
+            if let source = member.snapshot.flatMap({ streams[$0] }), try logs.endLayer(of: source.group) {
+                source.wantsSnapshot = false
+            }
         case .diverged(let stream): if let source = streams[stream] { throw otherHistory(of: source.group) }
         case .dropped(let stream):
             guard let source = streams[stream] else { return }
             avoided[source.group] = (member.name, now() + 2 * Pace.tick)
             end(source)
-        case .superseded(let hosts):
-            member.lastHosts = hosts
-            member.link.close()
+        case .superseded(let hasEnded): member.hasEnded = hasEnded
         }
     }
 
@@ -250,7 +299,9 @@ final class Follower {
     private func checkHistories(of member: Member, _ report: Report) throws {
         for history in report.deleted ?? [] where deleted.insert(history).inserted {
             if let source = sources[history.group], source.origin == history.origin { end(source) }
-            if logs.origin(of: history.group) == history.origin { try logs.remove(history.group) }
+            guard logs.origin(of: history.group) == history.origin else { continue }
+            try logs.remove(history.group)
+            (probedRound, hasMatched) = (lastRound, true)
         }
         for case (let group, .held(let origin, _)) in report.changed
         where logs.origin(of: group) ?? origin != origin
@@ -258,12 +309,10 @@ final class Follower {
         {
             throw otherHistory(of: group)
         }
-        let holdsAny = report.changed.keys.contains { logs.origin(of: $0) == nil && member.holding(of: $0) != nil }
-        if holdsAny, let group = logs.groups.min(), directory.record.completeUntil != nil, meter.covered == nil,
-            logs.groups.allSatisfy({ member.standings[$0] == nil })
-        {
-            throw otherHistory(of: group)
-        }
+        guard !hasMatched, let known = logs.groups.min() else { return }
+        let held = member.standings.keys.filter { member.holding(of: $0) != nil }
+        hasMatched = held.contains { logs.origin(of: $0) != nil }
+        if !held.isEmpty, logs.groups.allSatisfy({ member.standings[$0] == nil }) { throw otherHistory(of: known) }
     }
 
     private func otherHistory(of group: String) -> LockstepError {
@@ -272,7 +321,7 @@ final class Follower {
             """
             "\(directory.store.disk.path)" has another history of "\(group)" than the cluster. The cluster was restored, has recovered \
             with a loss, or is another cluster of the same name. The mirror is kept, and can still be promoted. To follow the cluster \
-            as it is now, begin a mirror in an empty directory.
+            as it is now, begin a mirror in an empty directory, with `--replace \(greeting.mirror)`.
             """)
     }
 
@@ -286,6 +335,9 @@ final class Follower {
         }
         return groups
     }
+
+    /// True if the cut cannot move, because no member that can be reached holds some group.
+    var isBlocked: Bool { expected.contains { sources[$0]?.member.holding(of: $0) == nil } }
 
     private func chooseSources() {
         var ranked: [Member]?
@@ -316,7 +368,6 @@ final class Follower {
 
     private func end(_ source: Source) {
         (sources[source.group], streams[source.stream]) = (nil, nil)
-        if source.member.snapshot?.stream == source.stream { source.member.snapshot = nil }
         source.member.outbox.append(.unfollow(source.stream))
     }
 
@@ -346,7 +397,7 @@ final class Follower {
             LagMeter.Reading(
                 ends: ends, round: round.number, time: round.time + oldest.shortestRoundTrip / 2,
                 primaryTime: report.time,
-                bytesReceived: logs.bytesReceived, hosts: Set(report.hosts)))
+                bytesReceived: logs.bytesReceived, view: report.view, hosts: Set(report.hosts)))
     }
 
     var lag: Lag {
@@ -363,8 +414,11 @@ final class Follower {
     var obstacle: String? {
         guard !members.isEmpty || !hosts.isEmpty else { return flaw ?? "No member of the cluster can be reached." }
         if let name = unconnected.first,
-            !directory.record.isAttached || greeting.pauses || !members.values.contains(where: \.isWelcome)
+            !directory.record.isAttached || pauses || !members.values.contains(where: \.isWelcome)
         {
+            guard directory.record.policies[name] == nil else {
+                return flaw ?? "The member \"\(name)\" does not answer the mirror."
+            }
             return flaw ?? """
                 The member "\(name)" does not answer the mirror. It cannot be reached, or lacks the setting LOCKSTEP_MIRROR: give all \
                 nodes `witness:HOST:PORT`, `stop-with-mirror` or `no-fence`.
@@ -377,8 +431,8 @@ final class Follower {
             guard sources[group]?.member.holding(of: group) != nil else {
                 return "No member that can be reached runs \"\(group)\". `lockstep status` says why."
             }
-            if logs.origin(of: group) == nil || !logs.finder.allowsCuts(of: group) {
-                return "The mirror loads a snapshot of \"\(group)\"."
+            if !logs.finder.allowsCuts(of: group) {
+                return "The mirror loads the snapshots of \(expected.count { !logs.finder.allowsCuts(of: $0) }) groups."
             }
         }
         return nil
@@ -386,21 +440,25 @@ final class Follower {
 
     // MARK: - A planned promotion
 
-    /// The members of the primary cluster if all are paused and the cut has all their entries; otherwise nil.
-    var drainedHosts: Set<UInt64>? {
-        guard greeting.pauses, let reading = meter.covered, reading.round >= greetedRound,
-            reading.hosts.allSatisfy({ members[$0]?.isWelcome == true })
-        else { return nil }
-        return reading.hosts
+    /// The reading that shows that all members are paused, and that the cut has all their entries; nil if there is none.
+    var drained: LagMeter.Reading? {
+        meter.covered.flatMap { reading in
+            pauses && reading.hosts.allSatisfy { members[$0]?.pausedRound ?? .max <= reading.round } ? reading : nil
+        }
     }
 
-    /// Tells the paused members to end for good. Returns true if all of them have done so, and no other node has joined them.
-    func supersede(_ hosts: Set<UInt64>, by deadline: Int64) throws -> Bool {
+    /// True if a member has confirmed a pause, and not yet its end.
+    var hasPausedMember: Bool { members.values.contains { $0.pausedRound != nil } }
+
+    /// Tells the paused members to end for good. Returns true if all of them have done so in the view of a reading, so that no other node
+    /// has answered a call.
+    func supersede(after reading: LagMeter.Reading) throws -> Bool {
+        let (ending, deadline) = (reading.hosts.compactMap { members[$0] }, now() + Pace.silenceMax)
         isSuperseding = true
-        for host in hosts { members[host]?.outbox.append(.supersede) }
-        repeat {
-            try turn()
-        } while now() < deadline && hosts.contains { members[$0].map { $0.lastHosts == nil } == true }
-        return hosts.allSatisfy { members[$0]?.lastHosts.map(hosts.isSuperset) == true }
+        for member in ending { member.outbox.append(.supersede(view: reading.view)) }
+        flushLinks()
+        repeat { try turn() } while now() < deadline && ending.contains { $0.hasEnded == nil }
+        for member in ending { member.link.close() }
+        return ending.allSatisfy { $0.hasEnded == true }
     }
 }

@@ -12,7 +12,8 @@ struct LagMeter {
         let (time, primaryTime): (Int64, Int64)
         /// The bytes that the mirror had received at that moment.
         let bytesReceived: Int
-        /// The incarnations of the members that hosted groups.
+        /// The number of the view, and the incarnations of its members that hosted groups.
+        let view: UInt64
         let hosts: Set<UInt64>
     }
 
@@ -28,6 +29,7 @@ struct LagMeter {
     }
 
     mutating func note(_ finder: CutFinder) {
+        guard !finder.awaitsDeletion else { return }
         // A group that the mirror no longer has was deleted.
         while let first = open.first, first.ends.allSatisfy({ finder.cut(of: $0) >= $1 || finder.received[$0] == nil })
         {

@@ -7,6 +7,9 @@ struct MirrorRecord: Codable, Sendable, Equatable {
     var replaced: Set<UInt64> = []
     var session: UInt64 = 0
     var seeds: [NodeAddress] = []
+    /// The addresses of the last known members, which stand in for seeds that are gone.
+    var addresses: [NodeAddress] = []
+    var promotions = 0
     /// True once all members of one view have accepted this mirror. Before that it grants no lease, and has no cut.
     var isAttached = false
     /// True once a member has said that another mirror has replaced this one.
@@ -17,7 +20,7 @@ struct MirrorRecord: Codable, Sendable, Equatable {
     var completeUntil: Int64?
     /// The number by which a witness recognizes a repeat of this directory's promotion.
     var attempt: UInt64?
-    /// True if the primary cluster is paused, and the cut has all its updates.
+    /// True if the primary cluster has ended for good, and the cut has all its updates.
     var isDrained = false
 }
 

@@ -5,6 +5,8 @@ import LockstepLog
 final class MirroredLogs {
     /// The least size of the entries after a group's last snapshot at which the mirror asks for another snapshot.
     private static let logBytesMin = 1 << 20
+    /// The least size of the entries after a cut that cannot move, at which a group begins anew.
+    private static let strandedBytesMin = 64 << 20
 
     private struct Log {
         let origin: UInt64
@@ -14,35 +16,32 @@ final class MirroredLogs {
         var isStaged: Bool
         /// True if the log cannot be continued, because it is damaged or has run an entry that the group now skips.
         var isSpoiled = false
+        /// The snapshot that is arriving, which outlasts a connection.
+        var incoming: (progress: SnapshotProgress, files: [SnapshotWriter])?
     }
 
     let directory: MirrorDirectory
     var finder = CutFinder()
-    /// The bytes of the entries that have arrived since the directory was opened.
+    /// The bytes of the entries and the snapshots that have arrived since the directory was opened.
     private(set) var bytesReceived = 0
     private var logs: [String: Log] = [:]
+    /// The deleted groups whose former logs still serve the cut.
+    private var deleted: Set<String> = []
     /// The files that are deleted unless the manifest names them before they are released.
     private var unlistedFiles: [SnapshotWriter] = []
 
-    /// Reads all logs, so that damage shows now and not at a promotion.
-    init(_ directory: MirrorDirectory, verifying: Bool) throws {
+    init(_ directory: MirrorDirectory) {
         self.directory = directory
         for (group, history) in directory.groups {
-            var log = Log(origin: history.stored.vote.origin, end: history.end, isStaged: false)
-            do {
-                if verifying {
-                    _ = try directory.verifiedCut(of: group)
-                    var reader = directory.store.reader(of: group)
-                    log.isSpoiled = try !reader.verify().isEmpty
-                }
-            } catch LogError.damaged {
-                log.isSpoiled = true
-            }
-            logs[group] = log
-            finder.begin(
-                group, at: log.end.index, time: log.end.time, cut: history.marked, least: log.isSpoiled ? .max : 0)
+            logs[group] = Log(origin: history.stored.vote.origin, end: history.end, isStaged: false)
+            finder.begin(group, at: history.end.index, time: history.end.time, cut: history.marked, least: 0)
         }
     }
+
+    /// Lets a group begin from a new snapshot when it is next followed.
+    func spoil(_ group: String) { logs[group]?.isSpoiled = true }
+
+    func isStaged(_ group: String) -> Bool { logs[group]?.isStaged == true }
 
     var groups: some Collection<String> { logs.keys }
 
@@ -78,7 +77,8 @@ final class MirroredLogs {
         try directory.flushBeforeChange()
         logs[group] = nil
         finder.remove(group)
-        directory.change { ($0.groups[group], $0.groups[MirrorDirectory.stagingKey(of: group)]) = (nil, nil) }
+        deleted.insert(group)
+        directory.change { $0.groups[MirrorDirectory.stagingKey(of: group)] = nil }
     }
 
     /// Keeps the schema, the vote and the skipped entries of a group. Returns false if the group must begin from a snapshot.
@@ -89,7 +89,7 @@ final class MirroredLogs {
             let skips = history.skips
             history.metadata = metadata
             if !history.snapshots.isEmpty, logs[group]?.isStaged == false, !skips.agrees(with: history.stored.skipped) {
-                logs[group]?.isSpoiled = true
+                spoil(group)
                 return false
             }
         }
@@ -113,19 +113,47 @@ final class MirroredLogs {
         return true
     }
 
+    func progress(of group: String) -> SnapshotProgress? { logs[group]?.incoming?.progress }
+
+    func beginSnapshot(_ original: Snapshot, of group: String) throws {
+        logs[group]?.incoming = (
+            SnapshotProgress(snapshot: original), [try directory.store.makeSnapshot(at: original.position)]
+        )
+    }
+
+    func append(frame: [UInt8], to group: String) throws {
+        try logs[group]?.incoming?.files.last?.append(frame)
+        logs[group]?.incoming?.progress.frames += 1
+        bytesReceived += frame.count
+    }
+
+    /// Ends a layer of the snapshot that is arriving. Returns true if the snapshot is whole.
+    func endLayer(of group: String) throws -> Bool {
+        guard var (progress, files) = logs[group]?.incoming, let top = files.last else { return false }
+        try top.finish()
+        (progress.layers, progress.frames) = (progress.layers + 1, 0)
+        guard progress.layers >= progress.snapshot.layers.count else {
+            files.append(try directory.store.makeSnapshot(at: top.snapshot.position, over: top.snapshot.layers))
+            logs[group]?.incoming = (progress, files)
+            return false
+        }
+        logs[group]?.incoming = nil
+        try add(top.snapshot, in: files, to: group)
+        return true
+    }
+
     /// Adds a snapshot whose files are durable, and whose position the log has reached.
-    func add(_ files: [SnapshotWriter], to group: String) throws {
-        guard let snapshot = files.last?.snapshot else { return }
+    private func add(_ snapshot: Snapshot, in files: [SnapshotWriter], to group: String) throws {
         try directory.flushBeforeChange()
         unlistedFiles += files
-        directory.change { [key = key(of: group)] manifest in
-            let isFirst = manifest.groups[key]?.snapshots.isEmpty == true
+        // A staged log has no cut, so it needs only its last snapshot.
+        directory.change { [key = key(of: group), isStaged = isStaged(group)] manifest in
             manifest.groups[key]?.add(snapshot)
-            if isFirst { manifest.groups[key]?.removeAll(before: snapshot) }
+            if isStaged { manifest.groups[key]?.removeAll(before: snapshot) }
         }
-        guard logs[group]?.isStaged == true, !finder.allowsCuts(of: group) else { return }
+        guard isStaged(group) else { return }
         // The cut of a group never moves back, because the cuts of other groups rely on it.
-        let former = directory.store.manifest.groups[group]?.marked ?? 0
+        let former = deleted.contains(group) ? 0 : directory.store.manifest.groups[group]?.marked ?? 0
         finder.allowCuts(of: group, from: max(snapshot.position.index, former, 1))
     }
 
@@ -137,11 +165,21 @@ final class MirroredLogs {
         for (group, index) in moved { directory.append(LogRecord(marking: index), to: key(of: group)) }
         try directory.flush()
         unlistedFiles = []
+        if !finder.awaitsDeletion {
+            for group in exchange(&deleted, with: []) { directory.change { $0.groups[group] = nil } }
+        }
         for group in moved.keys where logs[group]?.isStaged == true {
             logs[group]?.isStaged = false
             directory.unstage(group)
         }
         try directory.flush()
+    }
+
+    /// Returns true if a group has so many entries after its cut that a new snapshot would take less room.
+    func isStranded(_ group: String) -> Bool {
+        guard !isStaged(group), let history = history(of: group) else { return false }
+        return history.logBytes(after: history.marked)
+            > max(Self.strandedBytesMin, 2 * (history.snapshots.last?.bytes ?? 0))
     }
 
     /// Frees the history before each group's last snapshot before the cut.

@@ -22,23 +22,30 @@ typealias Stream = UInt64
 @Wire
 enum MirrorMessage: Codable, Sendable {
     case hello(Greeting)
+    /// Opens a second connection, on which no entries can delay a request for a lease.
+    case helloForLeases(Greeting)
     /// Asks for a report, and for the entries that have been committed.
     case poll(round: UInt64, Lag)
     /// Asks for a group's entries after the end of an outline, or from a snapshot on if there is no outline.
     case follow(Stream, group: String, LogOutline?)
     case unfollow(Stream)
     /// Asks for a snapshot at an index or after it, as soon as the member has one.
-    case wantSnapshot(Stream, from: UInt64)
+    case wantSnapshot(Stream, from: UInt64, resuming: SnapshotProgress?)
     /// Answers ``MemberMessage/askLease(_:)`` with the time of that request.
     case grant(Int64)
-    /// The mirror is promoted, so the member must end for good.
-    case supersede
+    /// Stops the member for a planned promotion, or lets it serve again.
+    case pause(Bool)
+    /// The member must end for good, if it is still in the view of this number.
+    case supersede(view: UInt64)
 }
 
 /// A member's message to its mirror.
 @Wire
 enum MemberMessage: Codable, Sendable {
-    case welcome(MirrorPolicy)
+    /// `isBound` is false if the member has no mirror yet.
+    case welcome(MirrorPolicy, promotions: Int, isBound: Bool)
+    /// The member has recorded whether it is paused.
+    case paused(Bool)
     /// The member will never serve this mirror.
     case refusal(String, isReplaced: Bool)
     /// Asks for a lease. The time is that of the member's monotonic clock.
@@ -48,16 +55,16 @@ enum MemberMessage: Codable, Sendable {
     case begin(Stream, LogPosition, LogOutline)
     case metadata(Stream, [UInt8])
     case record(Stream, start: LogPosition, end: LogPosition, [UInt8])
-    /// Begins a layer of a snapshot, whose frames follow. One snapshot at a time is on its way.
-    case layer(Stream, LogPosition, isFirst: Bool)
+    /// Begins a snapshot, or goes on with one. Its frames follow. One snapshot at a time is on its way.
+    case snapshot(Stream, Snapshot, isResumed: Bool)
     case frame([UInt8])
-    case snapshotEnd
+    case layerEnd
     /// The member's log lacks entries that the mirror has.
     case diverged(Stream)
     /// The member cannot go on with a stream.
     case dropped(Stream)
-    /// The member has ended for good. These were the incarnations of the hosts in its last view.
-    case superseded([UInt64])
+    /// False if the member's view has changed. The member may have ended all the same.
+    case superseded(Bool)
 }
 
 /// A mirror's first message.
@@ -67,8 +74,16 @@ struct Greeting: Codable, Sendable {
     let replaced: Set<UInt64>
     /// The number of times that the mirror's directory has been opened. It tells a late greeting from the present one.
     let session: UInt64
-    /// True if the member is to stop serving, for a planned promotion.
-    let pauses: Bool
+    /// The number of promotions that the cluster has had, as far as its members have told the mirror.
+    let promotions: Int
+}
+
+/// The part of a member's snapshot that a mirror has.
+struct SnapshotProgress: Codable, Sendable {
+    let snapshot: Snapshot
+    /// The number of whole layers, and of frames of the next layer.
+    var layers = 0
+    var frames = 0
 }
 
 /// The distance of a mirror from its primary cluster.
@@ -88,7 +103,8 @@ struct Report: Codable, Sendable {
     var isCurrent = false
     /// The member's wall clock before it has read the logs, in nanoseconds since 1970.
     let time: Int64
-    /// The incarnations of the members that host groups.
+    /// The number of the member's view, and the incarnations of its members that host groups.
+    let view: UInt64
     let hosts: [UInt64]
     var changed: [String: Standing] = [:]
     var removed: [String] = []
@@ -114,8 +130,9 @@ enum Standing: Codable, Sendable, Equatable {
 enum WitnessRequest: Codable, Sendable {
     /// A node asks for a lease. The time is that of the node's monotonic clock.
     case lease(Int64, promotions: Int, replaced: Set<UInt64>)
-    /// A mirror stops the leases of its primary cluster. The attempt is a random number that its directory keeps.
-    case revoke(promotions: Int, mirror: UInt64, attempt: UInt64)
+    /// A mirror stops the leases of its primary cluster. The attempt is a random number that its directory keeps. A trial
+    /// only asks whether the witness would agree.
+    case revoke(promotions: Int, mirror: UInt64, attempt: UInt64, isTrial: Bool)
 }
 
 /// A witness's answer.

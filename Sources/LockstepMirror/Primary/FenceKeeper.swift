@@ -13,6 +13,10 @@ struct NodeRecord: Codable, Sendable, Equatable {
     var isPaused = false
     /// The highest number of promotions among the groups that the directory has had.
     var promotions = 0
+    /// The fence that the mirror knows of. A promotion relies on it, so no other fence counts until the mirror has heard of that fence.
+    var policy: MirrorPolicy?
+    /// The time up to which the mirror had all updates when its connection ended, in nanoseconds since 1970.
+    var mirroredUntil: Int64?
 }
 
 /// Opens and closes a node's fence by the leases that the node holds. Any thread may use it.
@@ -22,7 +26,7 @@ final class FenceKeeper: Sendable {
 
     private struct State {
         var record: NodeRecord
-        var leaseEnd = Int64.min
+        var mirrorLeaseEnd = Int64.min
         var witnessLeaseEnd = Int64.min
         var isSuperseded = false
         var refusal: LockstepError?
@@ -56,8 +60,11 @@ final class FenceKeeper: Sendable {
     func noteGrant(askedAt time: Int64, byWitness: Bool) {
         let end = min(time, now()) + Pace.leaseTerm
         state.withLock { state in
-            state.leaseEnd = max(state.leaseEnd, end)
-            if byWitness { state.witnessLeaseEnd = max(state.witnessLeaseEnd, end) }
+            if byWitness {
+                state.witnessLeaseEnd = max(state.witnessLeaseEnd, end)
+            } else {
+                state.mirrorLeaseEnd = max(state.mirrorLeaseEnd, end)
+            }
         }
         refresh()
     }
@@ -73,9 +80,14 @@ final class FenceKeeper: Sendable {
     func refresh() {
         state.withLock { state in
             let isStopped = state.record.isPaused || state.isSuperseded
-            let end = isStopped ? .min : node.policy == .noFence ? .max : state.leaseEnd
-            let isPatient = state.leaseEnd == .min && now() < startedAt + Self.firstPatience
-            let refusal = isStopped ? .isPromoting : now() < end || isPatient ? nil : noLease
+            let isFenceKnown = [nil, .noFence, node.policy].contains(state.record.policy)
+            let ownEnd = node.policy == .noFence ? .max : state.witnessLeaseEnd
+            let leaseEnd = max(state.mirrorLeaseEnd, isFenceKnown ? ownEnd : .min)
+            let isPatient = leaseEnd == .min && now() < startedAt + Self.firstPatience
+            let end = isStopped ? .min : leaseEnd
+            let refusal =
+                isStopped
+                ? .isPromoting : now() < end || isPatient ? nil : noLease(state.record, isFenceKnown: isFenceKnown)
             node.setFence(until: end, refusal: refusal)
             guard exchange(&state.refusal, with: refusal)?.message != refusal?.message else { return }
             guard let refusal else { return node.logger.notice("this node serves its durable groups again") }
@@ -88,14 +100,20 @@ final class FenceKeeper: Sendable {
         (status.refusal, status.hearsWitness) = state.withLock { ($0.refusal?.message, now() < $0.witnessLeaseEnd) }
     }
 
-    private var noLease: LockstepError {
-        let grantors = node.policy == .stopWithMirror ? "its mirror" : "its mirror or its witness"
+    private func noLease(_ record: NodeRecord, isFenceKnown: Bool) -> LockstepError {
+        let grantors = node.policy == .stopWithMirror || !isFenceKnown ? "its mirror" : "its mirror or its witness"
+        let advice =
+            if !isFenceKnown {
+                "The fence `\(node.policy)` counts only when the mirror has heard of it. Start `lockstep mirror run`, or set the former fence."
+            } else if record.mirror == nil, node.policy == .stopWithMirror {
+                "No mirror has followed this node yet. Start `lockstep mirror run`, or choose another fence."
+            } else {
+                "If the mirror was promoted, use the promoted cluster. Otherwise start the missing processes, or repair the link."
+            }
         return LockstepError(
             .notExecuted,
-            """
-            The node "\(node.configuration.name)" serves no durable group, because it has no lease from \(grantors). If the mirror was \
-            promoted, use the promoted cluster. Otherwise start `lockstep mirror run`, or repair the link.
-            """)
+            "The node \"\(node.configuration.name)\" serves no durable group, because it has no lease from \(grantors). \(advice)"
+        )
     }
 }
 

@@ -17,6 +17,7 @@ final class LogShipper {
         var metadata: [UInt8] = []
         /// The least index of the snapshot that the mirror waits for.
         var wantedSnapshot: UInt64?
+        var progress: SnapshotProgress?
         var (isQueued, readsDisk) = (false, false)
 
         init(_ group: String, _ log: HeldLog, at index: UInt64) {
@@ -28,7 +29,9 @@ final class LogShipper {
 
     private struct OutgoingSnapshot {
         let stream: Stream
-        let position: LogPosition
+        /// The frames that the mirror has already, and the approximate bytes that are still to be read.
+        var knownFrames: Int
+        var bytesLeft: Int
         /// The open files, which stay readable when the node deletes them.
         var layers: Deque<SnapshotReader>
     }
@@ -48,11 +51,16 @@ final class LogShipper {
 
     init(_ node: MirroredNode) { self.node = node }
 
-    /// The approximate bytes of the entries that are still to be sent.
+    /// The approximate bytes of the entries and the snapshots that are still to be sent.
     var backlogBytes: Int {
         let groups = node.manifest.groups
         let onDisk = cursors.values.lazy.filter(\.readsDisk).map { groups[$0.group]?.logBytes(after: $0.index) ?? 0 }
-        return max(recent.bytes, onDisk.reduce(0, +))
+        let awaited = cursors.values.lazy.compactMap { cursor in
+            groups[cursor.group]?.snapshots.last.flatMap {
+                $0.position.index >= cursor.wantedSnapshot ?? .max ? $0.bytes : nil
+            }
+        }
+        return max(recent.bytes, onDisk.reduce(0, +)) + awaited.reduce(0, +) + max(0, snapshot?.bytesLeft ?? 0)
     }
 
     // MARK: - Streams
@@ -86,7 +94,7 @@ final class LogShipper {
         let continued = outline.flatMap { $0.end.index >= first.position.index ? $0.end : nil }
         if continued == nil { notices.append(.begin(stream, last.position, history.outline)) }
         let cursor = Cursor(group, log, at: (continued ?? last.position).index)
-        (cursors[stream], cursor.metadata) = (cursor, history.metadata)
+        (cursors[stream], cursor.metadata, cursor.readsDisk) = (cursor, history.metadata, cursor.index < log.committed)
         notices.append(.metadata(stream, history.metadata))
         recent.open(stream)
         log.observe { [recent] in recent.append($0, to: stream) }
@@ -105,8 +113,9 @@ final class LogShipper {
         notices.append(.dropped(stream))
     }
 
-    func wantSnapshot(of stream: Stream, from index: UInt64) {
+    func wantSnapshot(of stream: Stream, from index: UInt64, resuming progress: SnapshotProgress?) {
         cursors[stream]?.wantedSnapshot = index
+        cursors[stream]?.progress = progress
         searchAt = 0
     }
 
@@ -171,13 +180,15 @@ final class LogShipper {
             guard var outgoing = snapshot else { break }
             do {
                 if let frame = try outgoing.layers[0].next() {
-                    messages.append(.frame(frame))
-                    bytes += frame.count
+                    if outgoing.knownFrames == 0 { messages.append(.frame(frame)) }
+                    // A frame that is only read takes no room on the link.
+                    bytes += outgoing.knownFrames == 0 ? frame.count : frame.count / 16
+                    (outgoing.knownFrames, outgoing.bytesLeft) = (
+                        max(0, outgoing.knownFrames - 1), outgoing.bytesLeft - frame.count
+                    )
                 } else {
                     outgoing.layers.removeFirst()
-                    messages.append(
-                        outgoing.layers.isEmpty
-                            ? .snapshotEnd : .layer(outgoing.stream, outgoing.position, isFirst: false))
+                    messages.append(.layerEnd)
                     // The mirror syncs each file, which counts as much as a large frame.
                     bytes += Self.snapshotBytes / 16
                 }
@@ -200,13 +211,20 @@ final class LogShipper {
             }
             guard groups[cursor.group]?.snapshots.contains(where: isWanted) == true,
                 case let reader = cursor.log.reader,
-                let chosen = reader.history.snapshots.last(where: isWanted)
+                let latest = reader.history.snapshots.last(where: isWanted)
             else { continue }
+            let resumed = cursor.progress.take().flatMap {
+                reader.history.snapshots.contains($0.snapshot) && isWanted($0.snapshot) ? $0 : nil
+            }
+            let progress = resumed ?? SnapshotProgress(snapshot: latest)
             do {
-                let layers = try chosen.layers.map(reader.open)
-                snapshot = OutgoingSnapshot(stream: stream, position: chosen.position, layers: Deque(layers))
+                let layers = progress.snapshot.layers.dropFirst(
+                    min(max(0, progress.layers), progress.snapshot.layers.count - 1))
+                snapshot = OutgoingSnapshot(
+                    stream: stream, knownFrames: progress.frames, bytesLeft: layers.reduce(0) { $0 + $1.bytes },
+                    layers: Deque(try layers.map(reader.open)))
                 cursor.wantedSnapshot = nil
-                return [.layer(stream, chosen.position, isFirst: true)]
+                return [.snapshot(stream, progress.snapshot, isResumed: resumed != nil)]
             } catch {
                 drop(stream, after: error)
             }

@@ -12,6 +12,8 @@ final class MirrorFeed {
             var isConnected = false
             /// The last lag that the mirror has reported, with the time and the size of the node's log at that moment.
             var (lag, time, bytesWritten) = (Lag(), now(), 0)
+
+            var lagNanoseconds: Int64 { (lag.nanoseconds ?? 0) + now() - time }
         }
 
         let contact = Mutex(Contact())
@@ -21,15 +23,17 @@ final class MirrorFeed {
 
     private final class Connection {
         let link: Link<MirrorMessage, MemberMessage>
+        let greeting: Greeting
         let shipper: LogShipper
+        var leaseLink: Link<MirrorMessage, MemberMessage>?
         /// The latest poll that has no survey yet.
         var round: UInt64?
         var standings: [String: Standing] = [:]
         var deleted: Set<DeletedHistory> = []
         var askAt: Int64 = 0
 
-        init(_ link: Link<MirrorMessage, MemberMessage>, _ node: MirroredNode) {
-            (self.link, shipper) = (link, LogShipper(node))
+        init(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting, _ node: MirroredNode) {
+            (self.link, self.greeting, shipper) = (link, greeting, LogShipper(node))
         }
     }
 
@@ -47,6 +51,9 @@ final class MirrorFeed {
 
     init(_ node: MirroredNode, _ keeper: FenceKeeper) throws {
         (self.node, self.keeper, channels) = (node, keeper, try node.acceptChannels())
+        // A restart must not hide that the mirror has been away.
+        let lag = keeper.record.mirroredUntil.map { max(0, lockstep_realtime_ns() - $0) }
+        shared.contact.withLock { $0.lag.nanoseconds = lag }
     }
 
     func turn() throws {
@@ -56,9 +63,16 @@ final class MirrorFeed {
             case .message(let piece, _): try receive(piece, on: channel)
             case .closed:
                 strangers[channel] = nil
+                if channel == mirror?.leaseLink?.channel { mirror?.leaseLink = nil }
                 guard channel == mirror?.link.channel else { break }
-                mirror = nil
-                shared.contact.withLock { $0.isConnected = false }
+                mirror.take()?.leaseLink?.close()
+                let lag = shared.contact.withLock { contact in
+                    contact.isConnected = false
+                    return contact.lagNanoseconds
+                }
+                try keeper.change {
+                    if $0.mirror != nil { $0.mirroredUntil = $0.mirroredUntil ?? lockstep_realtime_ns() - lag }
+                }
                 node.logger.warning("the connection with the mirror has ended")
             }
         }
@@ -76,22 +90,32 @@ final class MirrorFeed {
     private func tick() {
         tickAt = now() + Pace.tick
         keeper.refresh()
-        for link in Array(strangers.values) + [mirror?.link].compactMap(\.self) where link.isSilent { link.close() }
-        guard let mirror, now() >= mirror.askAt else { return }
+        for link in Array(strangers.values) + [mirror?.link, mirror?.leaseLink].compactMap(\.self) where link.isSilent {
+            link.close()
+        }
+        guard let mirror, let link = mirror.leaseLink, now() >= mirror.askAt else { return }
         mirror.askAt = now() + Pace.renewal
-        mirror.link.send([.askLease(now())])
+        link.send([.askLease(now())])
     }
 
     // MARK: - Receiving
 
     private func receive(_ piece: [UInt8], on channel: UInt64) throws {
-        if let mirror, mirror.link.channel == channel {
-            for message in mirror.link.receive(piece) { try receive(message, from: mirror) }
+        if let mirror, let link = [mirror.link, mirror.leaseLink].first(where: { $0?.channel == channel }) ?? nil {
+            for message in link.receive(piece) { try receive(message, from: mirror) }
             return
         }
         let link = strangers[channel] ?? Link(channel, of: channels)
         strangers[channel] = link
-        if case .hello(let greeting)? = link.receive(piece).first { try admit(link, greeting) }
+        switch link.receive(piece).first {
+        case .hello(let greeting): try admit(link, greeting)
+        case .helloForLeases(let greeting):
+            guard let mirror, greeting.mirror == mirror.greeting.mirror, greeting.session == mirror.greeting.session
+            else { return link.close() }
+            exchange(&mirror.leaseLink, with: link)?.close()
+            (strangers[channel], mirror.askAt, tickAt) = (nil, 0, 0)
+        default: break
+        }
     }
 
     private func admit(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting) throws {
@@ -111,22 +135,32 @@ final class MirrorFeed {
                 "The node \"\(name)\" has served a later copy of this mirror. Use that copy, or begin a new mirror."
             return link.send([.refusal(sentence, isReplaced: false)])
         }
-        try keeper.change { record in
-            (record.mirror, record.session, record.isPaused) = (greeting.mirror, greeting.session, greeting.pauses)
-            record.replaced.formUnion(greeting.replaced)
-        }
-        mirror?.link.close()
-        (strangers[link.channel], mirror, tickAt) = (nil, Connection(link, node), 0)
-        link.send([.welcome(node.policy)])
+        // A node without a mirror records none yet, because the other members may refuse this one, or it may have another history.
+        if record.mirror != nil { try bind(to: greeting, isPaused: false) }
+        for former in [mirror?.link, mirror?.leaseLink] { former?.close() }
+        (strangers[link.channel], mirror) = (nil, Connection(link, greeting, node))
+        link.send([.welcome(node.policy, promotions: record.promotions, isBound: record.mirror != nil)])
         shared.contact.withLock { $0.isConnected = true }
         node.logger.notice("the mirror has connected", metadata: ["mirror": "\(greeting.mirror)"])
     }
 
+    /// Records that this node has a mirror, and accepts no other.
+    private func bind(to greeting: Greeting, isPaused: Bool? = nil, policy: MirrorPolicy? = nil) throws {
+        try keeper.change { record in
+            if record.mirror != greeting.mirror { record.policy = nil }
+            (record.mirror, record.session) = (greeting.mirror, greeting.session)
+            (record.isPaused, record.policy) = (isPaused ?? record.isPaused, policy ?? record.policy)
+            record.replaced.formUnion(greeting.replaced)
+            record.promotions = max(record.promotions, greeting.promotions)
+        }
+    }
+
     private func receive(_ message: MirrorMessage, from mirror: Connection) throws {
         switch message {
-        case .hello: mirror.link.close()
+        case .hello, .helloForLeases: mirror.link.close()
         case .poll(let round, let lag):
             mirror.round = round
+            if lag.nanoseconds ?? .max < Pace.leaseTerm { try keeper.change { $0.mirroredUntil = nil } }
             shared.contact.withLock { [bytes = node.bytesWritten] contact in
                 guard lag.nanoseconds != nil else {
                     return (contact.lag.bytes, contact.lag.obstacle) = (lag.bytes, lag.obstacle)
@@ -135,14 +169,25 @@ final class MirrorFeed {
             }
         case .follow(let stream, let group, let outline): mirror.shipper.follow(group, after: outline, as: stream)
         case .unfollow(let stream): mirror.shipper.remove(stream)
-        case .wantSnapshot(let stream, let index): mirror.shipper.wantSnapshot(of: stream, from: index)
-        case .grant(let time): keeper.noteGrant(askedAt: time, byWitness: false)
-        case .supersede:
+        case .wantSnapshot(let stream, let index, let progress):
+            mirror.shipper.wantSnapshot(of: stream, from: index, resuming: progress)
+        case .grant(let time):
+            try bind(to: mirror.greeting, policy: node.policy)
+            keeper.noteGrant(askedAt: time, byWitness: false)
+        case .pause(let isPaused):
+            try bind(to: mirror.greeting, isPaused: isPaused)
+            mirror.link.send([.paused(isPaused)])
+        case .supersede(let view):
+            guard view == node.view.number else { return mirror.link.send([.superseded(false)]) }
             try keeper.supersede()
-            mirror.link.send([.superseded(hosts)])
-            // The mirror closes the connection when it has the answer. A node that ended at once might take the answer with it.
+            // A node that has joined meanwhile may have answered calls.
+            mirror.link.send([.superseded(view == node.view.number)])
+            // The mirror closes the connection when it has all answers. A node that ended at once would change the view of the others.
             let deadline = now() + Pace.silenceMax
-            while now() < deadline, !channels.takeEvents(waitingUntil: deadline).contains(where: { $0.event.isClosing })
+            while now() < deadline,
+                !channels.takeEvents(waitingUntil: deadline).contains(where: {
+                    $0.channel == mirror.link.channel && $0.event.isClosing
+                })
             {
                 mirror.link.flush()
             }
@@ -152,11 +197,11 @@ final class MirrorFeed {
 
     // MARK: - Reports
 
-    private var hosts: [UInt64] { node.view.members.filter { $0.role != .witness }.map(\.incarnation) }
-
     private func beginSurvey() {
         guard surveying == nil, let mirror, let round = mirror.round.take() else { return }
-        surveying = (mirror, Report(round: round, time: lockstep_realtime_ns(), hosts: hosts))
+        let view = node.view
+        let hosts = view.members.filter { $0.role != .witness }.map(\.incarnation)
+        surveying = (mirror, Report(round: round, time: lockstep_realtime_ns(), view: view.number, hosts: hosts))
         node.survey { [shared, wake = channels.wake] survey in
             shared.survey.withLock { $0 = .some(survey) }
             wake.wake()

@@ -34,9 +34,12 @@ private final class PrimaryService: MirrorService {
         var status = MirrorStatus(policy: node.policy)
         let contact = shared.contact.withLock(\.self)
         status.isConnected = contact.isConnected
-        status.lagSeconds = Double((contact.lag.nanoseconds ?? 0) + now() - contact.time) / 1e9
+        status.lagSeconds = Double(contact.lagNanoseconds) / 1e9
         status.lagBytes = contact.lag.bytes + (contact.isConnected ? 0 : node.bytesWritten - contact.bytesWritten)
-        status.obstacle = contact.isConnected ? contact.lag.obstacle : "The mirror is not connected."
+        status.obstacle =
+            contact.isConnected
+            ? contact.lag.obstacle
+            : keeper.record.mirror == nil ? "No mirror has followed this node yet." : "The mirror is not connected."
         keeper.describe(in: &status)
         return status
     }

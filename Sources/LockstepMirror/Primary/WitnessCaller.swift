@@ -56,6 +56,9 @@ final class WitnessCaller {
                 try keeper.change { $0.promotions = max($0.promotions, promotions) }
                 return askAt = 0
             }
+            node.logger.critical(
+                "the witness serves only a cluster with more promotions; to restore an older backup on purpose, use `lockstep log restore --promotions`",
+                metadata: ["promotions": "\(least)"])
             try keeper.supersede()
             node.endAsSuperseded()
         case .refusal(let sentence): note(sentence)

@@ -20,7 +20,7 @@
                 throw problem(
                     """
                     does not exist. Make a folder for this node with `lockstep certificate node`, and name it in \
-                    `.tcp(.tls(.folder("…")))`.
+                    `.tcp(.tls(.folder("…")))`, or in the setting LOCKSTEP_SECURITY as `tls:FOLDER`.
                     """)
             }
             let file = Descriptor(owning: number)

@@ -13,7 +13,11 @@ package struct ChannelAddress: Hashable, Sendable, Codable {
 
     package init(id: UInt64, port: NodeAddress?) { (self.id, self.port) = (id, port) }
 
-    /// The name of the abstract socket. The handshake signs it for connections between hosts too.
+    /// The text that the handshake signs. A mirror may call a member's port after the member has restarted, and must not take the
+    /// other incarnation for another key.
+    fileprivate var signedText: String { isForMirror ? "lockstep-mirror" : text }
+
+    /// The name of the abstract socket.
     fileprivate var text: String { "lockstep-\(isForMirror ? "mirror" : "channels")/\(String(id, radix: 16))" }
 }
 
@@ -125,7 +129,7 @@ package final class Channels: SocketLoop {
                 }
             }
         guard let socket else { return nil }
-        let link = Link(socket, Handshake(as: .caller, at: address.text, key: credentials.key))
+        let link = Link(socket, Handshake(as: .caller, at: address.signedText, key: credentials.key))
         add(link)
         return link.number
     }
@@ -153,7 +157,7 @@ package final class Channels: SocketLoop {
     // MARK: - The loop
 
     package func accept(_ incoming: IncomingSocket) {
-        let handshake = Handshake(as: .called, at: address?.text ?? "", key: credentials.key)
+        let handshake = Handshake(as: .called, at: address?.signedText ?? "", key: credentials.key)
         admit(Link(incoming.socket, handshake), limit: Self.linksMax)
     }
 

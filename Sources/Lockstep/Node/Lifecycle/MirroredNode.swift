@@ -113,8 +113,12 @@ package struct MirroredNode: Sendable {
         }
         let origins = catalogue.durableOrigins
         let awaited = catalogue.complete.contains(view.me.incarnation) ? [] : Array(manifest.groups.keys)
+        // A new group that waits for the other members to host it has no entries.
+        let begun = Set(origins.keys).union(awaited).filter {
+            origins[$0] ?? 0 != 0 || manifest.groups[$0]?.stored.vote.origin ?? 0 != 0
+        }
         let survey = Survey(
-            expected: Set(origins.keys).union(awaited),
+            expected: begun,
             deleted: Set(catalogue.deletions.histories + (manifest.deleted ?? [])))
         let state = Mutex((survey: survey, pollersLeft: pollers.all.count))
         for poller in pollers.all {

@@ -149,7 +149,11 @@ final class DurableReplica: Replica {
     private func order(_ message: OrderedMulticast.Message, _ waiting: InFlight?) {
         ordered[message.sender] += 1
         guard let header = CallHeader(message.payload), header.kind.isUpdate else {
-            return hold(.message(KeptMessage(message), waiting))
+            guard case .queries = waiting, let refusal = fenceRefusal else {
+                return hold(.message(KeptMessage(message), waiting))
+            }
+            waiting?.fail(refusal, queries: refusal)
+            return hold(.message(KeptMessage(message), nil))
         }
         open.append(LogEntry(.update, sender: message.sender, time: header.stamp, payload: message.payload))
         if let waiting { callers.append((open.end.index, waiting)) }
@@ -180,6 +184,8 @@ final class DurableReplica: Replica {
 
     /// True if the mirror may have been promoted. Entries are still logged and committed, and nothing runs.
     private var isFenced: Bool { log.node.fence?.isOpen == false }
+
+    private var fenceRefusal: LockstepError? { isFenced ? log.node.fence?.refusal.withLock(\.self) : nil }
 
     private func runCommitted() -> Bool {
         guard let session, mayRunNext else { return false }
@@ -246,7 +252,7 @@ final class DurableReplica: Replica {
 
     func answer(_ queries: [OutgoingQuery]) {
         if isFenced {
-            guard let refusal = log.node.fence?.refusal.withLock(\.self) else { return holdCaller(.queries(queries)) }
+            guard let refusal = fenceRefusal else { return holdCaller(.queries(queries)) }
             return InFlight.queries(queries).fail(refusal, queries: refusal)
         }
         guard !isIdle else { return runner.answer(queries) }

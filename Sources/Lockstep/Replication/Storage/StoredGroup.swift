@@ -100,6 +100,13 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         (vote.origin, vote.sets, acceptsLoss) = (origin, [], false)
     }
 
+    /// Returns the metadata for an empty log, with which a node waits for a restored node and does not begin the group anew.
+    fileprivate func awaiting(_ node: String) -> StoredGroup {
+        var waiting = StoredGroup()
+        (waiting.betterBackups, waiting.vote.promotions) = (betterBackups ?? [node], vote.promotions)
+        return waiting
+    }
+
     mutating func skip(only entries: Set<LogEntryID>) { (skipped, skipTerm) = (entries, vote.term) }
 }
 
@@ -157,6 +164,29 @@ extension LogStore {
         -> LogStore
     {
         try LogStore(disk, access, coding: .wire, segmentBytes: segmentBytes)
+    }
+}
+
+extension Manifest {
+    /// True if the directory was restored or promoted, and has groups that have not run since.
+    package var isRestored: Bool {
+        backupTime == nil && groups.values.contains { $0.end.index > 0 && $0.stored.vote.sets.isEmpty }
+    }
+}
+
+extension LogStore {
+    /// Creates the directory of a further node of a restored cluster. A majority of empty directories would begin the groups anew while the
+    /// restored node is away, and this directory waits for that node.
+    package static func prepare(_ disk: any Disk, for node: String, awaiting restored: Manifest) throws(LogError) {
+        let empty = Manifest(owner: LogOwner(cluster: restored.owner.cluster, node: node), identity: randomNumber())
+        guard ((try? disk.list()) ?? []).allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(disk.path) }
+        let store = try open(disk, .create(empty))
+        defer { store.close() }
+        try store.change { manifest in
+            for (group, history) in restored.groups where history.end.index > 0 {
+                manifest[creating: group].stored = history.stored.awaiting(restored.owner.node)
+            }
+        }
     }
 }
 
