@@ -97,6 +97,7 @@ let package = Package(
     products: [
         // The second connects hosts. Nothing imports it, so both are compiled at the same time.
         .library(name: "Lockstep", targets: ["Lockstep", "LockstepNetwork"]),
+        .library(name: "LockstepByzantine", targets: ["LockstepByzantine"]),
         .library(name: "LockstepCollections", targets: ["LockstepCollections"]),
         .library(name: "LockstepCollectives", targets: ["LockstepCollectives"]),
         .library(name: "LockstepCoordination", targets: ["LockstepCoordination"]),
@@ -242,6 +243,13 @@ let package = Package(
                 .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings),
+        .target(
+            name: "LockstepByzantine",
+            dependencies: [
+                "CLockstep", "Lockstep", .product(name: "Logging", package: "swift-log"),
+                .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            swiftSettings: simulatedSwiftSettings),
         .target(name: "CLockstepFuse", cSettings: cSettings),
         .target(
             name: "LockstepMount",
@@ -329,7 +337,8 @@ let package = Package(
         .target(
             name: "LockstepSimulation",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination",
+                "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCollections", "LockstepCollectives",
+                "LockstepCoordination",
                 "LockstepFabric", "LockstepLog",
                 "LockstepProtocol", "LockstepShards", "LockstepTesting",
                 .product(name: "DequeModule", package: "swift-collections"),
@@ -359,7 +368,8 @@ let package = Package(
         .target(
             name: "LockstepBench",
             dependencies: [
-                "CLockstep", "Lockstep", "LockstepCertificates", "LockstepCollections", "LockstepCollectives",
+                "CLockstep", "Lockstep", "LockstepByzantine", "LockstepCertificates", "LockstepCollections",
+                "LockstepCollectives",
                 "LockstepConsole",
                 "LockstepCoordination", "LockstepFabric", "LockstepFleet", "LockstepKafka", "LockstepLog",
                 "LockstepMirror", "LockstepMonitoring",
@@ -378,7 +388,8 @@ let package = Package(
         .executableTarget(
             name: "LockstepLab",
             dependencies: [
-                "LockstepBench", "LockstepConsole", "LockstepFleet", "LockstepProtocol", "LockstepShards",
+                "LockstepBench", "LockstepByzantine", "LockstepConsole", "LockstepFleet", "LockstepProtocol",
+                "LockstepShards",
                 "LockstepSimulation",
                 argumentParser,
             ],
@@ -459,6 +470,10 @@ let package = Package(
             dependencies: ["Lockstep", "LockstepNetwork", "LockstepPipelines", "LockstepTesting"],
             swiftSettings: swiftSettings),
         .testTarget(
+            name: "LockstepByzantineTests",
+            dependencies: ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting"],
+            swiftSettings: swiftSettings),
+        .testTarget(
             name: "LockstepMirrorTests",
             dependencies: [
                 "Lockstep", "LockstepLog", "LockstepMirror", "LockstepNetwork", "LockstepProcesses", "LockstepShards",
@@ -476,7 +491,8 @@ let package = Package(
         .testTarget(
             name: "LockstepMacrosTests",
             dependencies: [
-                "Lockstep", "LockstepCollections", "LockstepCollectives", "LockstepCoordination", "LockstepFiles",
+                "Lockstep", "LockstepByzantine", "LockstepCollections", "LockstepCollectives", "LockstepCoordination",
+                "LockstepFiles",
                 "LockstepKafka", "LockstepPipelines", "LockstepRedis",
                 "LockstepSettings", "LockstepShards", "LockstepStore", "LockstepStreams", "LockstepTesting",
             ],

@@ -19,7 +19,8 @@ struct Example: Sendable, CustomTestStringConvertible {
                 "SharedValues.md",
             ].map { try Article($0, of: "LockstepCoordination") }
             + [
-                "LockstepCollections", "LockstepCollectives", "LockstepFiles", "LockstepPipelines", "LockstepShards",
+                "LockstepByzantine", "LockstepCollections", "LockstepCollectives", "LockstepFiles", "LockstepPipelines",
+                "LockstepShards",
                 "LockstepStore", "LockstepStreams", "LockstepTesting",
             ].map {
                 try Article("\($0).md", of: $0)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import LockstepByzantine
 import LockstepConsole
 import LockstepFleet
 import LockstepProtocol
@@ -23,6 +24,7 @@ struct SimCommand: AsyncParsableCommand {
             With --shards an actor is called by key, resized and rebalanced; its calls must be strictly serializable.
             With --collectives a team exchanges large inputs; each result must be right for its contributors, and the same for all.
             With --recovery the nodes find each other through seeds, and any majority must come back by itself.
+            With --byzantine four or more parties agree on requests while some of them lie.
 
             Exit status: 0 if all seeds pass, 1 if one fails. With --break it is the other way round: 0 if \
             the checkers notice that the rule is gone, 1 if they do not.
@@ -45,7 +47,8 @@ struct SimCommand: AsyncParsableCommand {
             Take this rule out of the protocol: \(Rules.names.joined(separator: ", ")). With --coordination, make this \
             wrong: \(CoordinationFlaw.names.joined(separator: ", ")). With --shards: \
             \(ShardFlaw.allCases.map(\.rawValue).joined(separator: ", ")). With --collectives: \
-            \(CollectiveFlaw.allCases.map(\.rawValue).joined(separator: ", ")).
+            \(CollectiveFlaw.allCases.map(\.rawValue).joined(separator: ", ")). With --byzantine: \
+            \(ByzantineFlaw.allCases.map(\.rawValue).joined(separator: ", ")).
             """, valueName: "rule"
         )
     )
@@ -69,6 +72,9 @@ struct SimCommand: AsyncParsableCommand {
     @Flag(help: "Simulate hosts with a durable group that found, leave and join clusters without an operator.")
     var recovery = false
 
+    @Flag(help: "Simulate Byzantine agreement, with parties that lie.")
+    var byzantine = false
+
     @Option(
         help: ArgumentHelp(
             """
@@ -89,9 +95,9 @@ struct SimCommand: AsyncParsableCommand {
         guard json == false || replay == nil else {
             throw ValidationError("--replay prints text. Leave out --json.")
         }
-        guard [raw, coordination, durable, shards, collectives, recovery].count(where: \.self) <= 1 else {
+        guard [raw, coordination, durable, shards, collectives, recovery, byzantine].count(where: \.self) <= 1 else {
             throw ValidationError(
-                "Choose one of --raw, --coordination, --durable, --shards, --collectives and --recovery.")
+                "Choose one of --raw, --coordination, --durable, --shards, --collectives, --recovery and --byzantine.")
         }
         _ = try subject()
     }
@@ -112,12 +118,14 @@ struct SimCommand: AsyncParsableCommand {
         case coordination(CoordinationFlaw?, ClusterFaults)
         case shards(ShardFlaw?, ClusterFaults)
         case collectives(CollectiveFlaw?, ClusterFaults)
+        case byzantine(ByzantineFlaw?)
     }
 
     private func subject() throws -> Subject {
         guard !coordination else { return .coordination(try flaw(of: "coordination"), try clusterFaults() ?? .all) }
         guard !shards else { return .shards(try flaw(of: "shards"), try clusterFaults() ?? .all) }
         guard !collectives else { return .collectives(try flaw(of: "collectives"), try clusterFaults() ?? .all) }
+        guard !byzantine else { return .byzantine(try flaw(of: "Byzantine agreement")) }
         let rules = try rules()
         guard !raw else { return .raw(rules, try clusterFaults() ?? .all) }
         if recovery || !Rules.founding.isSubset(of: rules) { return .recovery(rules, try clusterFaults() ?? .all) }
@@ -188,6 +196,9 @@ struct SimCommand: AsyncParsableCommand {
         case .collectives(let flaw, let faults):
             let result = ClusterSimulation(collectiveSeed: seed, faults: faults, flaw: flaw, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
+        case .byzantine(let flaw):
+            let result = ByzantineSimulation(seed: seed, flaw: flaw, isTraced: true).run()
+            (trace, violation) = (result.trace, result.violation)
         }
         for line in trace { print(line) }
         return violation != nil
@@ -208,6 +219,7 @@ struct SimCommand: AsyncParsableCommand {
             case .shards(let flaw, let faults): SimulationCampaign(seeds: range, shardsWith: faults, flaw: flaw)
             case .collectives(let flaw, let faults):
                 SimulationCampaign(seeds: range, collectivesWith: faults, flaw: flaw)
+            case .byzantine(let flaw): SimulationCampaign(byzantineSeeds: range, flaw: flaw)
             }
         let summary = await campaign.run { progress.show("\($0) of \(seeds) seeds") }
         progress.clear()
@@ -247,7 +259,7 @@ struct SimCommand: AsyncParsableCommand {
     private func replayCommand(_ seed: UInt64) -> String {
         let flags = [
             "raw": raw, "coordination": coordination, "durable": durable, "shards": shards, "recovery": recovery,
-            "collectives": collectives,
+            "collectives": collectives, "byzantine": byzantine,
         ]
         let flag = flags.first(where: \.value).map { " --\($0.key)" } ?? ""
         return "lockstep-lab sim --replay \(seed)\(flag)"
