@@ -43,18 +43,20 @@ struct Program {
             loyal.append(try await start(names[place], key: keys[place], at: 7600 + place, in: known, reports: true))
         }
 
-        let plot = Task {
-            try await CommitteeClient<Campaign>(of: committee(7604, 9, 9, 9)).send("retreat", signedBy: spy)
-        }
+        // The generals connect with each other.
         try await Task.sleep(for: .seconds(1))
+
         let court = try await CommitteeClient<Campaign>(of: known)
-        let orders = ["attack at dawn", "hold the bridge", "march north"]
-        for order in orders {
-            let number = try await court.send(order, signedBy: queen)
-            print("Two generals confirm to the queen that \"\(order)\" is order \(number).")
-            while try await loyal[0].party.evidence.isEmpty { try await Task.sleep(for: .milliseconds(50)) }
+        func give(_ order: String) async throws {
+            print("Two generals confirm that \"\(order)\" is order \(try await court.send(order, signedBy: queen)).")
         }
+        try await give("attack at dawn")
+        let conspirators = try await CommitteeClient<Campaign>(of: committee(7604, 9, 9, 9))
+        let plot = Task { try await conspirators.send("retreat", signedBy: spy) }
+        while try await loyal[0].party.progress.leader == names[0] { try await Task.sleep(for: .milliseconds(50)) }
         plot.cancel()
+        let orders = ["hold the bridge", "march north"]
+        for order in orders { try await give(order) }
 
         print()
         for (name, (_, party)) in zip(names.dropFirst(), loyal) {

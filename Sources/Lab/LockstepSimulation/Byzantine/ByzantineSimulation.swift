@@ -50,6 +50,8 @@ package final class ByzantineSimulation {
     private var network: [(to: Int, message: Message)] = []
     /// A bit for each kind of message that each party does not get at present.
     private var deaf: [UInt32]
+    /// In some runs, one honest party alone learns of the decisions of the first views. That is the hardest case for a later view.
+    private var secret: (knower: Int, lastView: UInt64)?
     private var tallies = [Tally?](repeating: nil, count: clientCount)
     private let clientValidator: Validator
     private var requestCount: UInt64 = 0
@@ -70,7 +72,7 @@ package final class ByzantineSimulation {
         var rules = Constitution(committee)
         rules.verify = { signature, text, key in signature == Self.signature(of: text, by: key) }
         (rules.flaw, rules.patience) = (flaw, random.pick([4, 8]))
-        (rules.checkpointInterval, rules.window) = (UInt64(random.pick([2, 3, 64])), UInt64(random.pick([1, 4])))
+        (rules.checkpointInterval, rules.window) = (UInt64(random.pick([1, 1, 3, 64])), UInt64(random.pick([1, 4])))
         let liars = Array(random.shuffled(Array(0..<partyCount)).prefix(flaw == .oneLiar ? 2 : committee.tolerance))
         liar = Liar(
             seats: liars.map { Self.seat($0, rules) }, places: liars, among: partyCount, rules, seed: random.next())
@@ -93,9 +95,10 @@ package final class ByzantineSimulation {
 
     package func run() -> Result {
         let honest = parties.keys.sorted()
+        if random.oneIn(2) { secret = (random.pick(honest), UInt64(random.pick(0...1))) }
         for _ in 0..<random.pick([300, 1000, 2000]) where violation == nil {
             switch random.pick(0...199) {
-            case 0..<3: deafen()
+            case 0..<3: if secret == nil { deafen() }
             case 3..<12: submit(by: random.pick(0...Self.clientCount - 1), to: honest.filter { _ in !random.oneIn(4) })
             case 12: restart(random.pick(honest))
             case 13..<30: tick(random.pick(honest))
@@ -114,7 +117,7 @@ package final class ByzantineSimulation {
     private func settle(_ honest: [Int]) {
         note("the network is timely")
         let isLying = random.oneIn(2)
-        deaf = deaf.map { _ in 0 }
+        (deaf, secret) = (deaf.map { _ in 0 }, nil)
         liar.isSilent = !isLying
         for client in tallies.indices { submit(by: client, to: honest) }
         for round in 0..<20_000 where violation == nil {
@@ -205,6 +208,9 @@ package final class ByzantineSimulation {
         let (receiver, message) = !isTimely && random.oneIn(50) ? network[index] : network.remove(at: index)
         guard let party = parties[receiver] else { return accept(message) }
         guard deaf[receiver] & message.bit == 0, party.validator.accepts(message) else { return }
+        if let secret, receiver != secret.knower, message.bit & Message.commitBits != 0 {
+            guard case .vote(let signed, _) = message, signed.statement.view > secret.lastView else { return }
+        }
         if case .status(let signed, let status) = message {
             if signed.party != receiver { party.statuses[signed.party] = status }
             return

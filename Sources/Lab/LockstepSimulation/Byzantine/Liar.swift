@@ -15,6 +15,8 @@ struct Liar {
     private var random: SeededRandom
     /// One in this many chances to support an honest party's vote is passed over.
     private let reticence: Int
+    /// True if the liar acts only when it can begin a view, so that it is not convicted before.
+    private let lurks: Bool
     private var heard: [Message] = []
     private var requests: [SignedRequest] = []
     private var batches: [Digest: Batch] = [:]
@@ -28,6 +30,7 @@ struct Liar {
         (self.seats, self.places, self.partyCount, self.rules, random) = (
             seats, places, partyCount, rules, SeededRandom(seed: seed)
         )
+        lurks = seed.isMultiple(of: 3)
         reticence = random.pick([1, 2, 5, 1000, 1000])
     }
 
@@ -54,7 +57,9 @@ struct Liar {
             let view = change.signed.statement.view
             if changes[view]?.contains(change) != true { changes[view, default: []].append(change) }
             if let sender { positions[sender] = (view, change.signed.statement.sequence) }
-            if random.oneIn(2) { post += places.contains(rules.leader(of: view)) ? beginView(view) : reports(in: view) }
+            if lurks ? places.contains(rules.leader(of: view)) && changes[view]?.count ?? 0 >= 2 : random.oneIn(2) {
+                post += places.contains(rules.leader(of: view)) ? beginView(view) : reports(in: view)
+            }
         case .status(let signed, let status): positions[signed.party] = (status.view, status.executed)
         default: break
         }
@@ -63,6 +68,7 @@ struct Liar {
 
     /// Tries something against one honest party.
     mutating func act() -> Post {
+        guard !lurks, !isSilent else { return [] }
         let victim = random.pick((0..<partyCount).filter { !places.contains($0) })
         let (view, executed) = positions[victim] ?? (0, 0)
         let seat = random.pick(seats)
@@ -137,6 +143,7 @@ struct Liar {
     private mutating func report(by seat: Seat, in view: UInt64) -> (ViewChange, Batch) {
         let most = positions.values.map(\.executed).max() ?? 0
         var proof = random.oneIn(2) ? nil : certificates(.commit, at: most + UInt64(random.pick(0...1))).first
+        if random.oneIn(3) { proof = certificates(.checkpoint, at: most).first }
         if random.oneIn(10) { proof = fabricate(Statement(.commit, sequence: most + 5, digest: makeBatch().digest)) }
         let executed = proof?.statement.sequence ?? 0
         var prepared = random.oneIn(2) ? nil : certificates(.prepare, at: executed + 1).first
