@@ -43,6 +43,7 @@ final class Server {
             group.name.hasPrefix("\(namespace.name)/") && [.restoring, .recovering, .busy].contains(group.state)
         }
         while await node.report().groups.contains(where: isLoading) { try await Task.sleep(for: .milliseconds(20)) }
+        await namespace.waitForSlots()
     }
 
     func begin(at address: NodeAddress) {

@@ -34,6 +34,14 @@ extension Node {
     }
 }
 
+extension Namespace {
+    /// Waits until the first shard of a new namespace has its slots. Only a call that names a key waits for them by itself, and a script
+    /// may name none. A namespace that is out of service is awaited for five seconds only, because its callers get errors of their own.
+    package func waitForSlots() async {
+        _ = try? await shards.within(.seconds(5)).read([], Reading(), with: [KeyPosition(firstIn: 0)])
+    }
+}
+
 extension Client {
     /// Returns a namespace that the members of the cluster host.
     ///
