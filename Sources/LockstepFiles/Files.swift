@@ -79,7 +79,9 @@ public struct Files: Sendable {
     /// `NodeConfiguration.valueLimitBytes`; build a larger file under another name with ``append(_:to:)``, and then move it.
     @discardableResult
     public func write(_ bytes: [UInt8], to path: String, permissions: UInt32 = 0o644) async throws -> FileAttributes {
-        try await tree.replace(path.location, NewFile(.file, permissions), content: Blob(bytes))
+        try await tree.afterLeases {
+            try await $0.replace(path.location, NewFile(.file, permissions), content: Blob(bytes))
+        }
     }
 
     /// Creates a file, or throws ``FileError/Code/exists``. Of several callers, exactly one succeeds.
@@ -87,23 +89,27 @@ public struct Files: Sendable {
     public func create(_ path: String, with bytes: [UInt8] = [], permissions: UInt32 = 0o644) async throws
         -> FileAttributes
     {
-        try await tree.create(path.location, NewFile(.file, permissions), content: Blob(bytes))
+        try await tree.afterLeases {
+            try await $0.create(path.location, NewFile(.file, permissions), content: Blob(bytes))
+        }
     }
 
     /// Overwrites bytes of an existing file, which grows if necessary. A gap before the offset reads as zeros.
     public func write(_ bytes: [UInt8], to path: String, at offset: Int) async throws {
-        _ = try await tree.write(Blob(bytes), to: path.location, at: offset, handle: nil)
+        _ = try await tree.afterLeases { try await $0.write(Blob(bytes), to: path.location, at: offset, handle: nil) }
     }
 
     /// Adds bytes at the end of an existing file, and returns their offset.
     @discardableResult
     public func append(_ bytes: [UInt8], to path: String) async throws -> Int {
-        try await tree.write(Blob(bytes), to: path.location, at: nil, handle: nil)
+        try await tree.afterLeases { try await $0.write(Blob(bytes), to: path.location, at: nil, handle: nil) }
     }
 
     /// Cuts a file to a size in bytes, or extends it with zeros.
     public func truncate(_ path: String, to size: Int) async throws {
-        _ = try await tree.setAttributes(AttributeChange(size: size), at: path.location, follows: true, handle: nil)
+        _ = try await tree.afterLeases {
+            try await $0.setAttributes(AttributeChange(size: size), at: path.location, follows: true, handle: nil)
+        }
     }
 
     /// Changes the given attributes of a file, and keeps the others.
@@ -116,7 +122,9 @@ public struct Files: Sendable {
         var change = AttributeChange()
         (change.permissions, change.user, change.group) = (permissions, user, group)
         (change.accessed, change.modified) = (accessed.map { .at($0) }, modified.map { .at($0) })
-        return try await tree.setAttributes(change, at: path.location, follows: true, handle: nil)
+        return try await tree.afterLeases {
+            try await $0.setAttributes(change, at: path.location, follows: true, handle: nil)
+        }
     }
 
     /// Sets the most bytes that the files may take. A capacity below the present use removes nothing.
@@ -127,33 +135,41 @@ public struct Files: Sendable {
     /// Creates a directory, whose parent must exist.
     @discardableResult
     public func createDirectory(_ path: String, permissions: UInt32 = 0o755) async throws -> FileAttributes {
-        try await tree.create(path.location, NewFile(.directory, permissions), content: Blob())
+        try await tree.afterLeases {
+            try await $0.create(path.location, NewFile(.directory, permissions), content: Blob())
+        }
     }
 
     /// Creates a symbolic link. A relative target begins at the directory of the link.
     @discardableResult
     public func createSymbolicLink(_ path: String, to target: String) async throws -> FileAttributes {
-        try await tree.create(path.location, NewFile(.symbolicLink, 0o777), content: Blob(Array(target.utf8)))
+        try await tree.afterLeases {
+            try await $0.create(path.location, NewFile(.symbolicLink, 0o777), content: Blob(Array(target.utf8)))
+        }
     }
 
     /// Gives a file a further name, as a hard link does.
     @discardableResult
     public func link(_ path: String, as newPath: String) async throws -> FileAttributes {
-        try await tree.link(path.location, as: newPath.location)
+        try await tree.afterLeases { try await $0.link(path.location, as: newPath.location) }
     }
 
     /// Moves a file or a directory. With `replacing`, a file or an empty directory at the destination is removed in the same step.
     public func move(_ path: String, to destination: String, replacing: Bool = true) async throws {
-        try await tree.move(path.location, to: destination.location, replacing ? .replace : .refuse)
+        try await tree.afterLeases {
+            try await $0.move(path.location, to: destination.location, replacing ? .replace : .refuse)
+        }
     }
 
     /// Swaps two files or directories, which must both exist.
     public func exchange(_ path: String, with other: String) async throws {
-        try await tree.move(path.location, to: other.location, .exchange)
+        try await tree.afterLeases { try await $0.move(path.location, to: other.location, .exchange) }
     }
 
     /// Removes a file, a link or an empty directory.
-    public func remove(_ path: String) async throws { try await tree.remove(path.location, isDirectory: nil) }
+    public func remove(_ path: String) async throws {
+        try await tree.afterLeases { try await $0.remove(path.location, isDirectory: nil) }
+    }
 }
 
 extension String {
@@ -182,7 +198,9 @@ extension Node {
         var options = options
         // The largest write of a mount fits into a quarter of this ring, and so travels in one piece.
         options.ringBytes = options.ringBytes ?? 8 << 20
-        options.allowedAtMemoryLimit.formUnion(["remove", "setAttributes", "open", "close", "lock", "setCapacity"])
+        options.allowedAtMemoryLimit.formUnion([
+            "remove", "setAttributes", "open", "close", "lock", "setCapacity", "grantLease", "endLeases",
+        ])
         return Files(try await host(GroupID(name), options: options) { FileTree(actorSystem: $0) })
     }
 }

@@ -6,7 +6,7 @@ import LockstepProcesses
 import Logging
 import Synchronization
 
-/// Shows a replicated file system in a directory. It keeps no file data: each request of the kernel is one call of the tree.
+/// Shows a replicated file system in a directory. It keeps no file data: each request of the kernel is at most one call of the tree.
 package final class Mount: Sendable {
     /// A process that may hold record locks, and the open file through which it has asked for one.
     private struct Locker: Hashable {
@@ -113,17 +113,11 @@ package final class Mount: Sendable {
         -> FuseAnswer
     {
         switch operation {
-        case .lookUp(let location):
-            return try await tree.call { try await $0.attributes(at: location, follows: false) }.map { .entry($0) }
-                ?? .status(ENOENT)
+        case .lookUp(let location): return try await tree.attributes(at: location).map { .entry($0) } ?? .status(ENOENT)
         case .attributes(let file):
-            return try await tree.call { try await $0.attributes(at: Location(file), follows: false) }.map {
-                .attributes($0)
-            } ?? .status(ESTALE)
+            return try await tree.attributes(at: Location(file)).map { .attributes($0) } ?? .status(ESTALE)
         case .mayExecute(let file):
-            guard let file = try await tree.call({ try await $0.attributes(at: Location(file), follows: false) }) else {
-                return .status(ESTALE)
-            }
+            guard let file = try await tree.attributes(at: Location(file)) else { return .status(ESTALE) }
             return .status(file.kind == .directory || file.permissions & 0o111 != 0 ? 0 : EACCES)
         case .setAttributes(let change, let file, let handle):
             return .attributes(

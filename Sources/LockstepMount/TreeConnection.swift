@@ -16,9 +16,12 @@ final class TreeConnection: Sendable {
     private let open: @Sendable () async throws -> FileTree.Handle
     private let logger: Logger
     private let state: Mutex<State>
+    /// Nil for the past, which the kernel caches.
+    private let cache: Mutex<AttributeCache?>
 
     init(_ client: Client, files name: String, at time: Timestamp?, logger: Logger) async throws {
         (self.client, self.logger) = (client, logger)
+        cache = Mutex(time == nil ? AttributeCache(at: .now) : nil)
         open = {
             let files = try await client.files(name)
             return (time.map(files.at) ?? files).tree
@@ -34,7 +37,7 @@ final class TreeConnection: Sendable {
         while true {
             let (tree, generation) = state.withLock { ($0.tree, $0.generation) }
             do {
-                return try await body(tree)
+                return try await tree.afterLeases(body)
             } catch let error as LockstepError
                 where [.sessionExpired, .groupDeleted].contains(error.code) && .now < deadline
             {
@@ -44,6 +47,24 @@ final class TreeConnection: Sendable {
                 try await Task.sleep(for: .milliseconds(1))
             }
         }
+    }
+
+    /// Returns the attributes of a file, or nil for a free name. Under a read lease, a repeated question needs no call.
+    nonisolated(nonsending) func attributes(at location: Location) async throws -> FileAttributes? {
+        switch cache.withLock({ $0?.lookUp(location, at: .now) }) ?? .miss(epoch: nil, wantsLease: false) {
+        case .hit(let attributes): return attributes
+        case .miss(let epoch, let wantsLease):
+            if wantsLease { Task.immediate { await self.requestLease() } }
+            let attributes = try await call { try await $0.attributes(at: location, follows: false) }
+            cache.withLock { $0?.store(attributes, of: location, epoch: epoch, at: .now) }
+            return attributes
+        }
+    }
+
+    private nonisolated(nonsending) func requestLease() async {
+        let start = ContinuousClock.now
+        let epoch = try? await call { try await $0.grantLease(.random(in: .min ... .max)) }
+        cache.withLock { $0?.noteLease(of: epoch, requestedAt: start, at: .now) }
     }
 
     /// Opens one session for all calls that have found a session ended.

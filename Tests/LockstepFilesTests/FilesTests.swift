@@ -33,6 +33,28 @@ func failure<Value>(of call: () async throws -> Value) async throws -> FileError
 
 @Suite("Files", .timeLimit(.minutes(2)))
 struct FilesTests {
+    @Test("Under a read lease every change is refused, and a typed change waits and ends the epoch")
+    func readLeases() async throws {
+        try await withFiles { files in
+            let (tree, file, other) = (files.tree, Location(Location.root, [97]), Location(Location.root, [98]))
+            let new = NewFile(mode: 0o100644, user: 0, group: 0)
+            #expect(try await [tree.grantLease(1), tree.grantLease(2)] == [1, 1])
+            let changes: [() async throws -> Any] = [
+                { try await tree.create(file, new, content: Blob()) },
+                { try await tree.replace(file, new, content: Blob()) },
+                { try await tree.link(file, as: other) }, { try await tree.remove(file, isDirectory: nil) },
+                { try await tree.move(file, to: other, .replace) },
+                { try await tree.write(Blob(), to: file, at: 0, handle: nil) },
+                { try await tree.setAttributes(AttributeChange(), at: file, follows: true, handle: nil) },
+                { try await tree.open(file, as: 1, for: 0, truncates: true) },
+                { try await tree.createAndOpen(file, new, as: 1, isExclusive: true, truncates: false) },
+            ]
+            for change in changes { await #expect(throws: LeaseConflict.self) { _ = try await change() } }
+            try await files.create("a")
+            #expect(try await tree.grantLease(3) != 1)
+        }
+    }
+
     @Test("Random writes, appends and truncations leave the bytes that they leave in an array")
     func contents() async throws {
         try await withFiles { files in

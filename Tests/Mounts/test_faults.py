@@ -68,6 +68,28 @@ def test_no_reader_sees_a_stale_or_torn_write_while_nodes_are_killed(cluster):
     assert (saver.poll(), loader.poll()) == (None, None)
 
 
+def test_a_mount_that_looks_at_quiet_files_all_the_time_sees_each_change_at_once(cluster):
+    cluster = cluster()
+    reader, writer = cluster.mount(), cluster.mount()
+    (writer / "0").touch()
+    for number in range(3 * ROUNDS):
+        old, new = str(number), str(number + 1)
+        # The reader gets its leases after a second without changes.
+        end = time.monotonic() + 1.7
+        while time.monotonic() < end:
+            assert (reader / old).exists() and not (reader / new).exists()
+        mount = reader if number % 3 == 1 else writer
+        (mount / old).rename(mount / new)
+        assert (reader / new).exists() and not (reader / old).exists()
+
+
+def test_at_the_memory_limit_a_write_gives_enospc_and_files_can_be_deleted(cluster, monkeypatch):
+    monkeypatch.setenv("LOCKSTEP_MEMORY_LIMIT_BYTES", "256MiB")
+    mount = cluster().mount()
+    assert error_of((mount / "a").write_bytes, bytes(400 << 20)) == errno.ENOSPC
+    (mount / "a").unlink()
+
+
 def test_closed_files_survive_the_death_of_all_nodes_and_of_the_mount(cluster):
     cluster = cluster()
     mount, content = cluster.mount(), os.urandom(3 << 20)

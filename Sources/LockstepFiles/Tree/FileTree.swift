@@ -3,7 +3,7 @@ import LockstepCollections
 
 /// The replicated state of a file system. Each operation of a mount, and each call of ``Files``, is one method.
 ///
-/// Every replica runs the same updates, so a method must not trap on any input. A method changes nothing before its last check.
+/// Every replica runs the same updates, so a method must not trap on any input. A method changes no file before its last check.
 @Replicated
 package distributed actor FileTree: ClientAware, GaugeReporting {
     package static let sizeMax = 1 << 62
@@ -31,6 +31,8 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     private var lastNumber = Location.root
     /// Positions count down. So a listing never meets a name that was added after it began, and it ends.
     private var lastPosition: UInt64 = 1 << 62
+    /// Each method that changes a name or an attribute must first be admitted by the leases.
+    private var leases = ReadLeases()
 
     private static var emptyRoot: Inode {
         let never = Timestamp(nanoseconds: 0)
@@ -156,10 +158,18 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         FileUsage(capacity: capacity, usedBytes: usedBytes, fileCount: inodes.count - orphans.count)
     }
 
+    /// Returns the epoch of a new read lease; nil if the tree is being changed.
+    package distributed func grantLease(_ lease: UInt64) -> UInt64? { leases.grant(lease, at: context.now) }
+
+    package distributed func endLeases(through lease: UInt64, attempt: UInt8) {
+        leases.end(through: lease, attempt: attempt, at: context.now)
+    }
+
     // MARK: - Names
 
     /// Creates a file of any type. The content of a symbolic link is its target.
     package distributed func create(_ location: Location, _ new: NewFile, content: Blob) throws -> FileAttributes {
+        try leases.admitChange(at: context.now)
         let name = try find(location).freeName()
         let isValid =
             switch FileAttributes.Kind(rawValue: new.mode & ~0o7777) {
@@ -175,6 +185,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     /// Gives a path a new file with some content. The new file takes the permissions and the owner of the file that it replaces.
     package distributed func replace(_ location: Location, _ new: NewFile, content: Blob) throws -> FileAttributes {
+        try leases.admitChange(at: context.now)
         let found = try find(location, follows: true)
         guard new.mode & ~0o7777 == FileAttributes.Kind.file.rawValue else { throw FileError(.invalid, location.path) }
         guard found.inode != nil else {
@@ -190,6 +201,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     }
 
     package distributed func link(_ location: Location, as new: Location) throws -> FileAttributes {
+        try leases.admitChange(at: context.now)
         let (inode, name) = (try find(location).existing(), try find(new).freeName())
         guard !inode.isDirectory else { throw FileError(.isDirectory, location.path) }
         guard inode.attributes.linkCount > 0 else { throw FileError(.notFound, location.path) }
@@ -200,12 +212,14 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
 
     /// Removes a name. `isDirectory` is the type that the file must have, or nil for any.
     package distributed func remove(_ location: Location, isDirectory: Bool?) throws {
+        try leases.admitChange(at: context.now)
         let (name, inode) = try find(location).linked()
         try checkRemoval(of: inode, isDirectory: isDirectory ?? inode.isDirectory, at: location)
         point(name, to: nil)
     }
 
     package distributed func move(_ source: Location, to destination: Location, _ rule: MoveRule) throws {
+        try leases.admitChange(at: context.now)
         let (from, moved) = try find(source).linked()
         let target = try find(destination)
         guard let to = rule == .refuse ? try target.freeName() : target.name else {
@@ -286,6 +300,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     /// Writes at an offset, or without one at the end. Returns the offset.
     package distributed func write(_ bytes: Blob, to location: Location, at offset: Int?, handle: UInt64?) throws -> Int
     {
+        try leases.admitChange(at: context.now)
         var inode = try file(at: location, handle: handle)
         let offset = offset ?? inode.attributes.size
         guard (0...Self.sizeMax - bytes.count).contains(offset) else {
@@ -309,6 +324,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     ) throws
         -> FileAttributes
     {
+        try leases.admitChange(at: context.now)
         var inode =
             change.size == nil
             ? try find(location, follows: follows).existing() : try file(at: location, handle: handle)
@@ -346,6 +362,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     package distributed func open(_ location: Location, as handle: UInt64, for user: UInt32, truncates: Bool) throws
         -> FileAttributes
     {
+        if truncates { try leases.admitChange(at: context.now) }
         let session = try session(opening: handle)
         return open(try file(at: location, handle: nil), as: handle, for: user, in: session, truncates: truncates)
     }
@@ -356,6 +373,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     )
         throws -> FileAttributes
     {
+        try leases.admitChange(at: context.now)
         let (session, found) = (try session(opening: handle), try find(location))
         guard let present = found.inode, !isExclusive else {
             let name = try found.freeName()

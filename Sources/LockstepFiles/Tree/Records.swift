@@ -2,7 +2,7 @@ import Lockstep
 
 /// A path, and the directory at which it begins. An empty path names the base itself, which may then be any file.
 @Wire
-package struct Location: Codable, Sendable {
+package struct Location: Codable, Sendable, Hashable {
     package static let root: UInt64 = 1
 
     package let base: UInt64
