@@ -20,11 +20,7 @@ struct MirrorCommand: ParsableCommand {
             """,
         subcommands: [Run.self, Promote.self, RunWitness.self])
 
-    fileprivate static var logger: Logger {
-        var logger = Logger(label: "mirror", factory: { StreamLogHandler.standardError(label: $0) })
-        logger.logLevel = .notice
-        return logger
-    }
+    fileprivate static let logger = Logger.ofCommand("mirror")
 
     /// Returns the means to reach the cluster that is named by an option, by the setting, by a directory, or by a node of this host.
     fileprivate static func clientConfiguration(
@@ -32,19 +28,11 @@ struct MirrorCommand: ParsableCommand {
     )
         throws -> ClientConfiguration
     {
-        var settings = NodeSettings()
-        if !settings.isSet("LOCKSTEP_CLUSTER") {
-            guard
-                let cluster = try cluster ?? Mirror.cluster(of: directory)
-                    ?? (mayBeLocal ? StatusAddress.all(inOne: nil)[0].cluster : nil)
-            else { throw ProgramFailure("Name the cluster with --cluster, or with LOCKSTEP_CLUSTER.") }
-            settings.fallBack("LOCKSTEP_CLUSTER", to: cluster)
+        var configuration = try ClientConfiguration.ofCommand(name, cluster: cluster) {
+            try Mirror.cluster(of: directory) ?? (mayBeLocal ? StatusAddress.all(inOne: nil).first?.cluster : nil)
         }
-        settings.fallBack("LOCKSTEP_NAME", to: name)
-        var configuration = try settings.clientConfiguration()
         // The setting LOCKSTEP_SEEDS may be meant for the nodes of the mirror's own region.
-        (configuration.cluster, configuration.seeds) = (cluster ?? configuration.cluster, [])
-        try ValidationError.check(clusterName: configuration.cluster)
+        configuration.seeds = []
         return configuration
     }
 

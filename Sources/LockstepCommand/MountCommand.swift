@@ -68,9 +68,10 @@ struct MountCommand: AsyncParsableCommand {
             " as of \(Date.ISO8601FormatStyle().format(Date(timeIntervalSince1970: Double($0.nanoseconds) / 1e9)))"
         }
         try await endWell {
-            var logger = Logger(label: "mount", factory: { StreamLogHandler.standardError(label: $0) })
-            logger.logLevel = .notice
-            let client = try await Client.connect(try clientConfiguration(), logger: logger)
+            var configuration = try ClientConfiguration.ofCommand("mount", cluster: cluster)
+            configuration.sessionTimeout = sessionTimeout ?? .seconds(10)
+            let logger = Logger.ofCommand("mount")
+            let client = try await Client.connect(configuration, logger: logger)
             do {
                 let mount = try await Mount(client, files: name, at: at, logger: logger)
                 try await mount.run(at: directory, allowsOthers: allowOther) {
@@ -88,18 +89,5 @@ struct MountCommand: AsyncParsableCommand {
             // This ends the session, so the locks of the mount are free at once.
             await client.close()
         }
-    }
-
-    private func clientConfiguration() throws -> ClientConfiguration {
-        var settings = NodeSettings()
-        if !settings.isSet("LOCKSTEP_CLUSTER") {
-            let cluster = try cluster ?? StatusAddress.all(inOne: nil)[0].cluster
-            settings.fallBack("LOCKSTEP_CLUSTER", to: cluster)
-        }
-        settings.fallBack("LOCKSTEP_NAME", to: "mount")
-        var configuration = try settings.clientConfiguration()
-        configuration.cluster = cluster ?? configuration.cluster
-        configuration.sessionTimeout = sessionTimeout ?? .seconds(10)
-        return configuration
     }
 }

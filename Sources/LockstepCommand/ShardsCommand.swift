@@ -8,8 +8,9 @@ struct ShardsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "shards", abstract: "Verify, resize or repair a sharded actor of a running cluster.",
         discussion: """
-            These commands connect as a client, so they need the cluster's key. On the host of a member that shares memory, and as \
-            its user, they need no option.
+            These commands connect as a client. On the host of a member that shares memory, and as its user, they need no option. \
+            Elsewhere they use the settings LOCKSTEP_CLUSTER, LOCKSTEP_SEEDS, LOCKSTEP_KEY_FILE, LOCKSTEP_SECURITY, and LOCKSTEP_NAME for \
+            the name in their certificate, which is "client" by default. LOCKSTEP_JOIN_TIMEOUT and LOCKSTEP_CALL_TIMEOUT limit their waits.
             """,
         subcommands: [ShardsVerifyCommand.self, ShardsResizeCommand.self, ShardsRepairCommand.self])
 }
@@ -19,44 +20,14 @@ struct ShardedActorOptions: ParsableArguments {
     @Argument(help: "The name under which the actor is hosted, without the number of a shard.")
     var name: String
 
-    @Option(help: "The name of the cluster. Required unless the nodes of exactly one cluster run on this host.")
+    @Option(help: "The name of the cluster. The default is LOCKSTEP_CLUSTER, or the only cluster on this host.")
     var cluster: String?
-
-    @Option(help: ArgumentHelp("The file with the cluster's key, if that is not this user's key.", valueName: "path"))
-    var keyFile: String?
-
-    @Option(
-        help: ArgumentHelp(
-            "The address of a member that does not share memory with this process.", valueName: "host:port"))
-    var seed: String?
-
-    @Flag(help: "Connect to the seed without TLS, as the members do with each other.")
-    var plaintext = false
-
-    @Option(help: "The seconds for which the members and the shards may stay silent.")
-    var timeout = 30
-
-    func validate() throws {
-        guard timeout > 0 else { throw ValidationError("--timeout is \(timeout); it must be positive.") }
-        if let seed, NodeAddress(seed) == nil {
-            throw ValidationError("--seed is '\(seed)'; it must be a host and a port.")
-        }
-    }
 
     /// Runs `body` with the actor's shards, and reports its error as the failure of the command.
     func withControl(_ body: (ShardControl) async throws -> Void) async throws {
-        guard let cluster = try cluster ?? StatusAddress.all(inOne: nil).first?.cluster else {
-            throw ProgramFailure(
-                "No member runs on this host. Run this on the host of a member, or give --cluster and --seed.")
-        }
-        var configuration = ClientConfiguration(cluster: cluster)
-        (configuration.connectTimeout, configuration.callTimeout) = (.seconds(timeout), .seconds(timeout))
-        configuration.seeds = [seed.flatMap(NodeAddress.init)].compactMap(\.self)
-        if let keyFile { configuration.key = .file(keyFile) }
-        if plaintext { configuration.security = .plaintext }
         var client: Client?
         do {
-            let connected = try await Client.connect(configuration)
+            let connected = try await Client.connect(.ofCommand("client", cluster: cluster))
             client = connected
             try await body(ShardControl(connected, GroupID(name)))
             await connected.close()

@@ -10,16 +10,18 @@ actor MonitoringRoutes {
     ]
 
     private let monitor: NodeMonitor
-    private let allowsRemoteAccess: Bool
+    private let password: String?
     /// The last answer for each path, with the time of the report that it shows. Readers of one report share the answer.
     private var answers: [String: (time: Int64, response: HTTPResponse)] = [:]
 
-    init(_ monitor: NodeMonitor, allowsRemoteAccess: Bool) {
-        (self.monitor, self.allowsRemoteAccess) = (monitor, allowsRemoteAccess)
+    init(_ monitor: NodeMonitor, password: String?) {
+        (self.monitor, self.password) = (monitor, password)
     }
 
-    func respond(to path: String, isLocal: Bool) async -> HTTPResponse {
-        let mayRead = isLocal || allowsRemoteAccess
+    func respond(to request: HTTPRequest) async -> HTTPResponse {
+        let (path, mayRead) = (
+            request.path, request.isLocal || password?.isPassword(guessedAs: request.password) == true
+        )
         func health(_ obstacle: String?) -> HTTPResponse {
             obstacle.map { HTTPResponse(.serviceUnavailable, mayRead ? "\($0)\n" : "unavailable\n") }
                 ?? HTTPResponse(.ok, "ok\n")
@@ -30,8 +32,10 @@ actor MonitoringRoutes {
         case "/health/ready":
             if let obstacle { return health(obstacle) }
             return health(await monitor.report().notReady)
+        case _ where !mayRead && password != nil:
+            return HTTPResponse(.unauthorized, "Send the monitoring password of this node, under any user name.\n")
         case _ where !mayRead:
-            return HTTPResponse(.forbidden, "Ask at localhost, or set `monitoring.allowsRemoteAccess` on this node.\n")
+            return HTTPResponse(.forbidden, "Ask at localhost, or set LOCKSTEP_MONITORING_PASSWORD on this node.\n")
         case "/metrics": return await answer(at: path, type: "text/plain; version=0.0.4") { $0.prometheusText }
         case "/status.json":
             return await answer(at: path, type: "application/json") { try StatusDocument($0).encoded() }
@@ -62,8 +66,8 @@ private final class LinkedServer: MonitoringServer {
     static let shared = LinkedServer()
 
     func serve(_ monitor: NodeMonitor, _ settings: Monitoring) async throws -> any MonitoringPort {
-        let routes = MonitoringRoutes(monitor, allowsRemoteAccess: settings.allowsRemoteAccess)
-        return try await HTTPPort(at: settings.listen) { await routes.respond(to: $0, isLocal: $1) }
+        let routes = MonitoringRoutes(monitor, password: settings.password)
+        return try await HTTPPort(at: settings.listen) { await routes.respond(to: $0) }
     }
 }
 

@@ -74,11 +74,7 @@ public struct PortConfiguration: Sendable {
 
     /// Returns whether a guess is the password. Any guess is right if there is no password.
     package func accepts(password guess: some Collection<UInt8>) -> Bool {
-        guard let expected = password.map({ Array($0.utf8) }) else { return true }
-        // The time of the comparison depends on the length of the guess alone.
-        return guess.enumerated().reduce(guess.count ^ expected.count) {
-            $0 | Int($1.element ^ expected[$1.offset % expected.count])
-        } == 0
+        password?.isPassword(guessedAs: guess) ?? true
     }
 
     /// Returns the limit of the buffers on a node.

@@ -18,9 +18,7 @@
         private mutating func read(_ setting: Setting, from source: any ConfigSnapshot) {
             let key = AbsoluteConfigKey(["lockstep", setting.key])
             let origin = "`\(key)` of \(source.providerName)"
-            // A provider of JSON converts between numbers and Booleans.
-            let scalar: ConfigType = setting.fallback.flatMap { Bool($0) } == nil ? .int : .bool
-            for type in [.string, scalar, .stringArray] {
+            for type in [.string, .int, .stringArray] {
                 guard let result = try? source.value(forKey: key, type: type) else { continue }
                 guard let value = result.value else { return }
                 guard let text = value.content.text else { continue }
@@ -38,7 +36,6 @@
             switch self {
             case .string(let text): text
             case .int(let number): "\(number)"
-            case .bool(let flag): "\(flag)"
             case .stringArray(let items): items.joined(separator: ",")
             default: nil
             }

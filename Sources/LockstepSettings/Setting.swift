@@ -14,7 +14,7 @@ package struct Setting: Sendable {
     /// The environment variable: `LOCKSTEP_JOIN_TIMEOUT` for `joinTimeout`.
     package var variable: String { "LOCKSTEP_" + key.map { $0.isUppercase ? "_\($0)" : $0.uppercased() }.joined() }
     package var isRequired: Bool { ["cluster", "name", "expecting"].contains(key) }
-    var isSecret: Bool { key == "key" }
+    var isSecret: Bool { ["key", "monitoringPassword"].contains(key) }
 
     private init<Value>(
         _ key: String, _ property: any WritableKeyPath<NodeConfiguration, Value> & Sendable,
@@ -57,9 +57,8 @@ package struct Setting: Sendable {
             "monitoring", \.monitoring, Formats.address.map { .init(listen: $0) },
             "The address of the HTTP port for health checks, metrics and the live page."),
         Setting(
-            "monitoringAllowsRemoteAccess", \.allowsRemoteAccess, .choice(["true": true, "false": false]),
-            default: "false",
-            "Whether other hosts may read the metrics and the live page. They can always read the health checks."),
+            "monitoringPassword", \.monitoringPassword, Formats.password.optional,
+            "The password with which other hosts may read the metrics and the live page. It is never printed."),
         Setting(
             "role", \.role, .choice(["member": .member, "witness": .witness, "reader": .reader]), default: "member",
             "A member votes and holds replicas, a witness only votes, and a reader only holds replicas."),
@@ -110,9 +109,9 @@ package struct Setting: Sendable {
 }
 
 extension NodeConfiguration {
-    fileprivate var allowsRemoteAccess: Bool {
-        get { monitoring?.allowsRemoteAccess ?? false }
-        set { monitoring?.allowsRemoteAccess = newValue }
+    fileprivate var monitoringPassword: String? {
+        get { monitoring?.password }
+        set { monitoring?.password = newValue }
     }
 
     fileprivate var security: FabricChoice.Security {

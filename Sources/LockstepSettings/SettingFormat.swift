@@ -25,6 +25,7 @@ package enum Formats {
         NodeConfiguration.isName($0) ? $0 : nil
     }
     static let path = SettingFormat<String>(form: "a path") { $0 }
+    static let password = SettingFormat<String>(form: "a long random text") { $0 }
     static let count = SettingFormat<Int>(form: "a whole number") { Int($0) }
     package static let size = SettingFormat<Int>(form: "a whole number of bytes, `KiB`, `MiB` or `GiB`") {
         quantity($0, units: ["": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30])

@@ -118,7 +118,7 @@ struct StoreCommand: AsyncParsableCommand {
         try ValidationError.check(kafkaPartitions, in: 1...1024, named: "--kafka-partitions")
         try ValidationError.check(shards, in: 1...1024, named: "--shards")
         try ValidationError.check(replicas ?? 1, in: 1...(nodes ?? 64), named: "--replicas")
-        try ValidationError.check(filesSize ?? 1, in: 1...1 << 62, named: "--files-size")
+        try ValidationError.check(filesSize ?? 1, in: 1...FileTree.sizeMax, named: "--files-size")
         try ValidationError.check(filesHistory ?? 1, in: 1...1 << 62, named: "--files-history")
         guard (tlsCertificate == nil) == (tlsKey == nil) else {
             throw ValidationError("Give both --tls-certificate and --tls-key.")
@@ -180,9 +180,7 @@ struct StoreCommand: AsyncParsableCommand {
             setrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit)
         }
         let configuration = try nodeConfiguration()
-        var logger = Logger(label: configuration.name, factory: { StreamLogHandler.standardError(label: $0) })
-        logger.logLevel = .notice
-        let node = try await Node.join(configuration, logger: logger)
+        let node = try await Node.join(configuration, logger: .ofCommand(configuration.name))
         guard configuration.role != .witness else { return try await node.run() }
         try await hostCoordination(on: node)
         let namespace = try await node.namespace(
@@ -263,12 +261,9 @@ struct StoreCommand: AsyncParsableCommand {
         // One command may take long, and an operator cannot split it.
         settings.fallBack("LOCKSTEP_STALL_TIMEOUT", to: "120s")
         settings.fallBack("LOCKSTEP_DATA_DIRECTORY", to: directory)
+        if let monitoring { settings.override(with: "LOCKSTEP_MONITORING=\(monitoring)") }
         var configuration = try settings.configuration()
         if let data { configuration.dataDirectory = data }
-        if let address = monitoringAddress {
-            configuration.monitoring = Monitoring(
-                listen: address, allowsRemoteAccess: configuration.monitoring?.allowsRemoteAccess ?? false)
-        }
         return configuration
     }
 }

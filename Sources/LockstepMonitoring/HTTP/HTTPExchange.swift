@@ -1,4 +1,3 @@
-import Lockstep
 import NIOCore
 import NIOHTTP1
 
@@ -34,30 +33,19 @@ final class HTTPExchange: ChannelInboundHandler {
         guard head.method == .GET || head.method == .HEAD else {
             return channel.finish(HTTPResponse(.methodNotAllowed, "Use GET or HEAD.\n"))
         }
-        // A proxy sends the whole URL, whose host then counts.
-        let url = head.uri.hasPrefix("http://") ? head.uri.dropFirst("http://".count) : nil
-        let path = String((url?.drop { $0 != "/" } ?? head.uri[...]).prefix { $0 != "?" })
-        // A page in a browser on this host could otherwise point its own name at the loopback network.
-        let host = url?.prefix { $0 != "/" }.lowercased() ?? head.headers.first(name: "Host")?.lowercased()
-        let name = host.map { (NodeAddress($0) ?? NodeAddress($0 + ":80"))?.host ?? "" } ?? "localhost"
-        let isLocal = Self.isLoopback(channel.remoteAddress?.ipAddress ?? "") && Self.isLoopback(name)
+        let request = HTTPRequest(head, from: channel.remoteAddress?.ipAddress ?? "")
         Task { [respond] in
-            let response = await respond(path, isLocal)
+            let response = await respond(request)
             // The body may have megabytes. Only the port's thread copies it, and only for the few open connections.
             channel.eventLoop.execute { if channel.isActive { channel.finish(response, hasBody: head.method == .GET) } }
         }
-    }
-
-    private static func isLoopback(_ host: String) -> Bool {
-        guard let address = try? SocketAddress(ipAddress: host, port: 0).ipAddress else { return host == "localhost" }
-        return address == "::1" || address.hasPrefix("127.") || address.hasPrefix("::ffff:127.")
     }
 }
 
 extension Channel {
     /// Sends the response, and closes the connection. Call it on the channel's thread.
     fileprivate func finish(_ response: HTTPResponse, hasBody: Bool = true) {
-        let headers: HTTPHeaders = [
+        var headers: HTTPHeaders = [
             "Content-Type": "\(response.type); charset=utf-8",
             "Content-Length": "\(response.body.utf8.count)",
             "Content-Security-Policy": "default-src 'self'; img-src data:",
@@ -66,6 +54,7 @@ extension Channel {
             "Allow": "GET, HEAD",
             "Connection": "close",
         ]
+        if response.status == .unauthorized { headers.add(name: "WWW-Authenticate", value: "Basic realm=\"Lockstep\"") }
         let head = HTTPResponseHead(version: .http1_1, status: response.status, headers: headers)
         var parts: [HTTPServerResponsePart] = [.head(head)]
         if hasBody { parts.append(.body(.byteBuffer(ByteBuffer(string: response.body)))) }

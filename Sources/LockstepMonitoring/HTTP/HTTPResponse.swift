@@ -12,5 +12,4 @@ struct HTTPResponse: Sendable {
     }
 }
 
-/// Answers a request for a path. `isLocal` is true if the request came over the loopback network, and names a loopback host.
-typealias HTTPResponder = @Sendable (_ path: String, _ isLocal: Bool) async -> HTTPResponse
+typealias HTTPResponder = @Sendable (HTTPRequest) async -> HTTPResponse

@@ -33,7 +33,7 @@ struct SettingsTests {
         (expected.listen, expected.seeds) = ("a.shop:1", ["a.shop:1", "[fd00::7]:2"])
         expected.fabric = .verbs(device: "mlx5_0", port: 2, .tls(.folder("/tls")))
         (expected.key, expected.dataDirectory) = (.file("/key"), "/data")
-        expected.monitoring = .init(listen: "0.0.0.0:3", allowsRemoteAccess: true)
+        expected.monitoring = .init(listen: "0.0.0.0:3", password: "sesame")
         (expected.role, expected.labels, expected.rejoin) = (.reader, ["zone": "z", "rack": "r"], .automatically)
         (expected.joinTimeout, expected.leaveTimeout) = (.seconds(3600), .seconds(120))
         (expected.callTimeout, expected.failureTimeout) = (.seconds(3), .milliseconds(40))
@@ -46,7 +46,7 @@ struct SettingsTests {
             "LABELS": "zone=z,rack=r", "REJOIN": "automatically", "JOIN_TIMEOUT": "1h", "LEAVE_TIMEOUT": "2m",
             "CALL_TIMEOUT": "3s", "FAILURE_TIMEOUT": "40ms", "STALL_TIMEOUT": "5s", "DISK_TIMEOUT": "6 s",
             "MEMORY_LIMIT_BYTES": "2GiB", "REGION_BYTES": "64MiB", "RING_BYTES": "8192", "POLLERS": "numa:0,1",
-            "MONITORING_ALLOWS_REMOTE_ACCESS": "true",
+            "MONITORING_PASSWORD": "sesame",
         ])
         #expect(try given.configuration() == expected)
     }
@@ -107,7 +107,6 @@ struct SettingsTests {
             let file = InMemoryProvider(values: [
                 "lockstep.cluster": "shop", "lockstep.name": "a", "lockstep.expecting": 3, "lockstep.callTimeout": "1s",
                 "lockstep.labels": ConfigValue(.stringArray(["zone=z", "rack=r"]), isSecret: false),
-                "lockstep.monitoringAllowsRemoteAccess": false,
             ])
             var expected = plain
             expected.labels = ["zone": "z", "rack": "r"]

@@ -147,9 +147,8 @@ def disturb(store, clients, draw, has_shards):
     fault = draw.choice(["kill", "kill", "stop", "kill two", "kill all"] + ["cut", "cut"] * isinstance(store, Hosts) + ["resize"] * has_shards)
     victims = {"kill": [node], "kill two": [node, (node + 1) % 3], "kill all": [0, 1, 2]}.get(fault, [])
     if fault == "resize":
-        where = ["--seed", f"{store.hosts[0]}:7400", "--plaintext"] if isinstance(store, Hosts) else []
-        command = [LOCKSTEP, "shards", "resize", "store", "--to", str(draw.randrange(1, 7)), "--cluster", store.cluster, *where]
-        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+        command = [LOCKSTEP, "shards", "resize", "store", "--to", str(draw.randrange(1, 7))]
+        subprocess.run(command, env=os.environ | store.settings(0), check=True, stdout=subprocess.DEVNULL)
     for victim in victims:
         clients.deaths[victim] += 1
     store.kill(*victims)

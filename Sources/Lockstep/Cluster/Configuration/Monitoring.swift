@@ -8,12 +8,15 @@
 public struct Monitoring: Sendable, Hashable {
     /// The address of the port. With port 0 the system chooses one: see ``Node/monitoringAddress``.
     public var listen: NodeAddress
-    /// True if other hosts may read the metrics, the status and the page, without a password or TLS. These show the names of
-    /// members, groups and locks. The two health checks answer all hosts in any case.
-    public var allowsRemoteAccess: Bool
+    /// The password with which other hosts may read the metrics, the status and the page, by HTTP Basic authentication under any user
+    /// name. Without a password, only this host can read them. The two health checks answer all hosts in any case.
+    public var password: String?
 
     /// Creates the settings of a port.
-    public init(listen: NodeAddress, allowsRemoteAccess: Bool = false) {
-        (self.listen, self.allowsRemoteAccess) = (listen, allowsRemoteAccess)
-    }
+    public init(listen: NodeAddress, password: String? = nil) { (self.listen, self.password) = (listen, password) }
+}
+
+extension Monitoring: CustomReflectable {
+    /// A mirror without the password, so that printing a configuration shows no secret.
+    public var customMirror: Mirror { Mirror(self, children: ["listen": listen]) }
 }
