@@ -18,7 +18,7 @@
         private mutating func read(_ setting: Setting, from source: any ConfigSnapshot) {
             let key = AbsoluteConfigKey(["lockstep", setting.key])
             let origin = "`\(key)` of \(source.providerName)"
-            for type in [.string, .int, .stringArray] {
+            for type: ConfigType in [.string, .int, .stringArray] {
                 guard let result = try? source.value(forKey: key, type: type) else { continue }
                 guard let value = result.value else { return }
                 guard let text = value.content.text else { continue }
