@@ -11,14 +11,25 @@ package struct PipelineService: Sendable {
         // Any program may host the board, and a report adds nothing to the state.
         (options.build, options.allowedAtMemoryLimit) = (0, ["report"])
         let board = try await node.host(Self.group, options: options) { PipelineBoard(actorSystem: $0) }
+        let first = node.membership
         let thread = Mutex<LinkThread?>(try DispatcherLoop.start(on: node, board))
-        Task { [first = node.membership.view.me.incarnation] in
-            var incarnation = first
-            for await view in node.views where exchange(&incarnation, with: view.me.incarnation) != incarnation {
-                thread.withLock { $0 = nil }
-                thread.withLock { $0 = try? DispatcherLoop.start(on: node, board) }
+        // Each incarnation has its own membership and port. The views cannot tell the moment: a node that rejoins sees its new view
+        // while it still has the port of its former incarnation.
+        let keeper = Task { [weak first] in
+            defer { thread.withLock { $0 = nil } }
+            weak var served = first
+            while (try? await Task.sleep(for: .milliseconds(250))) != nil {
+                guard case let present = node.membership, present !== served else { continue }
+                thread.withLock { thread in
+                    thread = nil
+                    thread = try? DispatcherLoop.start(on: node, board)
+                    if thread != nil { served = present }
+                }
             }
-            thread.withLock { $0 = nil }
+        }
+        Task {
+            for await _ in node.views {}
+            keeper.cancel()
         }
     }
 }

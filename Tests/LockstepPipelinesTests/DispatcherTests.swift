@@ -147,11 +147,13 @@ struct DispatcherTests {
         #expect(bench.orders[2]?.count == 1 && bench.orders[3]?.count == wanted - 1)
     }
 
-    @Test("Large results that wait for a slow stage stay within their limit, although all requests have started")
-    func largeResults() throws {
+    @Test(
+        "Large results that wait for a slow stage stay within their limit, although all requests have started",
+        arguments: [1, 33_000])
+    func largeResults(firstBytes: Int) throws {
         let stages = (0..<3).map { Graph.Stage(name: "s\($0)", inputs: [$0], options: StageOptions(workers: 1...1)) }
         let graph = try Graph(name: "p", encoding: "", argumentCount: 1, stages: stages)
-        let route = Route(graph, loadMax: .init(bytes: 1 << 20, buffers: 0), Outbox(), at: 0)
+        let route = Route(graph, loadMax: .init(bytes: 15 << 20, buffers: 0), Outbox(), at: 0)
         let workers = (0..<3).map { Pool.Worker(Peer($0), nil, at: 0) }
         for (pool, worker) in zip(route.pools, workers) {
             pool.add(worker)
@@ -164,11 +166,27 @@ struct DispatcherTests {
             route.finish(workers[stage], of: stage, with: .success([result]), at: 0)
         }
         for number: UInt64 in 1...50 { route.submit(number, [.bytes([])], from: 9, timeout: 1, at: 0) { _ in false } }
-        for _ in 1...50 { run(0, resultBytes: 1) }
-        for _ in 1...50 { run(1, resultBytes: 1 << 18) }
+        for _ in 1...50 { run(0, resultBytes: firstBytes) }
+        for _ in 1...50 { run(1, resultBytes: 4 << 20) }
         #expect(route.pools[1].unfinished == 46)
         for _ in 1...50 { for stage in [2, 1] { run(stage, resultBytes: 1 << 18) } }
         #expect(route.isEmpty)
+    }
+
+    @Test("A stage whose batches grow under three times its capacity refuses requests, and hardly any are late")
+    func growingBatches() throws {
+        let bench = try Bench(StageOptions(batch: 1024, workers: 1...1), workers: [2])
+        var work = 0
+        for request: UInt8 in 1...250 {
+            bench.submit(request...request, milliseconds: 100)
+            bench.pass(1)
+            work += 1
+            if work >= 3 * (bench.batches[2]?.count ?? 0) {
+                bench.finish(2)
+                work = 0
+            }
+        }
+        #expect(bench.answers.values.count { $0 == .timedOut } <= 10 && bench.answers.values.count { $0 == nil } >= 50)
     }
 
     @Test("A request that has ended while it waited for a slow link is not sent")

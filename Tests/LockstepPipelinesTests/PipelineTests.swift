@@ -92,15 +92,20 @@ struct PipelineTests {
                     }
                 }
             }
-            let faults: [() async throws -> Void] = [
+            var faults: [() async throws -> Void] = [
                 {}, { exchange(&serving, with: Task { try await client.serve(pipeline) }).cancel() },
-                {
-                    try await cluster.partition(["a"])
-                    while try cluster["a"].timeSinceLeaseExpired < .seconds(2) {
+            ]
+            // In the end, the dispatcher is a member that has rejoined.
+            for name in cluster.names {
+                faults.append {
+                    try await cluster.partition([name])
+                    while try cluster[name].timeSinceLeaseExpired < .seconds(2) {
                         try await Task.sleep(for: .milliseconds(20))
                     }
-                }, { try await cluster.heal() }, { try await cluster.crash(["b"]) },
-            ]
+                }
+                faults.append { try await cluster.heal() }
+            }
+            faults.append { try await cluster.crash(["a"]) }
             for fault in faults {
                 try await fault()
                 try await answered.wait(for: answered.value + 200)

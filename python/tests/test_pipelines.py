@@ -204,7 +204,7 @@ def test_http_takes_json_and_forms_and_names_each_mistake(served):
     form = b'--x\r\nContent-Disposition: form-data; name="order"\r\n\r\nfine\r\n'
     form += b'--x\r\nContent-Disposition: form-data; name="value"; filename="a"\r\n\r\n\0\xff\r\n--x--\r\n'
     assert served.post(form, Content_Type="multipart/form-data; boundary=x")[1]["value"] == encoded
-    for body in [{}, [], b"{", {"order": "fine", "other": 1}, {"order": "fine", "value": "?"}, {"order": 1}]:
+    for body in [{}, [], b"{", {"order": "fine", "other": 1}, {"order": "fine", "value": "?"}, {"order": 1}, {"order": None}]:
         assert served.post(body)[0] == 400
     assert served.post({"order": "raise"}) == (
         500,
@@ -274,6 +274,25 @@ def test_requests_outlive_the_member_and_the_fork_servers_and_the_command_ends_i
         assert connection.recv(100).startswith(b"HTTP/1.1 200")
     assert served.process.wait() == 0
     eventually(lambda: not any(os.path.exists(f"/proc/{process}/exe") for process in descendants))
+
+
+def test_three_hosts_serve_again_after_two_of_their_members_have_restarted_at_once(processes, tmp_path):
+    source = "import lockstep\nsame = lockstep.stage(name='s')(lambda x: x)\napp = lockstep.pipeline(name='app')(lambda x: same(x))"
+    seeds = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+
+    def start(number):
+        (folder := tmp_path / str(number)).mkdir()
+        settings = {"CLUSTER": f"three-{os.getpid()}", "NAME": f"m{number}", "EXPECTING": "3", "FABRIC": "tcp", "SECURITY": "plaintext"}
+        settings |= {"LISTEN": seeds[number], "SEEDS": ",".join(seeds)}
+        return Served(processes, folder, source, **{f"LOCKSTEP_{name}": value for name, value in settings.items()})
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        hosts = list(pool.map(start, range(3)))
+        fronts = [host.processes("lockstep-front")[0] for host in hosts[:2]]
+        for number in (signal.SIGSTOP, signal.SIGKILL):
+            for front in fronts:
+                os.kill(front, number)
+        assert hosts[0].post({"x": 1}) == (200, 1)
 
 
 def test_a_frozen_worker_is_replaced_although_the_dispatcher_changes(processes, tmp_path):

@@ -80,7 +80,9 @@ final class Pool {
         busyTime += time - max(since, measuredSince)
         // The estimate falls at once and rises slowly, so that one slow batch does not make the pipeline refuse requests.
         batchTime = min(time - since, batchTime + (time - since - batchTime) / 4)
-        if batch.requests.count > 1 { requestTime = batchTime / Int64(batch.requests.count) }
+        let share = (time - since) / Int64(max(1, batch.requests.count))
+        if batch.requests.count > 1 { requestTime += requestTime == 0 ? share : (share - requestTime) / 4 }
+        requestTime = min(requestTime, share)
         figures.add(batchOf: batch.requests.count, nanoseconds: time - since)
         return batch
     }

@@ -10,8 +10,8 @@ final class Request {
     var done: UInt64
     /// The number of times that the request has begun again. After the first time, its workers keep no results.
     var restarts = 0
-    /// The number of results in ``values`` that are too large to be passed in a message.
-    var largeResults = 0
+    /// The bytes of the results in ``values`` that are too large to be passed in a message.
+    var largeResultBytes = 0
     var (hasStarted, hasEnded) = (false, false)
     /// The number of workers that have died with the request, by stage.
     var deaths: [Int: Int] = [:]
@@ -29,13 +29,13 @@ final class Request {
 enum Eligibility {
     case all
     case started
-    case withLargeResult
+    case holding(bytes: Int)
 
     func covers(_ request: Request) -> Bool {
         switch self {
         case .all: true
         case .started: request.hasStarted
-        case .withLargeResult: request.largeResults > 0
+        case .holding(let bytes): request.largeResultBytes >= bytes
         }
     }
 }

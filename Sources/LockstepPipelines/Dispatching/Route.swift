@@ -25,7 +25,7 @@ final class Route {
     /// No request has an earlier deadline.
     private var earliestDeadline = Int64.max
     private var (arguments, results) = (Load(), Load())
-    private var largeResults = 0
+    private var largeResults = (count: 0, bytes: 0)
     /// The limit of ``arguments``, above which requests are refused, and of ``results``, above which not all requests may run.
     private let loadMax: Load
     /// The workers that keep values, by the IDs of their depots.
@@ -132,8 +132,8 @@ final class Route {
     private func count(_ result: Value, of request: Request, times: Int) {
         results.add(result, times: times)
         guard result.byteCount > Value.inlineBytesMax else { return }
-        request.largeResults += times
-        largeResults += times
+        request.largeResultBytes += times * result.byteCount
+        largeResults = (largeResults.count + times, largeResults.bytes + times * result.byteCount)
     }
 
     private func release(_ value: Value) {
@@ -224,7 +224,9 @@ final class Route {
     // MARK: - Time
 
     private var eligible: Eligibility {
-        !results.exceeds(loadMax) ? .all : largeResults > 0 ? .withLargeResult : .started
+        guard results.exceeds(loadMax) else { return .all }
+        // Some request always holds the mean size. A request that holds less may have its largest result still to come.
+        return largeResults.count > 0 ? .holding(bytes: largeResults.bytes / largeResults.count) : .started
     }
 
     /// The time at which ``advance(to:)`` has work although nothing has happened.

@@ -12,7 +12,9 @@ from array import array
 from .. import wire
 from .._library import library
 from .._operations import finish, run_async
-from ..processes import AsyncClient, connect_async, join_async
+from ..errors import LockstepError
+from ..processes import AsyncClient, AsyncMember, connect_async, join_async
+from .forking import say
 from .plan import Plan
 
 
@@ -23,13 +25,28 @@ async def serve_front(plan: Plan) -> None:
             asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, task.cancel)
         stack.enter_context(contextlib.suppress(asyncio.CancelledError))
         if plan.member is not None:
-            await stack.enter_async_context(await join_async(plan.cluster, **plan.member))
+            member = await stack.enter_async_context(await join_async(plan.cluster, **plan.member))
+            stack.callback(asyncio.create_task(_end_without_quorum(member)).cancel)
         client = await stack.enter_async_context(await connect_async(plan.cluster))
         if plan.listener:
             from .http import serving
 
             await stack.enter_async_context(serving(plan, client.pipeline(plan.pipeline()), plan.listener))
         await _follow_orders(plan, client)
+
+
+async def _end_without_quorum(member: AsyncMember) -> None:
+    """Ends this process, which the command starts again. A member without a disk cannot regain its quorum from restarted members."""
+    failures = 0
+    while failures < 10:
+        await asyncio.sleep(1)
+        try:
+            await asyncio.wait_for(member.leader("serve"), 1)
+            failures = 0
+        except (LockstepError, TimeoutError):
+            failures += 1
+    say("The member has lost its quorum. It starts again, so that it can found a new cluster with members that have restarted.")
+    os._exit(1)
 
 
 async def _follow_orders(plan: Plan, client: AsyncClient) -> None:

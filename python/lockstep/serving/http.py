@@ -79,7 +79,9 @@ def _error(status: int, code: str, message: str) -> web.Response:
 class _Handler:
     def __init__(self, plan: Plan, pipeline: AsyncRemotePipeline[...]) -> None:
         self._plan, self._pipeline, self.open_requests = plan, pipeline, 0
-        self._types = {name: _type_name(p.annotation) for name, p in plan.pipeline().signature.parameters.items()}
+        parameters = plan.pipeline().signature.parameters.values()
+        self._types = {p.name: _type_name(p.annotation) for p in parameters}
+        self._nullable = {p.name for p in parameters if p.default is None or re.search("None|Optional", str(p.annotation))}
 
     async def explain(self, request: web.Request) -> web.Response:
         return _error(405, "invalid", "Send a POST request with a JSON object or a form, which has a field for each parameter.")
@@ -128,19 +130,19 @@ class _Handler:
             fields = json.loads(await request.read())
             if not isinstance(fields, dict):
                 raise TypeError("the JSON must be an object with a key for each parameter")
-            return {name: self._from_json(name, value) for name, value in fields.items()}
+            return {name: self._from_json(name, value, self._types.get(name, "")) for name, value in fields.items()}
         if request.content_type not in ("multipart/form-data", "application/x-www-form-urlencoded"):
             raise TypeError("its Content-Type must be application/json, or that of a form")
         return {name: self._from_form(name, value) for name, value in (await request.post()).items()}
 
-    def _from_json(self, name: str, value: Any) -> Any:
-        kind = self._types.get(name, "")
-        if value is None:
+    def _from_json(self, name: str, value: Any, kind: str) -> Any:
+        if value is None and name in self._nullable:
             return None
-        if not isinstance(value, _JSON_TYPES.get(kind.partition("[")[0] if kind.endswith("]") and "|" not in kind else kind, object)):
+        outer, _, inner = kind[:-1].partition("[") if kind.endswith("]") and "|" not in kind else (kind, "", "")
+        if not isinstance(value, _JSON_TYPES.get(outer, object)) or (isinstance(value, bool) and outer in ("int", "float")):
             raise TypeError(f'"{name}" must be of the type {kind}, and is of the type {type(value).__name__}')
-        if kind == "list[bytes]":
-            return [base64.b64decode(element, validate=True) for element in value]
+        if outer == "list" and inner:
+            return [self._from_json(f"{name}[{index}]", element, inner) for index, element in enumerate(value)]
         return base64.b64decode(value, validate=True) if kind == "bytes" else value
 
     def _from_form(self, name: str, field: Any) -> Any:
