@@ -56,6 +56,7 @@ final class Follower {
     private static let roundsMax = 512
     /// The time for which a group stays with a member that does not hold it, as during a view change.
     private static let sourcePatience: Int64 = 300_000_000
+    private static let resumePatience: Int64 = 3_000_000_000
 
     let logs: MirroredLogs
     private(set) var meter = LagMeter()
@@ -71,6 +72,8 @@ final class Follower {
     private var lastStream: Stream = 0
     /// The members that have dropped a group, and the times until which they are not asked for it again.
     private var avoided: [String: (member: String, until: Int64)] = [:]
+    /// The members whose snapshots were cut off, and the times until which no other member is asked. Another member has other files.
+    private var awaited: [String: (member: String, until: Int64)] = [:]
     private var deleted: Set<DeletedHistory> = []
     private var rounds: Deque<Round> = []
     private var (lastRound, probedRound): (UInt64, UInt64) = (0, 0)
@@ -118,7 +121,10 @@ final class Follower {
                 self.flaw = flaw ?? self.flaw
                 member.leaseLink?.close()
                 if member.hasEnded == nil { members[incarnation] = nil }
-                for source in streams.values where source.member === member { end(source) }
+                for source in streams.values where source.member === member {
+                    if logs.progress(of: source.group) != nil { awaited[source.group] = (member.name, .max) }
+                    end(source)
+                }
             }
         }
         // Before the disk is written, so that a poll's round trip and the write overlap.
@@ -353,7 +359,12 @@ final class Follower {
                     (member, key: (sources.values.count { $0.member === member }, member.name))
                 }.sorted { $0.key > $1.key }.map(\.0)
             let shunned = avoided[group].flatMap { now() < $0.until ? $0.member : nil }
-            guard let member = ranked?.first(where: { $0.name != shunned && $0.holding(of: group) != nil }),
+            // The wait begins when the link is back.
+            awaited[group] = awaited[group].flatMap {
+                now() < $0.until ? ($0.member, min($0.until, now() + Self.resumePatience)) : nil
+            }
+            let candidates = ranked?.filter { $0.name != shunned && awaited[group]?.member ?? $0.name == $0.name }
+            guard let member = candidates?.first(where: { $0.holding(of: group) != nil }),
                 let origin = member.holding(of: group)?.origin,
                 !deleted.contains(DeletedHistory(group: group, origin: origin)),
                 logs.origin(of: group) ?? origin == origin
@@ -361,7 +372,7 @@ final class Follower {
             sources[group].map(end)
             lastStream += 1
             let source = Source(lastStream, of: group, origin: origin, from: member)
-            (sources[group], streams[lastStream], avoided[group]) = (source, source, nil)
+            (sources[group], streams[lastStream], avoided[group], awaited[group]) = (source, source, nil, nil)
             member.outbox.append(.follow(lastStream, group: group, logs.history(of: group)?.outline))
         }
     }

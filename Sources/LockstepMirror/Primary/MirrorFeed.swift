@@ -66,17 +66,12 @@ final class MirrorFeed {
                 if channel == mirror?.leaseLink?.channel { mirror?.leaseLink = nil }
                 guard channel == mirror?.link.channel else { break }
                 mirror.take()?.leaseLink?.close()
-                let lag = shared.contact.withLock { contact in
-                    contact.isConnected = false
-                    return contact.lagNanoseconds
-                }
-                try keeper.change {
-                    if $0.mirror != nil { $0.mirroredUntil = $0.mirroredUntil ?? lockstep_realtime_ns() - lag }
-                }
+                shared.contact.withLock { $0.isConnected = false }
+                try recordLag()
                 node.logger.warning("the connection with the mirror has ended")
             }
         }
-        if now() >= tickAt { tick() }
+        if now() >= tickAt { try tick() }
         if let survey = shared.survey.withLock({ $0.take() }), let (connection, report) = surveying.take() {
             finish(report, with: survey, for: connection)
         }
@@ -87,9 +82,18 @@ final class MirrorFeed {
         hasMoreToSend = !batch.isEmpty && mirror?.link.hasRoom == true
     }
 
-    private func tick() {
+    /// Writes down how far the mirror is, unless an earlier time is on record.
+    private func recordLag() throws {
+        let lag = shared.contact.withLock { $0.lagNanoseconds }
+        try keeper.change {
+            if $0.mirror != nil { $0.mirroredUntil = $0.mirroredUntil ?? lockstep_realtime_ns() - lag }
+        }
+    }
+
+    private func tick() throws {
         tickAt = now() + Pace.tick
         keeper.refresh()
+        if shared.contact.withLock({ $0.lagNanoseconds }) > Pace.leaseTerm { try recordLag() }
         for link in Array(strangers.values) + [mirror?.link, mirror?.leaseLink].compactMap(\.self) where link.isSilent {
             link.close()
         }
@@ -158,8 +162,10 @@ final class MirrorFeed {
     private func receive(_ message: MirrorMessage, from mirror: Connection) throws {
         switch message {
         case .hello, .helloForLeases: mirror.link.close()
-        case .poll(let round, let lag):
+        case .poll(let round, var lag):
             mirror.round = round
+            // On a slow link, the report of the backlog waits behind the backlog.
+            if lag.nanoseconds ?? .max > 10 * Pace.tick { lag.bytes = max(lag.bytes, mirror.shipper.backlogBytes) }
             if lag.nanoseconds ?? .max < Pace.leaseTerm { try keeper.change { $0.mirroredUntil = nil } }
             shared.contact.withLock { [bytes = node.bytesWritten] contact in
                 guard lag.nanoseconds != nil else {
