@@ -471,7 +471,10 @@ let package = Package(
             swiftSettings: swiftSettings),
         .testTarget(
             name: "LockstepByzantineTests",
-            dependencies: ["LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting"],
+            dependencies: [
+                "LockstepByzantine", "LockstepProcesses", "LockstepSimulation", "LockstepTesting",
+                .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOEmbedded", package: "swift-nio"),
+            ],
             swiftSettings: swiftSettings),
         .testTarget(
             name: "LockstepMirrorTests",

@@ -24,7 +24,8 @@ public struct Committee: Sendable, Hashable, Codable {
     public var name: String
     /// The parties, from 4 to 64. They lead in this order.
     public var parties: [Party]
-    /// The keys of the clients. Give all parties the same set: a request runs only if a quorum of them knows its client.
+    /// The keys of the clients. The set may change at any restart. A request runs if f + 1 honest parties list its client, and never
+    /// if no honest party has listed it.
     public var clients: Set<PublicKey>
 
     /// Creates a committee.
@@ -34,6 +35,8 @@ public struct Committee: Sendable, Hashable, Codable {
 
     /// The number of parties that may lie: f.
     public var tolerance: Int { (parties.count - 1) / 3 }
+
+    func leader(of view: UInt64) -> String { parties[Int(view % UInt64(parties.count))].name }
 
     func check() throws(ByzantineError) {
         try Cryptography.load()

@@ -52,10 +52,11 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
             )
         }
         try Task.checkCancellation()
-        var signed = SignedRequest(client: client, number: RequestNumbers.next(), body: body)
+        var signed = SignedRequest(client: client, number: try RequestNumbers.begin(for: client, in: rules), body: body)
+        defer { RequestNumbers.end(for: client, in: rules) }
         signed.signature = Cryptography.signing(with: key)(rules.text(of: signed.statement))
         let (promise, deadline) = (calls.eventLoop.makePromise(of: [UInt8]?.self), timeout.deadline)
-        calls.eventLoop.execute { [calls, signed] in calls.value.begin(signed, deadline: deadline, promise) }
+        calls.eventLoop.execute { [calls, signed] in calls.value.begin(signed, of: key, deadline: deadline, promise) }
         let reply = try await withTaskCancellationHandler {
             try await promise.futureResult.get()
         } onCancel: { [calls, signed] in
@@ -64,7 +65,10 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
         guard let reply, let value: Machine.Reply = try? WireReader.value(in: reply) else {
             throw ByzantineError(
                 .undecodable,
-                "The parties cannot decode the request, or its reply is too large or of another type. Use the machine that the parties run."
+                """
+                Either the parties cannot decode the request, or the request has run, and its reply is of another type or above \
+                \(Constitution.bodyBytesMax) bytes. Use the machine that the parties run, and keep its replies small.
+                """
             )
         }
         return value

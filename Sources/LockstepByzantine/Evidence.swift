@@ -25,6 +25,8 @@ public struct Statement: Sendable, Hashable, Codable, CustomStringConvertible {
         case result
         /// A party says how far it is.
         case status
+        /// A party or a client proves its key to a connection.
+        case hello
     }
 
     /// The meaning of the statement.
@@ -49,9 +51,10 @@ public struct Statement: Sendable, Hashable, Codable, CustomStringConvertible {
     package func contradicts(_ other: Statement) -> Bool {
         guard kind == other.kind, view == other.view, self != other else { return false }
         return switch kind {
-        case .proposal, .prepare, .commit, .checkpoint: sequence == other.sequence
+        case .proposal, .prepare, .commit: sequence == other.sequence
         case .viewChange, .newView: true
-        case .request, .wish, .result, .status: false
+        // A replay signs a checkpoint again, and a new release may encode the machine differently.
+        case .checkpoint, .request, .wish, .result, .status, .hello: false
         }
     }
 }

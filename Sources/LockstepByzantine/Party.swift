@@ -1,8 +1,9 @@
 import Lockstep
+import Logging
 import NIOCore
 import NIOPosix
 
-/// One node's part in one party of a ``Committee``.
+/// A party of a ``Committee``, as it runs on one node.
 ///
 /// ```swift
 /// let node = try await Node.join(NodeConfiguration(cluster: "bank-a", name: "a", expecting: 1, dataDirectory: "data"))
@@ -21,6 +22,9 @@ public final class Party<Machine: AgreedMachine>: Sendable {
         public let leader: String
         /// The number of batches that have run.
         public let batches: UInt64
+        /// True if an honest party had another machine at the last checkpoint. The first states or the programs differ then, or the
+        /// machine is not deterministic.
+        public let hasDiverged: Bool
     }
 
     /// A statement that this node has received from a party, with a valid signature.
@@ -46,15 +50,20 @@ public final class Party<Machine: AgreedMachine>: Sendable {
     ///   - key: The private key of one of the parties.
     ///   - node: A node with a data directory. The party's durable group has the name of the committee.
     ///   - address: The address at which this node listens. Messages are signed, and not encrypted.
-    ///   - machine: The first state, which must be equal on all parties.
+    ///   - machine: The first state, which must be equal on all parties. Only the first start uses it.
+    ///   - leaderTimeout: The time in which the leader must order a batch, at least two seconds. Raise it on all parties for slow links.
     ///   - observer: Gets the proposals and the votes that arrive. It must not block.
     /// - Throws: ``ByzantineError/Code/invalidConfiguration``, or the `LockstepError` of hosting a durable group.
     public init(
         of committee: Committee, key: PrivateKey, on node: Node, listeningAt address: NodeAddress,
-        running machine: Machine,
+        running machine: Machine, leaderTimeout: Duration = .seconds(2),
         observer: (@Sendable (Observation) -> Void)? = nil
     ) async throws {
         try committee.check()
+        guard leaderTimeout >= .seconds(2) else {
+            throw ByzantineError(
+                .invalidConfiguration, "`leaderTimeout` is \(leaderTimeout); it must be at least 2 seconds.")
+        }
         guard let place = committee.parties.firstIndex(where: { $0.key == key.publicKey }) else {
             throw ByzantineError(
                 .invalidConfiguration,
@@ -69,7 +78,7 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             let loop = threads.next()
             let (wakes, waker) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
             let gateway = try await loop.submit {
-                let gateway = Gateway(committee, place: place, on: loop)
+                let gateway = Gateway(committee, place: place, key: key, on: loop)
                 gateway.wake = { waker.yield() }
                 if let observer { gateway.observe = { Self.observation(of: $0, in: committee).map(observer) } }
                 return NIOLoopBound(gateway, eventLoop: loop)
@@ -78,14 +87,27 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             var options = GroupOptions(durability: .everyMember)
             // A checkpoint encodes the whole machine. Changes are only the messages on their way to the gateway.
             (options.execution, options.changesKept) = (.dedicatedThread, 64)
-            let rules = Constitution(committee)
+            let (rules, agreement) = (Constitution(committee), try Agreement(machine))
             let log = try await node.host(GroupID(committee.name), options: options) {
                 PartyLog(
-                    Seat(rules, place: place, machine: machine, sign: Cryptography.signing(with: key)), actorSystem: $0)
+                    agreement, Seat(rules, place: place, machine: machine, sign: Cryptography.signing(with: key)),
+                    actorSystem: $0)
+            }
+            loop.execute { [logger = log.group.logger] in
+                var reported: Set<PublicKey> = []
+                gateway.value.refuse = { key in
+                    guard reported.insert(key).inserted else { return }
+                    logger?.warning(
+                        "a caller has not proven its key; check that its committee has the same name, parties and addresses",
+                        metadata: ["key": "\(key)"])
+                }
             }
             (self.committee, self.log, first) = (committee, log, machine)
             work = Task {
-                await PartyWork(node: node, log: log, gateway: gateway, wakes: wakes, waker: waker).run()
+                await PartyWork(
+                    of: committee, leaderTimeout: leaderTimeout, node: node, log: log, gateway: gateway, wakes: wakes,
+                    waker: waker
+                ).run()
                 try? await loop.submit { gateway.value.close() }.get()
                 try? await threads.shutdownGracefully()
             }
@@ -129,8 +151,9 @@ public final class Party<Machine: AgreedMachine>: Sendable {
     public var progress: Progress {
         get async throws {
             let summary = try await log.summary()
-            let leader = committee.parties[Int(summary.view % UInt64(committee.parties.count))].name
-            return Progress(view: summary.view, leader: leader, batches: summary.executed)
+            return Progress(
+                view: summary.view, leader: committee.leader(of: summary.view), batches: summary.executed,
+                hasDiverged: summary.hasDiverged)
         }
     }
 

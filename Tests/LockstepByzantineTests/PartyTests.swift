@@ -4,7 +4,7 @@ import Testing
 
 @testable import LockstepByzantine
 
-private struct Ledger: AgreedMachine, Equatable {
+struct Ledger: AgreedMachine, Equatable {
     var entries: [String] = []
     var authors: Set<PublicKey> = []
 

@@ -8,7 +8,7 @@ extension Agreement {
     package func status(after former: UInt64, _ seat: Seat) -> Message {
         let status = Status(
             view: view, isActive: isActive, executed: executed, hasProposal: proposals[executed + 1] != nil,
-            stable: stable?.sequence ?? 0,
+            stable: divergence ?? stable?.sequence ?? 0, wishes: seat.rules.keys.indices.map(wish),
             convicted: evidence.keys.reduce(0) { $0 | 1 << UInt64($1) }, isMoving: executed > former)
         return .status(seat.sign(status.statement), status)
     }
@@ -22,7 +22,9 @@ extension Agreement {
         func repeatVote(_ signed: Signed?, accepting proposal: Signed? = nil) {
             if let signed { messages.append(.vote(signed, proposal: proposal)) }
         }
-        if wish(of: seat.place) > status.view { repeatVote(ballots[.wish, of: seat.place, at: 0]) }
+        if wish(of: seat.place) > max(status.view, status.wishes[seat.place]) {
+            repeatVote(ballots[.wish, of: seat.place, at: 0])
+        }
         if latest.sequence > status.stable { repeatVote(ballots[.checkpoint, of: seat.place, at: 0]) }
         if status.view < view || status.view == view && !status.isActive {
             if let newView {
@@ -49,7 +51,7 @@ extension Agreement {
         }
         var bytes = 0
         return log.suffix(Int(executed - sequence)).prefix { decision in
-            defer { bytes += decision.batch.reduce(0) { $0 + $1.byteCount } }
+            defer { bytes += decision.batch.weight }
             return bytes < Self.repairBytesMax
         }.map { .decision($0.certificate, $0.batch) }
     }

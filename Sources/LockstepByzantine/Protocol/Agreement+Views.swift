@@ -3,7 +3,12 @@
 extension Agreement {
     /// True if a tick may lead to a wish for another leader.
     package func needsTicks(_ seat: Seat) -> Bool {
-        wish(of: seat.place) <= view && (!pending.isEmpty || !isActive || evidence[seat.rules.leader(of: view)] != nil)
+        wish(of: seat.place) <= view && (!pending.isEmpty || !isActive || shunsLeader(seat))
+    }
+
+    /// With more than f convictions, shunning every convicted leader might leave no leader.
+    private func shunsLeader(_ seat: Seat) -> Bool {
+        evidence[seat.rules.leader(of: view)] != nil && evidence.count <= seat.rules.tolerance
     }
 
     func wish(of party: Int) -> UInt64 { ballots[.wish, of: party, at: 0]?.statement.view ?? 0 }
@@ -12,9 +17,16 @@ extension Agreement {
         guard needsTicks(seat), seat.rules.flaw != .viewChange else { return }
         let patience = seat.rules.patience << Int(min(view - fruitfulView, 8))
         waited += 1
-        // The client may have sent its request to this party alone.
-        if waited == seat.rules.patience / 2, let oldest = pending.first { seat.send(.request(oldest)) }
-        if waited >= patience || evidence[seat.rules.leader(of: view)] != nil {
+        // A client may have sent its request to this party alone. One request is enough to let the others watch the leader too.
+        if waited == seat.rules.patience / 2 {
+            let proposed = Set(proposals[executed + 1]?.batch.map(\.client) ?? [])
+            for (index, request) in pending.filter({ awaited[$0.client] != nil && !proposed.contains($0.client) })
+                .enumerated()
+            {
+                seat.send(.request(request), to: index == 0 ? nil : seat.rules.leader(of: view))
+            }
+        }
+        if waited >= patience || shunsLeader(seat) {
             cast(Statement(.wish, view: view + 1), seat)
         }
     }
@@ -43,6 +55,8 @@ extension Agreement {
 
     private mutating func enter(_ next: UInt64) {
         (view, newView, proposals, waited) = (next, nil, [:], 0)
+        // Clients send their requests again. The request of a client that was removed would spoil the batches of every leader.
+        (pending, awaited) = ([], [:])
         reports = reports.filter { $0.value.change.signed.statement.view >= next }
     }
 

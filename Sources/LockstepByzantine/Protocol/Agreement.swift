@@ -35,11 +35,15 @@ package struct Agreement: Codable, Sendable {
     struct Proposal: Codable, Sendable {
         let signed: Signed
         let batch: Batch
+        /// False if this party does not list all clients of the batch.
+        var isListed = true
     }
 
     struct Checkpoint: Codable, Sendable {
         let sequence: UInt64
         let state: [UInt8]
+        /// The weight of all batches up to the checkpoint.
+        let weight: Int
         /// Nil until enough parties have vouched for the state.
         var certificate: Certificate?
     }
@@ -59,8 +63,10 @@ package struct Agreement: Codable, Sendable {
     /// The decided batches up to ``executed``, from before the stable checkpoint on.
     package internal(set) var log: [Certified] = []
     /// This party's last checkpoint, and the last checkpoint that has a certificate.
-    var latest = Checkpoint(sequence: 0, state: [])
+    var latest: Checkpoint
     var stable: Checkpoint?
+    /// The last checkpoint, if an honest party has signed another state for it.
+    package internal(set) var divergence: UInt64?
     /// The next batch, if this party has committed to it in some view, with the prepares of the highest such view.
     var prepared: Certified?
     /// The proposals of this view, by their sequence numbers.
@@ -73,13 +79,18 @@ package struct Agreement: Codable, Sendable {
     var requiredBatch: Batch = []
     /// The requests that wait, at most one of each client, the oldest first.
     var pending: [SignedRequest] = []
-    /// The ticks since the oldest request has become the oldest, or since the view was entered.
+    /// The numbers of the requests that the leader must order in time, by their clients: one batch of the oldest requests.
+    var awaited: [[UInt8]: UInt64] = [:]
+    /// The ticks since these requests were chosen, or since the view was entered.
     var waited = 0
-    /// The view in which the last batch has run.
+    /// The last view in which all awaited requests have run.
     var fruitfulView: UInt64 = 0
     package internal(set) var evidence: [Int: Evidence] = [:]
 
-    package init() {}
+    /// Creates the state before the first batch. It keeps the first state of the machine, which a restart therefore cannot change.
+    package init(_ machine: any AgreedMachine) throws {
+        latest = Checkpoint(sequence: 0, state: try Executor(machine).encoded(), weight: 0)
+    }
 
     package var isActive: Bool { view == 0 || newView != nil }
 
@@ -103,6 +114,7 @@ package struct Agreement: Codable, Sendable {
             }
         }
         answer(repeats, seat)
+        chooseAwaited()
         for message in messages { receive(message, seat) }
         if ticks { tick(seat) }
         while followWishes(seat) || beginView(seat) || propose(seat) || prepare(seat) || commit(seat) || decide(seat) {}
@@ -119,13 +131,14 @@ package struct Agreement: Codable, Sendable {
     private mutating func receive(_ message: Message, _ seat: Seat) {
         switch message {
         case .request, .answer, .status: break
-        case .proposal(let signed, let batch):
+        case .proposal(let signed, let batch), .unlistedProposal(let signed, let batch):
             note(signed, seat)
             let sequence = signed.statement.sequence
             guard signed.statement.view == view, sequence > executed, sequence <= executed + seat.rules.window,
                 proposals[sequence] == nil || seat.rules.flaw == .onePrepare
             else { return }
-            proposals[sequence] = Proposal(signed: signed, batch: batch)
+            let isListed = if case .proposal = message { true } else { false }
+            proposals[sequence] = Proposal(signed: signed, batch: batch, isListed: isListed)
         case .vote(let signed, let proposal):
             note(signed, seat)
             if let proposal { note(proposal, seat) }
@@ -144,8 +157,9 @@ package struct Agreement: Codable, Sendable {
         case .checkpoint(let certificate, let state):
             let sequence = certificate.statement.sequence
             guard sequence > executed, (try? seat.executor.load(state, at: sequence)) != nil else { return }
-            latest = Checkpoint(sequence: sequence, state: state, certificate: certificate)
-            (stable, log) = (latest, [])
+            latest = Checkpoint(
+                sequence: sequence, state: state, weight: seat.executor.weight, certificate: certificate)
+            (stable, log, divergence) = (latest, [], nil)
             advance(to: certificate, seat)
         case .evidence(let found): if evidence[found.first.party] == nil { evidence[found.first.party] = found }
         }
@@ -153,7 +167,8 @@ package struct Agreement: Codable, Sendable {
 
     /// Records a statement, and the evidence if it contradicts an earlier statement.
     mutating func note(_ signed: Signed, _ seat: Seat) {
-        guard let former = ballots.add(signed, near: executed, within: seat.rules.window), evidence[signed.party] == nil
+        guard let former = ballots.add(signed, in: view, near: executed, within: seat.rules.window),
+            evidence[signed.party] == nil
         else { return }
         let found = Evidence(former, signed)
         evidence[signed.party] = found
@@ -179,11 +194,7 @@ package struct Agreement: Codable, Sendable {
 
     private mutating func propose(_ seat: Seat) -> Bool {
         guard seat.rules.leader(of: view) == seat.place, isActive, proposals[executed + 1] == nil else { return false }
-        var bytes = 0
-        var batch = Array(
-            pending.prefix(Constitution.batchCountMax).prefix {
-                bytes += $0.byteCount; return bytes <= Constitution.batchBytesMax
-            })
+        var batch = oldestBatch
         if let newView, executed == newView.floor, newView.required != nil { batch = requiredBatch }
         guard !batch.isEmpty, case let digest = batch.digest, allows(digest, seat) else { return false }
         let signed = seat.sign(Statement(.proposal, view: view, sequence: executed + 1, digest: digest))
@@ -207,8 +218,17 @@ package struct Agreement: Codable, Sendable {
             guard seat.rules.flaw == .onePrepare, own.statement.digest != digest else { return false }
             ballots.remove(.prepare, of: seat.place, at: executed + 1)
         }
-        cast(Statement(.prepare, view: view, sequence: executed + 1, digest: digest), accepting: proposal, seat)
+        let statement = Statement(.prepare, view: view, sequence: executed + 1, digest: digest)
+        guard proposals[executed + 1]?.isListed == true || isVouchedFor(statement, seat) else { return false }
+        cast(statement, accepting: proposal, seat)
         return true
+    }
+
+    /// Returns true if an honest party has prepared a batch, in this view or before. So parties may change their clients one by one.
+    private func isVouchedFor(_ prepare: Statement, _ seat: Seat) -> Bool {
+        newView?.required?.statement.digest == prepare.digest
+            || seat.rules.keys.indices.count { ballots[.prepare, of: $0, at: prepare.sequence]?.statement == prepare }
+                > seat.rules.tolerance
     }
 
     private mutating func commit(_ seat: Seat) -> Bool {
@@ -246,22 +266,49 @@ package struct Agreement: Codable, Sendable {
     private mutating func run(_ decision: Certified, _ seat: Seat) {
         for answer in Answer.make(seat.executor.run(decision.batch), sign: seat.sign) { seat.send(.answer(answer)) }
         log.append(decision)
+        // A client's next request has taken the place of the request that has run, and must not stay ahead of other clients.
+        let served = Set(decision.batch.map(\.client))
+        pending = pending.filter { !served.contains($0.client) } + pending.filter { served.contains($0.client) }
         advance(to: decision.certificate, seat)
         // A machine that cannot be encoded keeps its whole log.
-        guard executed.isMultiple(of: seat.rules.checkpointInterval), let state = try? seat.executor.encoded() else {
+        guard isCheckpointDue(seat), let state = try? seat.executor.encoded() else {
             return
         }
-        latest = Checkpoint(sequence: executed, state: state)
+        latest = Checkpoint(sequence: executed, state: state, weight: seat.executor.weight)
         cast(Statement(.checkpoint, sequence: executed, digest: Executor.digest(ofState: state)), seat)
+    }
+
+    /// A large machine has its checkpoints less often, so that their cost for each request stays the same. The spacing is a power of two,
+    /// so that parties keep choosing the same batches even if the sizes of their states have differed.
+    private func isCheckpointDue(_ seat: Seat) -> Bool {
+        let bits = Int.bitWidth - (latest.state.count / 8).leadingZeroBitCount
+        return executed.isMultiple(of: seat.rules.checkpointInterval)
+            && seat.executor.weight >> bits > latest.weight >> bits
     }
 
     private mutating func advance(to certificate: Certificate, _ seat: Seat) {
         (executed, proof, prepared) = (certificate.statement.sequence, certificate, nil)
         proposals = proposals.filter { [executed] in $0.key > executed }
         ballots.forget(before: executed, within: seat.rules.window)
-        let oldest = pending.first
         pending.removeAll { $0.number <= seat.executor.receipts[$0.client]?.number ?? 0 }
-        if pending.first != oldest, isActive { (waited, fruitfulView) = (0, view) }
+        guard !awaited.isEmpty else { return }
+        awaited = awaited.filter { $0.value > seat.executor.receipts[$0.key]?.number ?? 0 }
+        if awaited.isEmpty, isActive { (waited, fruitfulView) = (0, view) }
+        chooseAwaited()
+    }
+
+    /// The oldest requests that fit into one batch.
+    private var oldestBatch: Batch {
+        var bytes = 0
+        return Array(
+            pending.prefix(Constitution.batchCountMax).prefix {
+                bytes += $0.byteCount
+                return bytes <= Constitution.batchBytesMax
+            })
+    }
+
+    private mutating func chooseAwaited() {
+        if awaited.isEmpty { awaited = oldestBatch.reduce(into: [:]) { $0[$1.client] = $1.number } }
     }
 
     /// Answers again the requests that are the last of their clients to have run.
@@ -274,14 +321,22 @@ package struct Agreement: Codable, Sendable {
         for answer in Answer.make(replies, sign: seat.sign) { seat.send(.answer(answer)) }
     }
 
-    /// Frees the log before a checkpoint for which an honest party vouches. One interval stays, for parties that are a little behind.
+    /// Frees the log before a checkpoint that an honest party has confirmed or denied. One interval stays, for parties that are a little behind.
     private mutating func stabilize(_ seat: Seat) {
         guard latest.certificate == nil, let own = ballots[.checkpoint, of: seat.place, at: 0]?.statement,
-            own.sequence == latest.sequence,
-            let certificate = ballots.certificate(for: own, by: seat.rules)
+            own.sequence == latest.sequence
         else { return }
-        latest.certificate = certificate
-        stable = latest
+        let others = seat.rules.keys.indices.compactMap { ballots[.checkpoint, of: $0, at: 0]?.statement }
+        if let certificate = ballots.certificate(for: own, by: seat.rules) {
+            latest.certificate = certificate
+            (stable, divergence) = (latest, nil)
+        } else if divergence != own.sequence,
+            others.count(where: { $0.sequence == own.sequence && $0 != own }) > seat.rules.tolerance
+        {
+            (stable, divergence) = (nil, own.sequence)
+        } else {
+            return
+        }
         log = log.suffix(Int(executed - latest.sequence + seat.rules.checkpointInterval))
     }
 

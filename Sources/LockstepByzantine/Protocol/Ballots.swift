@@ -17,10 +17,14 @@ struct Ballots: Codable, Sendable {
     }
 
     /// Records a statement, and returns the statement of the same party that it contradicts.
-    mutating func add(_ signed: Signed, near executed: UInt64, within window: UInt64) -> Signed? {
+    ///
+    /// A vote for a batch in a later view is left to the repair. It would take the place in which a lie of the present view shows.
+    mutating func add(_ signed: Signed, in view: UInt64, near executed: UInt64, within window: UInt64) -> Signed? {
         let statement = signed.statement
         let row = Self.row(of: statement.kind, at: statement.sequence)
-        guard row == 0 || row + window > executed && row <= executed + window else { return nil }
+        guard row == 0 || row + window > executed && row <= executed + window && statement.view <= view else {
+            return nil
+        }
         if let former = self[statement.kind, of: signed.party, at: row] {
             if former.statement.contradicts(statement) { return former }
             guard (statement.view, statement.sequence) > (former.statement.view, former.statement.sequence) else {

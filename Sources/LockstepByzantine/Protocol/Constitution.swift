@@ -12,6 +12,7 @@ package enum ByzantineFlaw: String, Sendable, CaseIterable {
     case wishQuorum = "wish-quorum"
     case catchUp = "catch-up"
     case checkpointQuorum = "checkpoint-quorum"
+    case listedClients = "listed-clients"
     case runOnce = "run-once"
     case answerQuorum = "answer-quorum"
     /// A party forgets its votes when it restarts.
@@ -23,19 +24,20 @@ package enum ByzantineFlaw: String, Sendable, CaseIterable {
 /// The facts that all parties and clients of a committee share.
 package struct Constitution: Sendable {
     static let (bodyBytesMax, batchBytesMax, batchCountMax) = (256 << 10, 1 << 20, 1024)
+    static let usualPatience = 20
 
     let keys: [[UInt8]]
-    let clients: Set<[UInt8]>
+    package var clients: Set<[UInt8]>
     /// The hash of the committee's name and keys, with which every signed text begins.
     let domain: Digest
     let tolerance: Int
     package var verify = Cryptography.verify
     package var flaw: ByzantineFlaw?
-    /// The number of batches from one checkpoint to the next, and the number of batches ahead for which a party keeps votes.
+    /// The least number of batches from one checkpoint to the next, and the number of batches ahead for which a party keeps votes.
     package var checkpointInterval: UInt64 = 64
     package var window: UInt64 = 32
-    /// The ticks for which a party waits for its oldest request before it wants another leader. Each further view doubles them.
-    package var patience = 20
+    /// The ticks for which a party waits for its oldest requests before it wants another leader. Each further view doubles them.
+    package var patience = usualPatience
 
     package init(_ committee: Committee) {
         (keys, clients, tolerance) = (

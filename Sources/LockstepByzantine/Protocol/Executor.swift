@@ -14,41 +14,40 @@ package final class Executor {
     struct State: Codable {
         let machine: [UInt8]
         let receipts: [[UInt8]: Receipt]
+        let weight: Int
     }
 
-    /// The number of the last batch that has run.
-    private(set) var sequence: UInt64 = 0
+    /// The number of the last batch that has run; nil until a state is loaded.
+    private(set) var sequence: UInt64?
+    /// The weight of all batches that have run.
+    private(set) var weight = 0
     private(set) var receipts: [[UInt8]: Receipt] = [:]
     package private(set) var machine: any AgreedMachine
-    private let first: any AgreedMachine
     private let flaw: ByzantineFlaw?
 
     package init(_ machine: any AgreedMachine, flaw: ByzantineFlaw? = nil) {
-        (self.machine, first, self.flaw) = (machine, machine, flaw)
+        (self.machine, self.flaw) = (machine, flaw)
     }
 
     package static func digest(ofState state: [UInt8]) -> Digest { Cryptography.hash([8], state) }
 
     /// Returns the encoded state, which is equal on all parties.
     package func encoded() throws -> [UInt8] {
-        try WireWriter.bytes(of: State(machine: machine.encoded(), receipts: receipts))
+        try WireWriter.bytes(of: State(machine: machine.encoded(), receipts: receipts, weight: weight))
     }
 
-    /// Replaces the state by an encoded state, or by the first state if `sequence` is 0. Nothing changes if that fails.
+    /// Replaces the state by an encoded state. Nothing changes if that fails.
     func load(_ bytes: [UInt8], at sequence: UInt64) throws {
-        if sequence == 0 {
-            (machine, receipts) = (first, [:])
-        } else {
-            let state: State = try WireReader.value(in: bytes)
-            (machine, receipts) = (try first.decoding(state.machine), state.receipts)
-        }
+        let state: State = try WireReader.value(in: bytes)
+        (machine, receipts, weight) = (try machine.decoding(state.machine), state.receipts, state.weight)
         self.sequence = sequence
     }
 
     /// Runs the next batch, and returns the replies to those of its requests that had not run before.
     @discardableResult
     func run(_ batch: Batch) -> [(client: [UInt8], request: Digest, reply: [UInt8]?)] {
-        sequence += 1
+        sequence? += 1
+        weight += batch.weight
         return batch.compactMap { request in
             guard request.number > receipts[request.client]?.number ?? 0 || flaw == .runOnce else { return nil }
             let receipt = Receipt(number: request.number, request: request.digest, reply: machine.run(request))

@@ -54,6 +54,9 @@ package typealias Batch = [SignedRequest]
 
 extension Batch {
     package var digest: Digest { Cryptography.hash([2], flatMap(\.digest)) }
+
+    /// The approximate size in bytes, with a certificate.
+    var weight: Int { reduce(1024) { $0 + $1.byteCount } }
 }
 
 /// A party's report when it enters a view. The statement's sequence number is that of the last batch which the party has run.
@@ -104,7 +107,10 @@ package struct Status: Sendable, Hashable, Codable {
     package var isActive: Bool
     package var executed: UInt64
     package var hasProposal: Bool
+    /// The last checkpoint for which the party needs no more votes.
     package var stable: UInt64
+    /// The last wish that the party knows of each party.
+    package var wishes: [UInt64]
     /// A bit for each party against which the party has evidence.
     package var convicted: UInt64
     /// True if the party has run a batch since its last status, so that messages on their way may be all that it lacks.
@@ -114,7 +120,7 @@ package struct Status: Sendable, Hashable, Codable {
         let flags = [isActive, hasProposal, isMoving].map { $0 ? UInt8(1) : 0 }
         return Statement(
             .status, view: view, sequence: executed,
-            digest: Cryptography.hash([5] + flags, .init(number: stable) + .init(number: convicted)))
+            digest: Cryptography.hash([5] + flags, ([stable, convicted] + wishes).flatMap([UInt8].init(number:))))
     }
 }
 
@@ -168,6 +174,8 @@ package enum Message: Sendable, Hashable, Codable {
     case request(SignedRequest)
     case answer(Answer)
     case proposal(Signed, Batch)
+    /// A proposal with a client that the receiver does not list. It is never sent. The log keeps this verdict, because the list may change.
+    case unlistedProposal(Signed, Batch)
     /// A prepare, a commit, a checkpoint or a wish. A prepare comes with the proposal that it accepts, which exposes a leader who lies.
     case vote(Signed, proposal: Signed?)
     /// The batch is the one that the party has prepared.

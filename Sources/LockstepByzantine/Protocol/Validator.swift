@@ -12,7 +12,9 @@ package final class Validator {
 
     package func accepts(_ message: Message) -> Bool {
         switch message {
-        case .request(let request): return accepts(request, digest: request.digest)
+        case .request(let request):
+            return rules.clients.contains(request.client) && accepts(request, digest: request.digest)
+        case .unlistedProposal: return false
         case .answer(let answer):
             guard answer.path.count <= 16, answer.path.allSatisfy({ $0.count == 32 }),
                 answer.root == answer.signed.statement.digest,
@@ -44,8 +46,17 @@ package final class Validator {
                 && certificate.statement.digest == Executor.digest(ofState: state)
         case .evidence(let evidence): return proves(evidence)
         case .status(let signed, let status):
-            return signed.statement == status.statement && accepts(signed, as: .status)
+            return status.wishes.count == rules.keys.count && signed.statement == status.statement
+                && accepts(signed, as: .status)
         }
+    }
+
+    /// Returns an accepted message in the form that an ``Agreement`` takes.
+    package func markingUnlisted(_ message: Message) -> Message {
+        guard case .proposal(let signed, let batch) = message, rules.flaw != .listedClients,
+            batch.contains(where: { !rules.clients.contains($0.client) })
+        else { return message }
+        return .unlistedProposal(signed, batch)
     }
 
     func proves(_ evidence: Evidence) -> Bool {
@@ -71,7 +82,7 @@ package final class Validator {
 
     private func accepts(_ request: SignedRequest, digest: Digest) -> Bool {
         if remembered.latest.contains(digest) || remembered.former.contains(digest) { return true }
-        guard rules.clients.contains(request.client), request.number > 0,
+        guard request.number > 0,
             request.body.count <= Constitution.bodyBytesMax,
             verify(request.signature, of: request.statement, by: request.client)
         else { return false }

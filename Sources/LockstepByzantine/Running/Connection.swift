@@ -1,49 +1,53 @@
 import Lockstep
 import NIOCore
-import NIOPosix
 
-/// A TCP connection that carries messages, each after its length in four bytes. It belongs to its event loop.
+/// A TCP connection that carries frames, each after its length in four bytes. It belongs to its event loop.
 ///
 /// The protocol repairs every loss. So a message is dropped if its peer does not read, and a peer is dropped if its message is malformed.
 final class Connection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    /// The size of the largest message from a stranger, and from a party, which may send a checkpoint.
-    static let (strangerBytesMax, partyBytesMax) = (Constitution.bodyBytesMax + 4096, 128 << 20)
     private static let unsentBytesMax = 16 << 20
 
-    var bytesMax = strangerBytesMax
+    /// The size of the largest frame that is read.
+    var bytesMax: Int
     var onClose: () -> Void = {}
     private(set) var heardAt = now()
     private let channel: any Channel
-    private let receive: (Message, Connection) -> Void
+    private let receive: (Frame, Connection) -> Void
     private var received = ByteBuffer()
-    /// The bytes of a message that is too large, and is passed over.
+    /// The bytes of a frame that is too large, and is passed over.
     private var skippedBytes = 0
     private var unsentBytes = 0
     private var batch: ByteBuffer?
 
     /// Serves a channel. It must be called on the channel's event loop.
-    init(_ channel: any Channel, receive: @escaping (Message, Connection) -> Void) throws {
-        (self.channel, self.receive) = (channel, receive)
+    init(_ channel: any Channel, bytesMax: Int, receive: @escaping (Frame, Connection) -> Void) throws {
+        (self.channel, self.bytesMax, self.receive) = (channel, bytesMax, receive)
         try channel.pipeline.syncOperations.addHandler(self)
     }
 
     /// True if much of what was sent has not been taken by the peer.
     var isCongested: Bool { unsentBytes > 1 << 20 }
 
+    var isDrained: Bool { unsentBytes == 0 }
+
     func close() { channel.close(promise: nil) }
 
-    /// Sends an encoded message, together with the others of this turn of the event loop.
-    func send(_ bytes: [UInt8]) {
-        guard unsentBytes < Self.unsentBytesMax, bytes.count <= Self.partyBytesMax else { return }
-        unsentBytes += 4 + bytes.count
+    /// Sends encoded frames, together with the others of this turn of the event loop. Returns false if they are dropped.
+    @discardableResult
+    func send(_ frames: [[UInt8]]) -> Bool {
+        guard unsentBytes < Self.unsentBytesMax else { return false }
         if batch == nil {
             batch = ByteBuffer()
             channel.eventLoop.assumeIsolated().execute { self.flush() }
         }
-        batch?.writeInteger(UInt32(bytes.count))
-        batch?.writeBytes(bytes)
+        for bytes in frames {
+            unsentBytes += 4 + bytes.count
+            batch?.writeInteger(UInt32(bytes.count))
+            batch?.writeBytes(bytes)
+        }
+        return true
     }
 
     private func flush() {
@@ -67,11 +71,11 @@ final class Connection: ChannelInboundHandler {
             }
             guard let bytes = received.getBytes(at: received.readerIndex + 4, length: count) else { break }
             received.moveReaderIndex(forwardBy: 4 + count)
-            guard let message: Message = try? WireReader.value(in: bytes) else {
+            guard let frame: Frame = try? WireReader.value(in: bytes) else {
                 received = ByteBuffer()
                 return close()
             }
-            receive(message, self)
+            receive(frame, self)
         }
         if received.readableBytes == 0 { received = ByteBuffer() } else { received.discardReadBytes() }
     }
@@ -79,47 +83,4 @@ final class Connection: ChannelInboundHandler {
     func channelInactive(context: ChannelHandlerContext) { exchange(&onClose, with: {})() }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
-}
-
-/// A connection with any node of one party, which is opened again when it has ended. It belongs to its event loop.
-final class Dialer {
-    /// The silence after which a connection is given up. A party sends its status to all its connections.
-    private static let silenceMax: Int64 = 5_000_000_000
-
-    private(set) var connection: Connection?
-    /// Runs whenever a connection has opened.
-    var onOpen: () -> Void = {}
-    private let addresses: [NodeAddress]
-    private let loop: any EventLoop
-    private let receive: (Message, Connection) -> Void
-    private var attempts = 0
-    private var (isDialing, isClosed) = (false, false)
-
-    init(_ addresses: [NodeAddress], on loop: any EventLoop, receive: @escaping (Message, Connection) -> Void) {
-        (self.addresses, self.loop, self.receive) = (addresses, loop, receive)
-    }
-
-    /// Tries the party's next address, unless there is a connection that works.
-    func tend() {
-        if let connection, now() - connection.heardAt > Self.silenceMax { connection.close() }
-        guard connection == nil, !isClosed, !exchange(&isDialing, with: true) else { return }
-        let address = addresses[attempts % addresses.count]
-        attempts += 1
-        ClientBootstrap(group: loop).connectTimeout(.seconds(3)).channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .connect(host: address.host, port: address.port).assumeIsolated().whenComplete { [self] result in
-                isDialing = false
-                guard let channel = try? result.get() else { return }
-                guard !isClosed, channel.isActive, let opened = try? Connection(channel, receive: receive) else {
-                    return channel.close(promise: nil)
-                }
-                opened.onClose = { self.connection = nil }
-                connection = opened
-                onOpen()
-            }
-    }
-
-    func close() {
-        (isClosed, onOpen) = (true, {})
-        connection?.close()
-    }
 }

@@ -1,129 +1,166 @@
+import Glibc
 import Lockstep
 import NIOCore
 
 /// One node's connections with the other parties and with clients. It belongs to its event loop.
 ///
-/// The gateway checks every message before the party's actor logs it. So a stranger cannot make the party write to its disk, and neither
-/// the other replicas nor a replay of the log check a signature again.
+/// A caller must prove a key of the committee before any message counts, so a stranger gains nothing by repeating signed messages. The
+/// gateway also checks every message before the party's actor logs it, so neither the other replicas nor a replay check a signature again.
 final class Gateway {
-    private static let connectionsMax = 1024
-    /// The most bytes of clients' requests, and of each connection's other messages, that wait for the actor.
-    private static let inboxBytesMax = 16 << 20
+    /// A connection that this node has accepted.
+    private final class Guest {
+        let connection: Connection
+        let challenge = (0..<32).map { _ in UInt8.random(in: .min ... .max) }
+        /// The keys that the caller has proven, and the party to which one of them belongs.
+        var (keys, party) = (Set<[UInt8]>(), Int?.none)
+        /// The parts of a checkpoint that have arrived.
+        var state: [UInt8] = []
 
+        init(_ connection: Connection) { self.connection = connection }
+
+        /// The order in which guests give way at the limit: strangers, clients and parties, each the longest silent first.
+        var rank: (Int, Int64) { (party != nil ? 2 : keys.isEmpty ? 0 : 1, connection.heardAt) }
+    }
+
+    private static let connectionsPerKey = 8
+
+    var inbox = Inbox()
     /// Gets each valid message that a party has signed.
     var observe: (Message) -> Void = { _ in }
     /// Runs when the inbox has become non-empty.
     var wake: () -> Void = {}
+    /// Gets the key of a caller that has another committee, or lacks that key.
+    var refuse: (PublicKey) -> Void = { _ in }
+    /// The node's log needs descriptors too.
+    private let connectionsMax = min(1024, sysconf(Int32(_SC_OPEN_MAX)) / 4)
     private let place: Int
+    private let rules: Constitution
     private let validator: Validator
     private var dialers: [Int: Dialer] = [:]
-    private var incoming: [ObjectIdentifier: Connection] = [:]
-    /// The connections on which each client's requests have come. A liar may repeat a request, so all of them get the answer.
-    private var routes: [[UInt8]: Set<ObjectIdentifier>] = [:]
-    private var inbox: [Message] = []
-    /// The bytes in the inbox, by the connections that have brought them.
-    private var inboxBytes: [ObjectIdentifier: Int] = [:]
-    /// The most advanced status of each party since the last tick. A status that a liar repeats is never ahead of the present one.
+    private var guests: [ObjectIdentifier: Guest] = [:]
+    /// The guests that have proven each key, the oldest first.
+    private var holders: [[UInt8]: [Guest]] = [:]
+    /// The last status of each party since the last tick.
     private var statuses: [Int: Status] = [:]
+    private var paces: [Int: RepairPace] = [:]
 
-    init(_ committee: Committee, place: Int, on loop: any EventLoop) {
-        (self.place, validator) = (place, Validator(Constitution(committee)))
-        for (other, party) in committee.parties.enumerated() where other != place {
-            // Another party sends its messages on a connection of its own. On this one, its status only shows that it is alive.
-            dialers[other] = Dialer(party.addresses, on: loop) { _, _ in }
+    init(_ committee: Committee, place: Int, key: PrivateKey, on loop: any EventLoop) {
+        (self.place, rules) = (place, Constitution(committee))
+        validator = Validator(rules)
+        for other in committee.parties.indices where other != place {
+            // The other party sends its messages on a connection of its own.
+            let dialer = Dialer(to: other, of: committee, rules, on: loop) { _ in }
+            dialer.onOpen = { $0.prove(key) }
+            dialers[other] = dialer
+            paces[other] = RepairPace(turn: (place - other - 1 + rules.keys.count) % rules.keys.count)
         }
     }
 
     func accept(_ channel: any Channel) throws {
-        if incoming.count >= Self.connectionsMax {
-            // Connections that have brought nothing valid give way first.
-            let known = routes.values.reduce(into: Set()) { $0.formUnion($1) }
-            func rank(_ entry: (key: ObjectIdentifier, value: Connection)) -> (Int, Int64) {
-                (
-                    known.contains(entry.key) || entry.value.bytesMax > Connection.strangerBytesMax ? 1 : 0,
-                    entry.value.heardAt
-                )
+        if guests.count >= connectionsMax, let least = guests.values.min(by: { $0.rank < $1.rank }) { drop(least) }
+        let guest = Guest(
+            try Connection(channel, bytesMax: Frame.strangerBytesMax) { [weak self] in self?.receive($0, on: $1) })
+        guests[ObjectIdentifier(guest.connection)] = guest
+        guest.connection.onClose = { [weak self, weak guest] in if let guest { self?.drop(guest) } }
+        guest.connection.send([Frame.challenge(guest.challenge).bytes])
+    }
+
+    private func drop(_ guest: Guest) {
+        guard guests.removeValue(forKey: ObjectIdentifier(guest.connection)) != nil else { return }
+        for key in guest.keys { holders[key]?.removeAll { $0 === guest } }
+        guest.connection.close()
+    }
+
+    // MARK: - Receiving
+
+    private func receive(_ frame: Frame, on connection: Connection) {
+        guard let guest = guests[ObjectIdentifier(connection)] else { return }
+        switch frame {
+        case .hello(let key, let signature): admit(guest, as: key, signature: signature)
+        case .message(.checkpoint(let certificate, _)):
+            receive(.checkpoint(certificate, exchange(&guest.state, with: [])), from: guest)
+        case .message(let message): receive(message, from: guest)
+        case .part(let bytes):
+            guard let party = guest.party, guest.state.count + bytes.count <= Frame.stateBytesMax else {
+                return drop(guest)
             }
-            incoming.min { rank($0) < rank($1) }?.value.close()
-        }
-        let connection = try Connection(channel) { [weak self] in self?.receive($0, from: $1) }
-        let id = ObjectIdentifier(connection)
-        incoming[id] = connection
-        connection.onClose = { [weak self] in
-            guard let self else { return }
-            incoming[id] = nil
-            for (client, route) in routes where route.contains(id) { routes[client]?.remove(id) }
+            // A party sends one state at a time. The guest that gives way may be a dead connection that has left a state unfinished.
+            for other in holders[rules.keys[party]] ?? [] where other !== guest && !other.state.isEmpty { drop(other) }
+            guest.state += bytes
+        case .challenge: drop(guest)
         }
     }
 
-    private func receive(_ message: Message, from connection: Connection) {
-        let id = ObjectIdentifier(connection)
-        if case .answer = message { return }
-        guard inboxBytes[id, default: 0] < Self.inboxBytesMax, inboxBytes.values.reduce(0, +) < 4 * Self.inboxBytesMax,
-            validator.accepts(message)
-        else { return }
-        switch message {
-        case .request(let request): routes[request.client, default: []].insert(id)
-        case .status(let signed, let status):
-            connection.bytesMax = Connection.partyBytesMax
-            let former = statuses[signed.party]
-            if signed.party != place, (status.executed, status.view) >= (former?.executed ?? 0, former?.view ?? 0) {
-                statuses[signed.party] = status
+    private func admit(_ guest: Guest, as key: [UInt8], signature: [UInt8]) {
+        let party = rules.keys.firstIndex(of: key)
+        guard party != nil || rules.clients.contains(key), !guest.keys.contains(key) else { return }
+        guard rules.verify(signature, rules.hello(to: place, answering: guest.challenge), key) else {
+            refuse(PublicKey(bytes: key))
+            return drop(guest)
+        }
+        if let others = holders[key], others.count >= Self.connectionsPerKey { drop(others[0]) }
+        holders[key, default: []].append(guest)
+        guest.keys.insert(key)
+        guest.party = guest.party ?? party
+        guest.connection.bytesMax = guest.party == nil ? Frame.clientBytesMax : Frame.partyBytesMax
+    }
+
+    private func receive(_ message: Message, from guest: Guest) {
+        let maySend =
+            switch message {
+            case .request(let request): guest.party != nil || guest.keys.contains(request.client)
+            case .status(let signed, _): guest.party == signed.party
+            case .answer: false
+            default: guest.party != nil
             }
-            return
-        default:
-            connection.bytesMax = Connection.partyBytesMax
-            observe(message)
-        }
-        inboxBytes[id, default: 0] += message.weight
-        inbox.append(message)
-        if inbox.count == 1 { wake() }
+        guard maySend, inbox.wants(message, from: guest.party), validator.accepts(message) else { return }
+        if case .status(let signed, let status) = message { return statuses[signed.party] = status }
+        observe(message)
+        inbox.add(validator.markingUnlisted(message), from: guest.party)
+        if inbox.messages.count == 1 { wake() }
     }
 
-    func takeInbox() -> [Message] {
-        inboxBytes = [:]
-        return exchange(&inbox, with: [])
-    }
+    // MARK: - Sending
 
-    /// Mends the connections, and returns the statuses of the parties whose connections have room for a repair.
-    func tick() -> [Int: Status] {
+    /// Reconnects, sends a sign of life to all guests, and returns the statuses of the parties that may get a repair now.
+    func tick() -> [PartyLog.Need] {
         for dialer in dialers.values { dialer.tend() }
-        return exchange(&statuses, with: [:]).filter { dialers[$0.key]?.connection?.isCongested == false }
+        for guest in guests.values where guest.connection.isDrained {
+            guest.connection.send([Frame.challenge(guest.challenge).bytes])
+        }
+        return exchange(&statuses, with: [:]).filter { dialers[$0.key]?.connection?.isCongested == false }.map {
+            PartyLog.Need(party: $0, status: $1, takesLarge: paces[$0]?.allowsLarge(for: $1, at: now()) == true)
+        }
+    }
+
+    /// The places of the parties with which this node has no connection.
+    var unreachable: [Int] { dialers.filter { $0.value.connection == nil }.keys.sorted() }
+
+    /// Sends this party's status and its repairs.
+    func send(_ round: PartyLog.Round) {
+        send(round.outgoing, reachesParties: true)
+        for case (let party?, let repair) in Dictionary(grouping: round.outgoing, by: \.party) {
+            paces[party]?.noteSent(bytes: repair.map(\.message).bulk, at: now())
+        }
     }
 
     /// - Parameter reachesParties: False sends only the answers, because another node of this party sends the rest.
     func send(_ outgoing: [Outgoing], reachesParties: Bool) {
         for entry in outgoing {
-            var receivers: [Connection]
-            if case .answer(let answer) = entry.message {
-                receivers = (routes[answer.client] ?? []).compactMap { incoming[$0] }
-            } else {
-                receivers =
-                    reachesParties
-                    ? dialers.filter { entry.party ?? $0.key == $0.key }.compactMap(\.value.connection) : []
-                if case .status = entry.message { receivers += incoming.values }
-            }
-            guard !receivers.isEmpty, let bytes = try? WireWriter.bytes(of: entry.message) else { continue }
-            for connection in receivers { connection.send(bytes) }
+            let receivers =
+                if case .answer(let answer) = entry.message {
+                    holders[answer.client]?.map(\.connection) ?? []
+                } else {
+                    dialers.filter { reachesParties && entry.party ?? $0.key == $0.key }.compactMap(\.value.connection)
+                }
+            guard !receivers.isEmpty else { continue }
+            let frames = Frame.encode(entry.message)
+            for connection in receivers { connection.send(frames) }
         }
     }
 
     func close() {
         for dialer in dialers.values { dialer.close() }
-        for connection in incoming.values { connection.close() }
-    }
-}
-
-extension Message {
-    /// The approximate size in bytes.
-    fileprivate var weight: Int {
-        switch self {
-        case .request(let request): request.byteCount
-        case .proposal(_, let batch), .viewChange(_, let batch), .decision(_, let batch):
-            batch.reduce(1024) { $0 + $1.byteCount }
-        case .checkpoint(_, let state): state.count
-        case .newView(let newView): 1024 * newView.changes.count
-        case .answer, .vote, .evidence, .status: 256
-        }
+        for guest in guests.values { drop(guest) }
     }
 }

@@ -3,15 +3,24 @@ import Lockstep
 import NIOCore
 import Synchronization
 
-/// The numbers of this process's requests: the microseconds of the wall clock, and always more than the last number.
+/// The requests that this process has under way. A later request of a key would keep an earlier request from ever running.
 enum RequestNumbers {
-    private static let last = Mutex<UInt64>(0)
+    private static let state = Mutex((last: UInt64(0), busy: Set<[UInt8]>()))
 
-    static func next() -> UInt64 {
-        last.withLock { last in
-            last = max(last + 1, UInt64(clamping: lockstep_realtime_ns() / 1000))
-            return last
+    /// Returns the number of a request: the microseconds of the wall clock, and always more than the last number.
+    static func begin(for client: [UInt8], in rules: Constitution) throws -> UInt64 {
+        try state.withLock { state in
+            guard state.busy.insert(rules.domain + client).inserted else {
+                throw ByzantineError(
+                    .notSent, "The key has another request under way. Wait for its reply, or use another key.")
+            }
+            state.last = max(state.last + 1, UInt64(clamping: lockstep_realtime_ns() / 1000))
+            return state.last
         }
+    }
+
+    static func end(for client: [UInt8], in rules: Constitution) {
+        state.withLock { _ = $0.busy.remove(rules.domain + client) }
     }
 }
 
@@ -19,13 +28,21 @@ enum RequestNumbers {
 final class OpenCalls {
     private struct Call {
         var tally: Tally
-        let bytes: [UInt8]
+        let key: PrivateKey
+        let frames: [[UInt8]]
         let deadline: Int64
         let promise: EventLoopPromise<[UInt8]?>
         var sentAt = now()
+        /// The time until the request is sent again.
+        var pause: Int64 = 1_000_000_000
+
+        func send(through dialer: Dialer) {
+            dialer.prove(key)
+            dialer.connection?.send(frames)
+        }
     }
 
-    private static let resendInterval: Int64 = 1_000_000_000
+    private static let pauseMax: Int64 = 4_000_000_000
     private static let closed = ByzantineError(.closed, "The client is closed. Create a new client.")
 
     private let committee: Committee
@@ -40,12 +57,12 @@ final class OpenCalls {
     init(_ committee: Committee, on loop: any EventLoop) {
         (self.committee, rules) = (committee, Constitution(committee))
         validator = Validator(rules)
-        dialers = committee.parties.map { party in
-            let dialer = Dialer(party.addresses, on: loop) { [weak self] message, _ in
+        dialers = committee.parties.indices.map { place in
+            let dialer = Dialer(to: place, of: committee, rules, on: loop) { [weak self] message in
                 if case .answer(let answer) = message { self?.receive(answer) }
             }
-            dialer.onOpen = { [weak self, weak dialer] in
-                for call in self?.calls.values ?? [:].values { dialer?.connection?.send(call.bytes) }
+            dialer.onOpen = { [weak self] dialer in
+                for call in self?.calls.values ?? [:].values { call.send(through: dialer) }
             }
             return dialer
         }
@@ -53,15 +70,13 @@ final class OpenCalls {
         timer = loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(100)) { _ in bound.value.tick() }
     }
 
-    func begin(_ request: SignedRequest, deadline: Int64, _ promise: EventLoopPromise<[UInt8]?>) {
+    func begin(_ request: SignedRequest, of key: PrivateKey, deadline: Int64, _ promise: EventLoopPromise<[UInt8]?>) {
         guard timer != nil else { return promise.fail(Self.closed) }
-        guard calls[request.client] == nil, let bytes = try? WireWriter.bytes(of: Message.request(request)) else {
-            return promise.fail(
-                ByzantineError(
-                    .notSent, "The key has another request under way. Wait for its reply, or use another key."))
-        }
-        calls[request.client] = Call(tally: Tally(request), bytes: bytes, deadline: deadline, promise: promise)
-        for dialer in dialers { dialer.connection?.send(bytes) }
+        let call = Call(
+            tally: Tally(request), key: key, frames: Frame.encode(.request(request)), deadline: deadline,
+            promise: promise)
+        calls[request.client] = call
+        dialers.forEach(call.send)
     }
 
     func cancel(_ request: SignedRequest) {
@@ -81,10 +96,11 @@ final class OpenCalls {
         for (client, call) in calls {
             if now() >= call.deadline {
                 calls.removeValue(forKey: client)?.promise.fail(timeout(of: call))
-            } else if now() >= call.sentAt + Self.resendInterval {
+            } else if now() >= call.sentAt + call.pause {
                 calls[client]?.sentAt = now()
+                calls[client]?.pause = min(2 * call.pause, Self.pauseMax)
                 for dialer in dialers where dialer.connection?.isCongested == false {
-                    dialer.connection?.send(call.bytes)
+                    call.send(through: dialer)
                 }
             }
         }

@@ -7,6 +7,8 @@ import Synchronization
 final class PartyWork: Sendable {
     private static let tick = Duration.milliseconds(100)
 
+    private let committee: Committee
+    private let leaderTimeout: Duration
     private let node: Node
     private let log: PartyLog.Handle
     private let gateway: NIOLoopBound<Gateway>
@@ -15,9 +17,11 @@ final class PartyWork: Sendable {
     private let isTickDue = Atomic(false)
 
     init(
-        node: Node, log: PartyLog.Handle, gateway: NIOLoopBound<Gateway>, wakes: AsyncStream<Void>,
+        of committee: Committee, leaderTimeout: Duration, node: Node, log: PartyLog.Handle,
+        gateway: NIOLoopBound<Gateway>, wakes: AsyncStream<Void>,
         waker: AsyncStream<Void>.Continuation
     ) {
+        (self.committee, self.leaderTimeout) = (committee, leaderTimeout)
         (self.node, self.log, self.gateway, self.wakes, self.waker) = (node, log, gateway, wakes, waker)
     }
 
@@ -28,6 +32,7 @@ final class PartyWork: Sendable {
             tasks.addTask { await self.logInbox() }
             tasks.addTask { await self.repeatAfterErrors(self.sendChanges) }
             tasks.addTask { await self.repeatAfterErrors(self.keepTime) }
+            tasks.addTask { await self.repeatAfterErrors(self.report) }
             await tasks.next()
             tasks.cancelAll()
         }
@@ -51,9 +56,14 @@ final class PartyWork: Sendable {
         for await _ in wakes {
             do {
                 let (messages, ticks) = (
-                    try await onGateway { $0.takeInbox() }, isTickDue.exchange(false, ordering: .relaxed)
+                    try await onGateway { $0.inbox.take() }, isTickDue.exchange(false, ordering: .relaxed)
                 )
-                if ticks || !messages.isEmpty { try await log.receive(messages, ticks: ticks) }
+                guard ticks || !messages.isEmpty else { continue }
+                var executed: UInt64 = 0
+                defer {
+                    gateway.eventLoop.execute { [gateway, executed] in gateway.value.inbox.note(executed: executed) }
+                }
+                executed = try await log.receive(messages, ticks: ticks)
             } catch {
                 guard !Task.isCancelled, exchange(&lastProblem, with: "\(error)") != "\(error)" else { continue }
                 log.group.logger?.warning("a party has not taken its messages", metadata: ["reason": "\(error)"])
@@ -63,27 +73,67 @@ final class PartyWork: Sendable {
 
     private func sendChanges() async throws {
         for try await case .change(let outgoing, _) in log.group.changes {
-            for entry in outgoing {
-                guard case .evidence(let evidence) = entry.message else { continue }
-                log.group.logger?.error(
-                    "a party has signed two statements that contradict each other",
-                    metadata: ["party": "\(evidence.first.party)", "statements": "\(evidence.statements)"])
-            }
             gateway.eventLoop.execute { [gateway, speaks] in gateway.value.send(outgoing, reachesParties: speaks) }
         }
     }
 
     private func keepTime() async throws {
-        var executed: UInt64 = 0
-        while true {
+        var (executed, waited) = (UInt64(0), Duration.zero)
+        // A node that is cut off from its own cluster falls silent, so that callers go to another node of the party.
+        while node.timeSinceLeaseExpired < .seconds(1) {
             let round = try await log.reading(.local).round(for: onGateway { $0.tick() }, after: executed)
-            try await onGateway { $0.send(round.outgoing, reachesParties: true) }
-            executed = round.executed
-            if round.needsTick, speaks {
-                isTickDue.store(true, ordering: .relaxed)
-                waker.yield()
+            try await onGateway { $0.send(round) }
+            (executed, waited) = (round.executed, waited + Self.tick)
+            // The timeout sets the pace of the ticks, and not their number, so that a replay does not depend on it.
+            if waited >= leaderTimeout / Constitution.usualPatience {
+                waited -= leaderTimeout / Constitution.usualPatience
+                if round.needsTick, speaks {
+                    isTickDue.store(true, ordering: .relaxed)
+                    waker.yield()
+                }
             }
             try await Task.sleep(for: Self.tick)
+        }
+    }
+
+    /// Logs the changes that an operator must know.
+    private func report() async throws {
+        let (logger, names) = (log.group.logger, committee.parties.map(\.name))
+        var (known, absent) = (
+            PartyLog.Summary(view: 0, executed: 0, hasDiverged: false, checkpointBytes: 0, evidence: []), [Int]()
+        )
+        while true {
+            try await Task.sleep(for: .seconds(1))
+            let (summary, unreachable) = (
+                try await log.reading(.local).summary(), try await onGateway { $0.unreachable }
+            )
+            if summary.view != known.view {
+                logger?.notice(
+                    "the committee has another leader",
+                    metadata: ["leader": "\(committee.leader(of: summary.view))", "view": "\(summary.view)"])
+            }
+            if unreachable != absent {
+                logger?.log(
+                    level: unreachable.isEmpty ? .notice : .warning, "the reachable parties have changed",
+                    metadata: [
+                        "unreachable": "\(unreachable.map { names[$0] })", "tolerated": "\(committee.tolerance)",
+                    ])
+            }
+            if summary.hasDiverged, !known.hasDiverged {
+                logger?.error(
+                    "this party's machine differs from that of an honest party; check its first state and its code")
+            }
+            if summary.checkpointBytes > max(known.checkpointBytes, Frame.stateBytesMax) {
+                logger?.error(
+                    "the machine is too large for another party to catch up from; remove entries",
+                    metadata: ["bytes": "\(summary.checkpointBytes)", "limit": "\(Frame.stateBytesMax)"])
+            }
+            for evidence in summary.evidence where !known.evidence.contains(evidence) {
+                logger?.error(
+                    "a party has signed two statements that contradict each other",
+                    metadata: ["party": "\(names[evidence.first.party])", "statements": "\(evidence.statements)"])
+            }
+            (known, absent) = (summary, unreachable)
         }
     }
 }

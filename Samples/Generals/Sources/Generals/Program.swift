@@ -1,5 +1,6 @@
 import Foundation
 import LockstepByzantine
+import Synchronization
 
 /// The orders that the generals have agreed on.
 struct Campaign: AgreedMachine, Equatable {
@@ -12,7 +13,7 @@ struct Campaign: AgreedMachine, Equatable {
     }
 }
 
-/// Four generals agree on orders, although their first leader, Dorian, tells Clea something else than Ada and Basil.
+/// Four generals agree on orders, although their first leader, Dorian, gives one order to Ada and Basil, and another to Clea.
 ///
 /// The traitor needs no code of his own. He is two honest parties with one key, each of which talks to some of the generals.
 @main
@@ -24,14 +25,14 @@ struct Program {
     static func main() async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         let keys = try names.map { _ in try PrivateKey() }
-        let (queen, spy) = (try PrivateKey(), try PrivateKey())
+        let queen = try PrivateKey()
 
         /// Returns the committee as somebody sees it who has these ports for the generals. Nobody listens at port 9.
         func committee(_ ports: Int...) -> Committee {
             let parties = names.indices.map {
                 Committee.Party(names[$0], key: keys[$0].publicKey, at: [NodeAddress(host, port: ports[$0])])
             }
-            return Committee("campaign", parties: parties, clients: [queen.publicKey, spy.publicKey])
+            return Committee("campaign", parties: parties, clients: [queen.publicKey])
         }
         let known = committee(7600, 7601, 7602, 7603)
         let traitor = [
@@ -51,10 +52,12 @@ struct Program {
             print("Two generals confirm that \"\(order)\" is order \(try await court.send(order, signedBy: queen)).")
         }
         try await give("attack at dawn")
+        // This order reaches only Dorian, who offers it to Clea as the first order. The queen's next order withdraws it.
         let conspirators = try await CommitteeClient<Campaign>(of: committee(7604, 9, 9, 9))
-        let plot = Task { try await conspirators.send("retreat", signedBy: spy) }
+        let plot = Task { try await conspirators.send("retreat", signedBy: queen) }
         while try await loyal[0].party.progress.leader == names[0] { try await Task.sleep(for: .milliseconds(50)) }
         plot.cancel()
+        _ = await plot.result
         let orders = ["hold the bridge", "march north"]
         for order in orders { try await give(order) }
 
@@ -87,10 +90,12 @@ struct Program {
             cluster: "\(name)-\(host)", name: name, expecting: 1, dataDirectory: folder.appending(path: name).path)
         configuration.key = .secret(Array(try PrivateKey().secret.utf8))
         let node = try await Node.join(configuration)
+        let printed = Mutex<Set<Statement>>([])
         let party = try await Party(
             of: committee, key: key, on: node, listeningAt: NodeAddress(host, port: port), running: Campaign()
         ) { heard in
-            guard reports, heard.statement.kind == .proposal else { return }
+            guard reports, heard.statement.kind == .proposal, printed.withLock({ $0.insert(heard.statement).inserted })
+            else { return }
             print("\(name) gets \(heard.requests), signed by \(heard.signer): the \(heard.statement).")
         }
         return (node, party)

@@ -7,9 +7,11 @@ struct OrderHash: AgreedMachine, Equatable {
     var hash: UInt64 = 0
     var requests: Set<UInt64> = []
     var hasRepeated = false
+    var hasServedStranger = false
 
     mutating func apply(_ request: UInt64, from client: PublicKey) -> UInt64 {
         hasRepeated = hasRepeated || !requests.insert(request).inserted
+        hasServedStranger = hasServedStranger || request & 7 == ByzantineSimulation.stranger
         hash = (hash ^ request) &* 0x100_0000_01B3 &+ 1
         return hash
     }
@@ -28,16 +30,20 @@ package final class ByzantineSimulation {
     }
 
     private final class Honest {
-        var agreement = Agreement()
+        var agreement: Agreement
         var seat: Seat
-        let validator: Validator
+        var validator: Validator
         var statuses: [Int: Status] = [:]
         var reported: UInt64 = 0
 
-        init(_ seat: Seat, _ rules: Constitution) { (self.seat, validator) = (seat, Validator(rules)) }
+        init(_ seat: Seat, _ rules: Constitution) throws {
+            (agreement, self.seat, validator) = (try Agreement(OrderHash()), seat, Validator(rules))
+        }
     }
 
     private static let clientCount = 3
+    /// The liars' own client, which a party may add or remove at each restart, and a client that no party lists.
+    static let (accomplice, stranger) = (3, 4)
 
     private var random: SeededRandom
     private let rules: Constitution
@@ -68,7 +74,7 @@ package final class ByzantineSimulation {
         partyCount = flaw == nil && random.oneIn(8) ? random.pick([5, 7]) : 4
         let committee = Committee(
             "simulated", parties: (0..<partyCount).map { .init("\($0)", key: PublicKey(bytes: [UInt8($0)]), at: []) },
-            clients: Set((0...Self.clientCount).map { PublicKey(bytes: [100 + UInt8($0)]) }))
+            clients: Set((0...Self.accomplice).map { PublicKey(bytes: [100 + UInt8($0)]) }))
         var rules = Constitution(committee)
         rules.verify = { signature, text, key in signature == Self.signature(of: text, by: key) }
         (rules.flaw, rules.patience) = (flaw, random.pick([4, 8]))
@@ -79,7 +85,7 @@ package final class ByzantineSimulation {
         (self.random, self.rules, self.flaw, self.isTraced) = (random, rules, flaw, isTraced)
         (deaf, clientValidator) = (Array(repeating: 0, count: partyCount), Validator(rules))
         for place in 0..<partyCount where !liars.contains(place) {
-            parties[place] = Honest(Self.seat(place, rules), rules)
+            parties[place] = try? Honest(Self.seat(place, rules), rules)
         }
         note("the liars are \(liars) of \(partyCount) parties")
     }
@@ -165,7 +171,7 @@ package final class ByzantineSimulation {
     static func request(_ number: UInt64, by client: Int, _ rules: Constitution) -> SignedRequest {
         var request = SignedRequest(
             client: [100 + UInt8(client)], number: number,
-            body: (try? WireWriter.bytes(of: number << 2 | UInt64(client))) ?? [])
+            body: (try? WireWriter.bytes(of: number << 3 | UInt64(client))) ?? [])
         request.signature = signature(of: rules.text(of: request.statement), by: request.client)
         return request
     }
@@ -179,6 +185,9 @@ package final class ByzantineSimulation {
         }
         note("party \(place) restarts")
         (party.agreement, party.seat) = (loaded, Self.seat(place, rules))
+        var rules = rules
+        if flaw == nil, random.oneIn(2) { rules.clients.remove([100 + UInt8(Self.accomplice)]) }
+        party.validator = Validator(rules)
         if flaw == .durableVotes { party.agreement.forgetVotes() }
         step(place, [], ticks: false)
     }
@@ -216,7 +225,7 @@ package final class ByzantineSimulation {
             return
         }
         note("party \(receiver) gets \(message.summary)")
-        step(receiver, [message], ticks: false)
+        step(receiver, [party.validator.markingUnlisted(message)], ticks: false)
     }
 
     private func step(_ place: Int, _ messages: [Message], ticks: Bool) {
@@ -240,6 +249,9 @@ package final class ByzantineSimulation {
         }
         if (party.seat.executor.machine as? OrderHash)?.hasRepeated == true {
             fail(.exactlyOnce, "Party \(place) has run a request twice.")
+        }
+        if (party.seat.executor.machine as? OrderHash)?.hasServedStranger == true {
+            fail(.integrity, "Party \(place) has run a request of a client that no party lists.")
         }
         // A party without a rule does contradict itself. The checks above must show what follows from that.
         if flaw == nil, let accused = party.agreement.evidence.keys.filter({ parties[$0] != nil }).min() {
@@ -280,7 +292,7 @@ extension Message {
 
     fileprivate var bit: UInt32 {
         switch self {
-        case .request, .answer: 1
+        case .request, .answer, .unlistedProposal: 1
         case .proposal(let signed, _), .vote(let signed, _), .status(let signed, _):
             1 << UInt32(signed.statement.kind.rawValue)
         case .viewChange: 1 << UInt32(Statement.Kind.viewChange.rawValue)
@@ -300,7 +312,7 @@ extension Message {
         case .decision(let certificate, _), .checkpoint(let certificate, _):
             "a certificate of the \(certificate.statement)"
         case .evidence(let evidence): "evidence against \(evidence.first.party)"
-        case .answer, .status: "a message"
+        case .answer, .status, .unlistedProposal: "a message"
         }
     }
 }

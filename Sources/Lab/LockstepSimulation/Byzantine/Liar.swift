@@ -74,7 +74,8 @@ struct Liar {
         let seat = random.pick(seats)
         switch random.pick(0...15) {
         case 0..<5: return propose(in: view, as: executed + 1, to: victim)
-        case 5, 6: return heard.isEmpty ? [] : [(victim, random.pick(heard))]
+        case 5: return makeBatch().suffix(1).map { (victim, .request($0)) }
+        case 6: return heard.isEmpty ? [] : [(victim, random.pick(heard))]
         case 7:
             let wish = Statement(.wish, view: random.pick([view + 1, view + 2, (1 << 62) - 1, .max]))
             return [(victim, .vote(seat.sign(wish), proposal: nil))]
@@ -108,7 +109,9 @@ struct Liar {
     /// Returns a batch of valid requests, which may be old, or of the liar's own client.
     private mutating func makeBatch() -> Batch {
         ownRequests += 1
-        let batch = requests.filter { _ in random.oneIn(2) } + [ByzantineSimulation.request(ownRequests, by: 3, rules)]
+        let client = random.oneIn(10) ? ByzantineSimulation.stranger : ByzantineSimulation.accomplice
+        let batch =
+            requests.filter { _ in random.oneIn(2) } + [ByzantineSimulation.request(ownRequests, by: client, rules)]
         batches[batch.digest] = batch
         return batch
     }

@@ -1,0 +1,111 @@
+import Testing
+
+@testable import LockstepByzantine
+
+@Suite("One party, step by step")
+final class AgreementTests {
+    private var all: TestCommittee
+    private var party: Agreement
+    private let seat: Seat
+
+    init() throws {
+        all = try TestCommittee()
+        all.rules.checkpointInterval = 1
+        (party, seat) = (try Agreement(Ledger()), all.seat(1))
+    }
+
+    private func step(_ messages: [Message], ticks: Bool = false) throws {
+        try party.step(messages, ticks: ticks, seat)
+    }
+
+    @Test("A leader that orders only the oldest request at each tick is not wanted")
+    func slowLeader() throws {
+        let requests = (0..<30).map { all.request(1, of: $0) }
+        try step(requests.map(Message.request))
+        for (sequence, request) in zip(1..., requests) {
+            try step([all.decision(UInt64(sequence), [request])], ticks: true)
+        }
+        #expect(party.wish(of: 1) == 1)
+    }
+
+    @Test("A client that always has a newer request deposes no leader")
+    func hastyClient() throws {
+        for number: UInt64 in 1...50 {
+            try step(
+                [.request(all.request(number + 1, of: 0)), all.decision(number, [all.request(number, of: 0)])],
+                ticks: true)
+        }
+        #expect(party.wish(of: 1) == 0)
+    }
+
+    @Test("A batch with an unlisted client is prepared once an honest party has prepared it")
+    func unlistedClient() throws {
+        let batch = [all.request(1, of: 0)]
+        let prepare = Statement(.prepare, sequence: 1, digest: batch.digest)
+        try step([.unlistedProposal(all.proposal(batch), batch), all.vote(prepare, by: 0)])
+        #expect(party.ownVote(.prepare, seat) == nil)
+        try step([all.vote(prepare, by: 2)])
+        #expect(party.ownVote(.commit, seat) != nil)
+    }
+
+    @Test("A request that its client no longer sends does not outlive a view")
+    func removedClient() throws {
+        try step([.request(all.request(1, of: 0))] + [2, 3].map { all.vote(Statement(.wish, view: 1), by: $0) })
+        #expect(party.view == 1 && party.pending.isEmpty)
+    }
+
+    @Test("A proposal for a later view hides no lie of the present view")
+    func hiddenLie() throws {
+        for (client, view) in [4000, 0, 0].enumerated() {
+            let batch = [all.request(1, of: client)]
+            try step([.proposal(all.proposal(batch, in: UInt64(view)), batch)])
+        }
+        #expect(party.evidence[0] != nil)
+    }
+
+    @Test("A party notices that two others have another state, and convicts none that signs a checkpoint anew")
+    func divergence() throws {
+        try step([all.decision(1, [all.request(1, of: 0)])])
+        try step([1, 2].map { all.vote(Statement(.checkpoint, sequence: 1, digest: [$0]), by: 0) })
+        #expect(party.divergence == nil && party.evidence.isEmpty)
+        try step([all.vote(Statement(.checkpoint, sequence: 1, digest: [1]), by: 2)])
+        #expect(party.divergence == 1)
+    }
+
+    @Test("A party keeps its first state, and a large machine has few checkpoints")
+    func largeMachine() throws {
+        let first = Ledger(entries: [String(repeating: "x", count: 100_000)])
+        party = try Agreement(first)
+        var checkpoints: Set<UInt64> = []
+        for number: UInt64 in 1...40 {
+            try step([all.decision(number, [all.request(number, of: 0)])])
+            checkpoints.insert(party.latest.sequence)
+        }
+        #expect(checkpoints == [0, 15, 29] && seat.executor.machine as? Ledger == first)
+    }
+
+    @Test("A lone wish is repeated only until the other party has it")
+    func loneWish() throws {
+        party.cast(Statement(.wish, view: 1), seat)
+        var (other, counts) = (try Agreement(Ledger()), [Int]())
+        for _ in 0..<2 {
+            guard case .status(_, let status) = other.status(after: 0, all.seat(2)) else { break }
+            let repair = party.repair(for: 2, with: status, seat)
+            try other.step(repair, ticks: false, all.seat(2))
+            counts.append(repair.count)
+        }
+        #expect(counts == [1, 0])
+    }
+
+    @Test("A party that makes no progress for a minute gets a large repair six times")
+    func repairPace() throws {
+        guard case .status(_, let status) = party.status(after: 0, seat) else { throw CancellationError() }
+        var (pace, count) = (RepairPace(turn: 0), 0)
+        for now in stride(from: Int64(0), to: 65_000_000_000, by: 100_000_000)
+        where pace.allowsLarge(for: status, at: now) {
+            pace.noteSent(bytes: 1 << 20, at: now)
+            count += 1
+        }
+        #expect(count == 6)
+    }
+}
