@@ -37,6 +37,38 @@ struct MirrorTests {
         }
     }
 
+    @Test("A node that joins just after the other members have agreed to end answers no update")
+    func joinAfterPromotion() async throws {
+        try await Regions.with { regions in
+            try await regions.start("a", "b", "c")
+            let first = try await regions.hostJournal()
+            try await first.add([])
+            regions.startMirror()
+            try await regions.awaitMirror()
+            await regions.stopMirror()
+            await regions.nodes[2].leave()
+            try await first.add([])
+            // The members stay for some seconds while the follower keeps its connections.
+            let kept = try await runBlocking(named: "promotion") {
+                [mirror = regions.mirror(), path = regions.path("mirror")] isCancelled in
+                let (follower, finder) = try mirror.makeFollower(MirrorDirectory(at: path, cluster: nil), scrubs: false)
+                follower.pauses = true
+                while follower.drained == nil, !isCancelled() { try follower.turn() }
+                let hasEnded = try follower.drained.map(follower.supersede) == true
+                nonisolated(unsafe) let objects = (follower, finder)
+                return { @Sendable in withExtendedLifetime(objects) { hasEnded } }
+            }
+            var configuration = regions.nodes[2].configuration
+            configuration.joinTimeout = .seconds(3)
+            configuration.leaveTimeout = .seconds(1)
+            let late = try? await Node.join(configuration)
+            let journal = try? await late?.host("journal", options: regions.options) { Journal(actorSystem: $0) }
+            #expect((try? await journal?.within(.seconds(6)).add([])) == nil)
+            #expect(kept())
+            await late?.leave()
+        }
+    }
+
     @Test("A forced promotion has no half of a transfer between shards, and the witness ends the old region first")
     func forcedPromotion() async throws {
         try await Regions.with { regions in

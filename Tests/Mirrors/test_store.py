@@ -21,7 +21,7 @@ import pytest
 
 sys.path.append(str(Path(__file__).parents[2] / "scripts/checks/store.d"))
 
-from harness import LOCKSTEP, Store, free_ports, wait_for
+from harness import LOCKSTEP, Store, free_ports
 
 KEYS = int(os.environ.get("MIRROR_KEYS", "1000000"))
 MIB = 1 << 20
@@ -320,13 +320,17 @@ def test_a_planned_promotion_loses_no_update_of_a_node_that_rejoins_meanwhile():
         until(lambda: all("being promoted" in region.log(node) for node in (0, 1)), 0.001)
         promotion.send_signal(signal.SIGSTOP)
         region.start(2)
-        assert wait_for(region.ports[2])("SET", "a", "late") == "OK"
+        # The node serves unless the promotion has already ended the other nodes.
+        until(lambda: region.log(2).count("accepts Redis clients") == 2 or region.processes[0].poll() is not None)
+        is_answered = False
+        with contextlib.suppress(OSError):
+            is_answered = region.connect(2)("SET", "a", "late") == "OK"
         promotion.send_signal(signal.SIGCONT)
         # The promotion must either take that update, or fail.
         if promotion.wait(PATIENCE) != 0:
             region.run(*region.promotion())
         region.take_over()
-        assert region.connect(1)("GET", "a") == b"late"
+        assert region.connect(1)("GET", "a") in ([b"late"] if is_answered else [b"early", b"late"])
 
 
 def test_a_second_mirror_cannot_take_a_new_node_from_the_first_mirror():

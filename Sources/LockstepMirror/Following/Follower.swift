@@ -462,14 +462,13 @@ final class Follower {
     var hasPausedMember: Bool { members.values.contains { $0.pausedRound != nil } }
 
     /// Tells the paused members to end for good. Returns true if all of them have done so in the view of a reading, so that no other node
-    /// has answered a call.
+    /// has answered a call. The members leave when this follower is released, which closes its connections.
     func supersede(after reading: LagMeter.Reading) throws -> Bool {
         let (ending, deadline) = (reading.hosts.compactMap { members[$0] }, now() + Pace.silenceMax)
         isSuperseding = true
         for member in ending { member.outbox.append(.supersede(view: reading.view)) }
         flushLinks()
         repeat { try turn() } while now() < deadline && ending.contains { $0.hasEnded == nil }
-        for member in ending { member.link.close() }
         return ending.allSatisfy { $0.hasEnded == true }
     }
 }

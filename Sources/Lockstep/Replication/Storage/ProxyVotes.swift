@@ -72,7 +72,7 @@ final class ProxyVotes: Sendable {
         let store = try LogStore.open(disk, .write, segmentBytes: own.segmentBytes)
         defer { store.close() }
         let manifest = store.manifest
-        guard manifest.identity == address.identity else { return [] }
+        guard manifest.identity == address.identity, manifest.isSuperseded != true else { return [] }
         let possible = votes.sorted { $0.key < $1.key }.filter { group, vote in
             guard let given = manifest.groups[group]?.stored.vote else { return false }
             return given.term <= vote.term && [0, vote.origin].contains(given.origin)
