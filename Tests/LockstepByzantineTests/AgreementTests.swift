@@ -97,12 +97,31 @@ final class AgreementTests {
         #expect(counts == [1, 0])
     }
 
+    @Test("A liar that feeds a party one batch at a time does not keep the others from helping it")
+    func dripFeeding() throws {
+        guard case .status(_, var status) = party.status(after: 0, seat) else { throw CancellationError() }
+        var pace = RepairPace(turn: 1)
+        let first = (1...100).first { tick in
+            status.executed += 1
+            return pace.allowsLarge(for: status, behind: 1000, at: Int64(tick) * 100_000_000)
+        }
+        #expect(first == 37)
+    }
+
+    @Test("A request is passed on although the leader proposes an earlier request of its client")
+    func requestHiddenFromLeader() throws {
+        let (hidden, batch) = (Message.request(all.request(1000, of: 0)), [all.request(1, of: 0)])
+        try step([hidden, .proposal(all.proposal(batch), batch)])
+        for _ in 0..<10 { try step([], ticks: true) }
+        #expect(seat.outbox.contains { $0.message == hidden })
+    }
+
     @Test("A party that makes no progress for a minute gets a large repair six times")
     func repairPace() throws {
         guard case .status(_, let status) = party.status(after: 0, seat) else { throw CancellationError() }
         var (pace, count) = (RepairPace(turn: 0), 0)
         for now in stride(from: Int64(0), to: 65_000_000_000, by: 100_000_000)
-        where pace.allowsLarge(for: status, at: now) {
+        where pace.allowsLarge(for: status, behind: 1000, at: now) {
             pace.noteSent(bytes: 1 << 20, at: now)
             count += 1
         }

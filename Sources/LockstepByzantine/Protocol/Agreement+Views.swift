@@ -19,10 +19,11 @@ extension Agreement {
         waited += 1
         // A client may have sent its request to this party alone. One request is enough to let the others watch the leader too.
         if waited == seat.rules.patience / 2 {
-            let proposed = Set(proposals[executed + 1]?.batch.map(\.client) ?? [])
-            for (index, request) in pending.filter({ awaited[$0.client] != nil && !proposed.contains($0.client) })
-                .enumerated()
-            {
+            var missing = awaited
+            for request in proposals[executed + 1]?.batch ?? [] where request.number >= missing[request.client] ?? 0 {
+                missing[request.client] = nil
+            }
+            for (index, request) in pending.filter({ missing[$0.client] != nil }).enumerated() {
                 seat.send(.request(request), to: index == 0 ? nil : seat.rules.leader(of: view))
             }
         }
@@ -84,6 +85,6 @@ extension Agreement {
         note(begun.signed, seat)
         guard next > view || next == view && !isActive else { return }
         if next > view { enter(next) }
-        newView = begun
+        (newView, waited) = (begun, 0)
     }
 }

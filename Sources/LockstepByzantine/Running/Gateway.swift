@@ -57,7 +57,11 @@ final class Gateway {
     }
 
     func accept(_ channel: any Channel) throws {
-        if guests.count >= connectionsMax, let least = guests.values.min(by: { $0.rank < $1.rank }) { drop(least) }
+        if guests.count >= connectionsMax {
+            // Each caller begins as a stranger, so clients must leave room for strangers.
+            let sparesStrangers = guests.values.count(where: \.keys.isEmpty) < connectionsMax / 4
+            guests.values.filter { !sparesStrangers || !$0.keys.isEmpty }.min { $0.rank < $1.rank }.map(drop)
+        }
         let guest = Guest(
             try Connection(channel, bytesMax: Frame.strangerBytesMax) { [weak self] in self?.receive($0, on: $1) })
         guests[ObjectIdentifier(guest.connection)] = guest
@@ -122,14 +126,19 @@ final class Gateway {
 
     // MARK: - Sending
 
-    /// Reconnects, sends a sign of life to all guests, and returns the statuses of the parties that may get a repair now.
-    func tick() -> [PartyLog.Need] {
+    /// Reconnects, and sends a sign of life to all guests.
+    func tick() {
         for dialer in dialers.values { dialer.tend() }
         for guest in guests.values where guest.connection.isDrained {
             guest.connection.send([Frame.challenge(guest.challenge).bytes])
         }
-        return exchange(&statuses, with: [:]).filter { dialers[$0.key]?.connection?.isCongested == false }.map {
-            PartyLog.Need(party: $0, status: $1, takesLarge: paces[$0]?.allowsLarge(for: $1, at: now()) == true)
+    }
+
+    /// Returns the statuses of the parties whose connections have room for a repair.
+    func takeNeeds(behind executed: UInt64) -> [PartyLog.Need] {
+        exchange(&statuses, with: [:]).filter { dialers[$0.key]?.connection?.isCongested == false }.map {
+            PartyLog.Need(
+                party: $0, status: $1, takesLarge: paces[$0]?.allowsLarge(for: $1, behind: executed, at: now()) == true)
         }
     }
 

@@ -33,6 +33,10 @@ final class PartyWork: Sendable {
             tasks.addTask { await self.repeatAfterErrors(self.sendChanges) }
             tasks.addTask { await self.repeatAfterErrors(self.keepTime) }
             tasks.addTask { await self.repeatAfterErrors(self.report) }
+            // Apart from the actor, which a checkpoint can keep busy for seconds.
+            tasks.addTask {
+                await self.repeatAfterErrors { if self.hasQuorum { try await self.onGateway { $0.tick() } } }
+            }
             await tasks.next()
             tasks.cancelAll()
         }
@@ -40,6 +44,9 @@ final class PartyWork: Sendable {
 
     /// True on the one node of the party that sends its votes, and counts its ticks.
     private var speaks: Bool { log.group.members.first?.name == node.configuration.name }
+
+    /// A node that is cut off from its own cluster falls silent, so that callers go to another node of the party.
+    private var hasQuorum: Bool { node.timeSinceLeaseExpired < .seconds(1) }
 
     private func onGateway<Value: Sendable>(_ body: @escaping @Sendable (Gateway) -> Value) async throws -> Value {
         try await gateway.eventLoop.submit { [gateway] in body(gateway.value) }.get()
@@ -79,9 +86,9 @@ final class PartyWork: Sendable {
 
     private func keepTime() async throws {
         var (executed, waited) = (UInt64(0), Duration.zero)
-        // A node that is cut off from its own cluster falls silent, so that callers go to another node of the party.
-        while node.timeSinceLeaseExpired < .seconds(1) {
-            let round = try await log.reading(.local).round(for: onGateway { $0.tick() }, after: executed)
+        while hasQuorum {
+            let round = try await log.reading(.local).round(
+                for: onGateway { [executed] in $0.takeNeeds(behind: executed) }, after: executed)
             try await onGateway { $0.send(round) }
             (executed, waited) = (round.executed, waited + Self.tick)
             // The timeout sets the pace of the ticks, and not their number, so that a replay does not depend on it.

@@ -7,15 +7,23 @@ struct RepairPace {
     private let firstPause: Int64
     private var pause: Int64 = 0
     private var position: [UInt64] = []
+    /// The last time at which the party was nearly up to date, or got a large repair.
+    private var servedAt: Int64 = 0
     private var (dueAt, drainedAt) = (Int64(0), Int64(0))
 
     /// - Parameter turn: The number of parties that help before this party does.
     init(turn: Int) { firstPause = 200_000_000 + 500_000_000 * Int64(turn) }
 
     /// Returns true if the party has made no progress for so long that it may get a large repair.
-    mutating func allowsLarge(for status: Status, at now: Int64) -> Bool {
+    ///
+    /// - Parameter executed: The last batch of the party that helps.
+    mutating func allowsLarge(for status: Status, behind executed: UInt64, at now: Int64) -> Bool {
+        if status.executed + 2 >= executed { servedAt = now }
         let present = [status.view, status.executed, status.hasProposal ? 1 : 0]
-        if exchange(&position, with: present) != present { (pause, dueAt) = (firstPause, now + firstPause) }
+        if exchange(&position, with: present) != present {
+            // Progress cannot put the repair off for ever, because a liar may be feeding the party one batch at a time.
+            (pause, dueAt) = (firstPause, min(now, servedAt + 3_000_000_000) + firstPause)
+        }
         return now >= max(dueAt, drainedAt)
     }
 
@@ -24,7 +32,7 @@ struct RepairPace {
         guard bytes > Self.smallBytesMax else { return }
         pause = min(2 * pause + 1_000_000_000, 30_000_000_000)
         drainedAt = now + 60 * Int64(bytes)
-        dueAt = drainedAt + pause
+        (servedAt, dueAt) = (drainedAt, drainedAt + pause)
     }
 }
 

@@ -58,7 +58,11 @@ extension FileTree.Handle {
                 return try await body(self)
             } catch let conflict as LeaseConflict {
                 try await Task.sleep(for: ReadLeases.wait)
-                try await endLeases(through: conflict.lease, attempt: attempt)
+                do {
+                    try await endLeases(through: conflict.lease, attempt: attempt)
+                } catch let error as LockstepError where error.code == .outcomeUnknown {
+                    // The outcome of the change is known: it has not run. The next attempt shows whether the leases have ended.
+                }
             }
         }
         return try await body(self)
