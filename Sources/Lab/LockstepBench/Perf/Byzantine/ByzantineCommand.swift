@@ -120,6 +120,10 @@ struct ByzantineCommand: AsyncParsableCommand {
         let client = try await CommitteeClient<Sum>(of: committee)
         _ = try await client.send(1, signedBy: clientKeys[0])
         let latency = try await median { _ = try await client.send(1, signedBy: clientKeys[0]) }
+        // Each client proves its key to each party once, which belongs to connecting.
+        try await withThrowingDiscardingTaskGroup { tasks in
+            for key in clientKeys { tasks.addTask { _ = try await client.send(1, signedBy: key) } }
+        }
         let rate = try await rate(tasks: clientKeys.count) { _ = try await client.send(1, signedBy: clientKeys[$0]) }
         for (node, party) in running {
             await party.close()
