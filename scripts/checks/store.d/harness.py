@@ -22,9 +22,11 @@ class Error(str):
 class Connection:
     """A client of RESP2 and RESP3. An aggregate of RESP3 is returned as a tuple of its type and its elements."""
 
-    def __init__(self, port, host="127.0.0.1", password=None):
+    def __init__(self, port, host="127.0.0.1", password=None, tls=None):
         self.socket = socket.create_connection((host, port), 90)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.file = self.socket.makefile("rb")
         if password:
             self("AUTH", password)
@@ -46,7 +48,11 @@ class Connection:
             raise ConnectionError("the server has closed the connection")
         kind, text = chr(line[0]), line[1:-2].decode("latin-1")
         if kind in "$=":
-            return None if text == "-1" else self.file.read(int(text) + 2)[:-2]
+            if text == "-1":
+                return None
+            if len(value := self.file.read(int(text) + 2)) < int(text) + 2:
+                raise ConnectionError("the server has closed the connection within a value")
+            return value[:-2]
         if kind == "*":
             return ("*", None) if text == "-1" else [self.read() for _ in range(int(text))]
         if kind in "~>%":
