@@ -34,7 +34,7 @@ def redis():
 
     def call(*command):
         if isinstance(reply := connection(*command), Error):
-            assert reply.startswith(("UNKNOWN", "UNAVAILABLE")), reply
+            assert reply.startswith(("UNKNOWN", "UNAVAILABLE")) or "Use the promoted cluster" in reply, reply
             raise OSError(reply)
         return reply
 
