@@ -10,6 +10,7 @@ struct ExitCodeTests {
         arguments: [
             (LockstepError.Code.excluded, Int32(75)), (.notMember, 75), (.joinTimedOut, 75), (.outcomeUnknown, 75),
             (.invalidConfiguration, 78), (.nameTaken, 78), (.incompatible, 78), (.schemaMismatch, 78),
+            (.groupSuspended, 75), (.timedOut, 75),
             (.unsupportedHost, 69), (.stateLost, 65), (.corruptMemory, 70), (.queryChangedState, 70),
         ])
     func errorMapsToItsExitCode(code: LockstepError.Code, exitCode: Int32) {

@@ -13,7 +13,8 @@ extension LockstepError {
     public var exitCode: Int32 {
         switch code {
         case .excluded, .notMember, .joinTimedOut, .rendezvousFailed, .outcomeUnknown, .notExecuted, .groupNotActive,
-            .noAnswer, .methodUnavailable, .countersExhausted, .sessionExpired, .tooManyClients, .overloaded:
+            .noAnswer, .methodUnavailable, .countersExhausted, .sessionExpired, .tooManyClients, .overloaded,
+            .groupSuspended, .timedOut:
             75
         case .invalidConfiguration, .nameTaken, .incompatible, .schemaMismatch: 78
         case .unsupportedHost: 69
