@@ -109,12 +109,6 @@ class Graph(ctypes.Structure):
     )
 
 
-class Piece(ctypes.Structure):
-    """A `lockstep_piece`. Its data is bytes or an address."""
-
-    _fields_ = (("data", c_char_p), ("size", c_size_t), ("kind", c_int))
-
-
 class Items(ctypes.Structure):
     """A `lockstep_items`."""
 
@@ -178,7 +172,10 @@ def library() -> ctypes.CDLL:
         raise errors.LockstepError("unsupportedHost", f"{error}. Install the wheel that `scripts/wheel` builds.") from None
     for name, (result, *parameters) in SIGNATURES.items():
         function = getattr(loaded, f"lockstep_{name}")
-        function.restype, function.argtypes = result, parameters
+        function.restype = result
+        # An `Endpoint` passes these functions arguments that need no conversion.
+        if name not in {"submit", "collect", "reply"}:
+            function.argtypes = parameters
     make_method = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.py_object)(("PyInstanceMethod_New", ctypes.pythonapi))
     Handle.free = Handle.__del__ = make_method(loaded.lockstep_free)  # type: ignore[attr-defined]
     return loaded

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ctypes
-import importlib
+import functools
 import io
 import pickle
 import struct
@@ -12,17 +12,18 @@ from collections.abc import Iterable
 from typing import Any
 
 from . import errors
-from ._library import Handle, Items, Piece, library
+from ._library import Handle, Items, library
 
 ENCODING = b"pickle"
 
 _VALUE, _MORE, _FAILURE = range(3)
-_ITEM = struct.Struct("QPPNQ")
+# A `lockstep_piece` and a `lockstep_item`.
+_PIECE, _ITEM = struct.Struct("PNi0P"), struct.Struct("QPPNQ")
 # A smaller buffer stays inside the pickle. A larger one makes its value large enough for shared memory.
 _INLINE_BYTES_MAX = 32 << 10
 _ALIGNMENT = 64
 # A value begins with a pickle, with this byte, or with the zero of a table of buffers.
-_ARRAY = b"\1"
+_ARRAY = 1
 _PADDING = bytes(_ALIGNMENT)
 
 
@@ -41,6 +42,29 @@ def _address(memory: memoryview) -> int:
     address: int = view.address
     _release_view(view)
     return address
+
+
+# The distance from a `bytes` object to its first byte.
+_BYTES_OFFSET = _address(memoryview(_PADDING)) - id(_PADDING)
+# The address space of this process. A slice takes a tenth of the time of `ctypes.string_at`.
+_MEMORY = memoryview((ctypes.c_ubyte * sys.maxsize).from_address(0)).cast("B")
+
+
+@functools.lru_cache(1024)
+def _array_header(shape: tuple[int, ...], dtype: Any) -> bytes:
+    """Returns the bytes before the elements of a small array. The second byte is their count, in units of 16."""
+    layout = pickle.dumps((shape, dtype.str))
+    units = (2 + len(layout) + 15) // 16
+    return (bytes([_ARRAY, units]) + layout).ljust(16 * units)
+
+
+@functools.lru_cache(1024)
+def _array_maker(header: bytes) -> Any:
+    """Returns a function that makes an array of a buffer and an offset."""
+    import numpy as np
+
+    shape, dtype = pickle.loads(header[2:])
+    return functools.partial(np.ndarray, shape, np.dtype(dtype))
 
 
 def _tensor(memory: Any, dtype: Any, shape: tuple[int, ...]) -> Any:
@@ -66,59 +90,59 @@ class _TensorPickler(pickle.Pickler):
 class Pieces:
     """The encoded values for one call of the library. The object keeps their memory alive."""
 
-    __slots__ = ("_kept", "_pieces")
+    __slots__ = ("_buffers", "_kept", "entries")
 
-    def __init__(self) -> None:
-        self._pieces: list[tuple[bytes | int, int, int]] = []
-        self._kept: list[memoryview] = []
+    def __init__(self, values: Iterable[object] = ()) -> None:
+        self.entries: list[bytes] = []
+        self._kept: list[bytes] = []
+        self._buffers: list[memoryview] = []
+        for value in values:
+            self.add(value)
 
     def _is_inline(self, buffer: pickle.PickleBuffer) -> bool:
         if (memory := buffer.raw()).nbytes <= _INLINE_BYTES_MAX:
             return True
-        self._kept.append(memory)
+        self._buffers.append(memory)
         return False
+
+    def _append(self, data: bytes, kind: int) -> None:
+        self._kept.append(data)
+        self.entries.append(_PIECE.pack(id(data) + _BYTES_OFFSET, len(data), kind))
 
     def add(self, value: Any) -> None:
         """Adds a value. With large buffers it has a table of sizes, the pickle and the buffers, each at a multiple of 64 bytes."""
-        first, numpy = len(self._kept), sys.modules.get("numpy")
+        numpy = sys.modules.get("numpy")
         is_small = numpy and type(value) is numpy.ndarray and value.nbytes <= _INLINE_BYTES_MAX
-        if is_small and value.flags.writeable and value.dtype.isbuiltin == 1 and value.dtype != "O":
+        if is_small and value.flags.writeable and (dtype := value.dtype).isbuiltin == 1 and not dtype.hasobject:
             # A small array, such as an embedding, is the usual value. Its own pickle would take several times as long.
-            data = _ARRAY + pickle.dumps((value.shape, value.dtype.str, bytearray(value.tobytes())), 5)
-        elif numpy and "torch" in sys.modules:
+            self._append(_array_header(value.shape, dtype) + value.tobytes(), _VALUE)
+            return
+        first = len(self._buffers)
+        if numpy and "torch" in sys.modules:
             _TensorPickler(file := io.BytesIO(), 5, buffer_callback=self._is_inline).dump(value)
             data = file.getvalue()
         else:
             data = pickle.dumps(value, 5, buffer_callback=self._is_inline)
-        if not (buffers := self._kept[first:]):
-            self._pieces.append((data, len(data), _VALUE))
+        if len(self._buffers) == first:
+            self._append(data, _VALUE)
             return
-        parts: list[tuple[bytes | int, int]] = [(data, len(data)), *((_address(memory), memory.nbytes) for memory in buffers)]
-        table = struct.pack(f"<xxxxI{len(parts)}Q", len(parts), *(size for _, size in parts))
-        self._pieces.append((table, last := len(table), _VALUE))
-        for part, size in parts:
-            self._pieces += [(_PADDING, -last % _ALIGNMENT, _MORE), (part, size, _MORE)]
-            last = size
+        self._buffers.insert(first, memoryview(data))
+        parts = self._buffers[first:]
+        self._append(table := struct.pack(f"<xxxxI{len(parts)}Q", len(parts), *map(len, parts)), _VALUE)
+        last = len(table)
+        for part in parts:
+            self._append(_PADDING[: -last % _ALIGNMENT], _MORE)
+            self.entries.append(_PIECE.pack(_address(part), last := len(part), _MORE))
 
     def add_failure(self, text: bytes) -> None:
-        self._pieces.append((text, len(text), _FAILURE))
-
-    def array(self) -> tuple[Any, int]:
-        """Returns the `lockstep_piece` array and its length."""
-        return (Piece * len(self._pieces))(*self._pieces), len(self._pieces)  # type: ignore[misc]
-
-
-def encode(values: Iterable[object]) -> Pieces:
-    pieces = Pieces()
-    for value in values:
-        pieces.add(value)
-    return pieces
+        self._append(text, _FAILURE)
 
 
 def decode(data: bytes | memoryview) -> Any:
     """Returns a value. Its large arrays use the memory of `data`."""
-    if data[0] == _ARRAY[0]:
-        return (sys.modules.get("numpy") or importlib.import_module("numpy")).ndarray(*pickle.loads(data[1:]))
+    if data[0] == _ARRAY:
+        start = 16 * data[1]
+        return _array_maker(bytes(data[:start]))(bytearray(data), start)
     if data[0]:
         return pickle.loads(data)
     (count,) = struct.unpack_from("<xxxxI", data)
@@ -145,20 +169,43 @@ def _error(code: bytes, message: bytes) -> errors.LockstepError:
 _Memory = ctypes.c_ubyte * (1 << 30)
 
 
-def collect(source: Handle, timeout: float) -> list[Item]:
-    """Returns the answers for a caller, or the inputs for a worker; none after the timeout. Raises the error that has ended the source."""
-    library().lockstep_collect(source, timeout, found := Items())
-    if not found.count:
-        if found.error_code:
-            raise _error(found.error_code, found.error_message)
-        return []
-    items: list[Item] = []
-    read = ctypes.string_at
-    for request, code, address, size, owner in _ITEM.iter_unpack(read(found.items, found.count * _ITEM.size)):
-        if owner:
-            memory = _Memory.from_address(address)
-            vars(memory)["owner"] = Handle(owner)
-            items.append((request, memoryview(memory).cast("B")[:size]))
-        else:
-            items.append((request, _error(read(code), read(address, size)) if code else read(address, size)))
-    return items
+class Endpoint:
+    """A caller or a worker, for one thread at a time.
+
+    It keeps the C arguments of its calls. Converting them for each call would take longer than the calls do.
+    """
+
+    def __init__(self, handle: Handle, wait: float) -> None:
+        """`wait` is the seconds for which `collect` waits."""
+        self.handle, self._found = handle, Items()
+        self._request, self._count, self._timeout = ctypes.c_uint64(), ctypes.c_size_t(), ctypes.c_double()
+        self._submit, self._reply = library().lockstep_submit, library().lockstep_reply
+        self._collect = functools.partial(library().lockstep_collect, handle, ctypes.c_double(wait), ctypes.byref(self._found))
+
+    def submit(self, request: int, arguments: Pieces, timeout: float) -> None:
+        self._request.value, self._count.value, self._timeout.value = request, len(arguments.entries), timeout
+        self._submit(self.handle, self._request, b"".join(arguments.entries), self._count, self._timeout)
+
+    def reply(self, results: Pieces) -> None:
+        self._count.value = len(results.entries)
+        self._reply(self.handle, b"".join(results.entries), self._count)
+
+    def collect(self) -> list[Item]:
+        """Returns the answers for a caller, or the inputs for a worker, if any arrive. Raises the error that has ended the endpoint."""
+        self._collect()
+        found = self._found
+        if not (count := found.count):
+            if found.error_code:
+                raise _error(found.error_code, found.error_message)
+            return []
+        items: list[Item] = []
+        start = found.items
+        for request, code, address, size, owner in _ITEM.iter_unpack(_MEMORY[start : start + count * _ITEM.size]):
+            if owner:
+                memory = _Memory.from_address(address)
+                vars(memory)["owner"] = Handle(owner)
+                items.append((request, memoryview(memory).cast("B")[:size]))
+            else:
+                data = _MEMORY[address : address + size].tobytes()
+                items.append((request, _error(ctypes.string_at(code), data) if code else data))
+        return items

@@ -12,7 +12,7 @@ from typing import Any, Generic, ParamSpec, Self
 
 from ._library import Handle, library, seconds, text
 from ._operations import SLICE_SECONDS, finish, run
-from ._values import ENCODING, collect, decode, encode
+from ._values import ENCODING, Endpoint, Pieces, decode
 from .errors import LockstepError
 from .pipelines import Pipeline
 
@@ -36,18 +36,17 @@ class _Remote(Generic[P]):
         other._timeout = seconds(timeout)
         return other
 
-    def _connect(self) -> tuple[Handle, int]:
+    def _connect(self, wait: float = SLICE_SECONDS) -> tuple[Endpoint, int]:
         """Returns a new caller, and its descriptor."""
         caller = library().lockstep_caller(self._client, self._name, ENCODING)
-        return caller, run(finish(caller)).number
+        return Endpoint(caller, wait), run(finish(caller)).number
 
-    def _submit(self, caller: Handle, request: int, arguments: Sequence[Any], keywords: dict[str, Any]) -> None:
+    def _submit(self, caller: Endpoint, request: int, arguments: Sequence[Any], keywords: dict[str, Any]) -> None:
         if self._pipeline and (keywords or len(arguments) != self._count):
             arguments = self._pipeline.arguments(*arguments, **keywords)
         elif keywords:
             raise TypeError("A pipeline that is known only by its name takes positional arguments.")
-        pieces = encode(arguments)
-        library().lockstep_submit(caller, request, *pieces.array(), self._timeout)
+        caller.submit(request, Pieces(arguments), self._timeout)
 
 
 class RemotePipeline(_Remote[P]):
@@ -72,11 +71,11 @@ class RemotePipeline(_Remote[P]):
             caller = self._connect()[0]
         try:
             self._submit(caller, next(_numbers), arguments, keywords)
-            while not (answers := collect(caller, SLICE_SECONDS)):
+            while not (answers := caller.collect()):
                 pass
         except BaseException:
             # The end of the connection withdraws the request.
-            caller.free()
+            caller.handle.free()
             raise
         if len(self._idle) < _IDLE_CALLERS_MAX:
             self._idle.append(caller)
@@ -88,13 +87,13 @@ class RemotePipeline(_Remote[P]):
 class _Answers:
     """The connection of one event loop, which reads the socket itself."""
 
-    def __init__(self, caller: Handle, descriptor: int, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, caller: Endpoint, descriptor: int, loop: asyncio.AbstractEventLoop) -> None:
         self.caller, self.loop, self.has_ended = caller, loop, False
         self.futures: dict[int, asyncio.Future[Any]] = {}
         # The loop must not keep the connection, and must stop reading before the descriptor is closed.
-        take = weakref.WeakMethod(self._take)
-        loop.add_reader(descriptor, lambda: (method := take()) and method())
-        self._stop = weakref.finalize(self, self._remove_reader, weakref.ref(loop), descriptor, caller)
+        reference = weakref.ref(self)
+        loop.add_reader(descriptor, lambda: answers._take() if (answers := reference()) else None)
+        self._stop = weakref.finalize(self, self._remove_reader, weakref.ref(loop), descriptor, caller.handle)
 
     @staticmethod
     def _remove_reader(reference: weakref.ref[asyncio.AbstractEventLoop], descriptor: int, caller: Handle) -> None:
@@ -108,7 +107,7 @@ class _Answers:
 
     def _take(self) -> None:
         try:
-            for request, content in collect(self.caller, 0):
+            for request, content in self.caller.collect():
                 if (future := self.futures.pop(request, None)) and not future.done():
                     future.set_result(content)
         except LockstepError as error:
@@ -131,14 +130,14 @@ class AsyncRemotePipeline(_Remote[P]):
         """See `RemotePipeline.__call__`. Cancelling the call withdraws the request, so that no further stage begins for it."""
         loop, answers, request = asyncio.get_running_loop(), self._current[0], next(_numbers)
         if answers is None or answers.loop is not loop or answers.has_ended:
-            answers = self._current[0] = _Answers(*self._connect(), loop)
+            answers = self._current[0] = _Answers(*self._connect(wait=0), loop)
         self._submit(answers.caller, request, arguments, keywords)
         future = answers.futures[request] = loop.create_future()
         try:
             content = await future
         except BaseException:
             answers.futures.pop(request, None)
-            library().lockstep_withdraw(answers.caller, request)
+            library().lockstep_withdraw(answers.caller.handle, request)
             raise
         if isinstance(content, LockstepError):
             raise content

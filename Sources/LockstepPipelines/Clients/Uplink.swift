@@ -42,7 +42,7 @@ final class Uplink<Party: Role>: Sendable {
         var untried: [ChannelAddress] = []
         /// The number of redirections since the last tick, which members with different views could repeat for ever.
         var redirections = 0
-        var isOpen = false
+        var (isOpen, isOnDispatchersHost) = (false, true)
         var obstacle: String? = noDispatcher
         var end: (any Error)?
     }
@@ -79,7 +79,7 @@ final class Uplink<Party: Role>: Sendable {
     /// Changes the role's state, and sends its packets.
     func update<Result: Sendable>(_ body: (inout Party, _ isOnDispatchersHost: Bool) -> Result) -> Result {
         state.withLock { state in
-            let result = body(&state.role, state.peer.map(state.links.channels.isOnThisHost) ?? true)
+            let result = body(&state.role, state.isOnDispatchersHost)
             flush(&state)
             return result
         }
@@ -162,7 +162,7 @@ final class Uplink<Party: Role>: Sendable {
         for (peer, event) in state.links.takeEvents(waitingUntil: 0) where peer == state.peer {
             switch event {
             case .opened:
-                state.isOpen = true
+                (state.isOpen, state.isOnDispatchersHost) = (true, state.links.channels.isOnThisHost(peer))
                 state.links.send(Packet(.hello(state.role.hello)), to: peer)
                 state.obstacle =
                     "No worker has announced a pipeline of that name. Check the name, and start its workers."

@@ -67,8 +67,8 @@ package final class Worker: Sendable {
     /// Nil if the large results of this worker pass through the dispatcher.
     private let depot: Depot?
     private let fetcher: Fetcher
-    /// For each request of the running batch, true if its inputs have arrived.
-    private let complete = Mutex<[Bool]>([])
+    /// The number of requests in the running batch, and the places of those whose inputs have not arrived.
+    private let running = Mutex<(count: Int, incomplete: [Int])>((0, []))
 
     /// - Parameters:
     ///   - address: The address at which workers of other hosts fetch this worker's large results.
@@ -93,12 +93,14 @@ package final class Worker: Sendable {
 
     /// Returns the inputs of the next batch, for each request in turn; nil at the deadline. They are bytes or buffers.
     package func nextBatch(until deadline: Int64) throws -> [Value]? {
-        while let inputs = try uplink.wait(until: deadline, { $0.start() }).map(fetcher.resolve) {
+        while let batch = try uplink.wait(until: deadline, { $0.start() }) {
+            running.withLock { $0 = (batch.count / inputCount, []) }
+            if batch.allSatisfy(\.isPresent) { return batch }
+            let inputs = fetcher.resolve(batch)
             let requests = stride(from: 0, to: inputs.count, by: inputCount).map { inputs[$0...].prefix(inputCount) }
-            let flags = requests.map { $0.allSatisfy(\.isPresent) }
-            complete.withLock { $0 = flags }
-            if !flags.contains(false) { return inputs }
-            if flags.contains(true) { return zip(requests, flags).flatMap { $1 ? $0 : [] } }
+            let incomplete = requests.indices.filter { !requests[$0].allSatisfy(\.isPresent) }
+            running.withLock { $0 = (requests.count, incomplete) }
+            if incomplete.count < requests.count { return requests.flatMap { $0.allSatisfy(\.isPresent) ? $0 : [] } }
             finish(with: [])
         }
         return nil
@@ -110,14 +112,14 @@ package final class Worker: Sendable {
 
     /// Sends one result or failure for each request that ``nextBatch(until:)`` has returned.
     package func finish(with results: [Value]) {
-        let flags = complete.withLock(\.self)
-        guard case let count = flags.count(where: \.self), results.count == count else {
+        let (count, incomplete) = running.withLock { $0 }
+        guard results.count == count - incomplete.count else {
             return fail(
-                "it has returned \(results.count) results for \(flags.count(where: \.self)) requests. Return one for each."
+                "it has returned \(results.count) results for \(count - incomplete.count) requests. Return one for each."
             )
         }
-        var results = results.makeIterator()
-        var values = flags.map { $0 ? results.next() ?? .lost : .lost }
+        var values = results
+        for place in incomplete { values.insert(.lost, at: place) }
         uplink.update { state, isOnDispatchersHost in
             // On the dispatcher's host a buffer is passed without a copy, and outlives this worker.
             if let depot, !isOnDispatchersHost, state.batch?.mayKeep == true { values = values.map(depot.keep) }

@@ -54,8 +54,15 @@ final class Links {
 
     func open(to address: ChannelAddress) -> Peer? {
         guard let peer = channels.open(to: address) else { return nil }
-        links[peer] = Link()
+        add(peer)
         return peer
+    }
+
+    @discardableResult
+    private func add(_ peer: Peer) -> Link {
+        let link = Link()
+        links[peer] = link
+        return link
     }
 
     /// Begins the count of a peer's silence anew.
@@ -90,6 +97,9 @@ final class Links {
 
     func send(_ packet: Packet, to peer: Peer) {
         guard let link = links[peer] else { return }
+        if link.unsent.isEmpty, channels.hasRoom(peer), let plain = packet.plain {
+            return channels.send(plain, on: peer)
+        }
         let entries = packet.values.map { value -> Entry in
             switch value {
             case .bytes(let bytes): return .bytes(bytes)
@@ -130,7 +140,7 @@ final class Links {
     // MARK: - Receiving
 
     func takeEvents(waitingUntil deadline: Int64?) -> [(peer: Peer, event: Event)] {
-        var events: [(Peer, Event)] = []
+        var events: [(peer: Peer, event: Event)] = []
         var broken: Set<Peer> = []
         for (peer, event) in channels.takeEvents(waitingUntil: deadline) {
             switch event {
@@ -140,7 +150,7 @@ final class Links {
                 events.append((peer, .closed(flaw)))
             case .message(let bytes, let descriptor) where !broken.contains(peer):
                 do {
-                    if let packet = try receive(WireReader.value(in: bytes), descriptor, from: peer) {
+                    if let packet = try receive(bytes, descriptor, from: peer) {
                         events.append((peer, .packet(packet)))
                     }
                 } catch {
@@ -154,11 +164,12 @@ final class Links {
         return events
     }
 
-    /// Returns the packet that a frame completes.
-    private func receive(_ frame: Frame, _ descriptor: Descriptor?, from peer: Peer) throws -> Packet? {
-        let link = links[peer] ?? Link()
-        (links[peer], link.silentTicks) = (link, 0)
-        switch frame {
+    /// Returns the packet that a message of a channel completes.
+    private func receive(_ bytes: [UInt8], _ descriptor: Descriptor?, from peer: Peer) throws -> Packet? {
+        let link = links[peer] ?? add(peer)
+        link.silentTicks = 0
+        if bytes.first == Channels.plainMark { return try Packet(plain: bytes) }
+        switch try WireReader.value(in: bytes) as Frame {
         case .buffer(let count):
             guard (1...Value.bytesMax).contains(count), link.missingBytes == 0 else { throw PipelineError.misplaced }
             if let descriptor {

@@ -141,6 +141,9 @@ class _Handler:
         outer, _, inner = kind[:-1].partition("[") if kind.endswith("]") and "|" not in kind else (kind, "", "")
         if not isinstance(value, _JSON_TYPES.get(outer, object)) or (isinstance(value, bool) and outer in ("int", "float")):
             raise TypeError(f'"{name}" must be of the type {kind}, and is of the type {type(value).__name__}')
+        if kind == "list[float]" and set(map(type, value)) <= {int, float}:
+            # This is many times faster for a long vector.
+            return value
         if outer == "list" and inner:
             return [self._from_json(f"{name}[{index}]", element, inner) for index, element in enumerate(value)]
         return base64.b64decode(value, validate=True) if kind == "bytes" else value

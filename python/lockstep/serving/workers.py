@@ -14,9 +14,9 @@ import traceback
 from array import array
 from typing import Any
 
-from .._library import Handle, library, text
+from .._library import library, text
 from .._operations import SLICE_SECONDS, finish, run
-from .._values import Pieces, collect, decode
+from .._values import Endpoint, Pieces, decode
 from ..pipelines import Stage
 from ..processes import connect
 from . import forking
@@ -91,18 +91,19 @@ def _work(plan: Plan, number: int, *, is_alone: bool) -> int:
         plan.is_loaded[number] &= not is_alone
         return _CANNOT_LOAD
     plan.is_loaded[number] = 1
+    endpoint, input_count = Endpoint(worker, 20 * SLICE_SECONDS), len(pipeline._inputs[number])
     while not stops or plan.is_ending[0] or time.monotonic() < stops[0]:
-        _run_batch(stage, len(pipeline._inputs[number]), worker)
+        _run_batch(stage, input_count, endpoint)
     return 0
 
 
-def _run_batch(stage: Stage, input_count: int, worker: Handle) -> None:
-    if not (items := collect(worker, 20 * SLICE_SECONDS)):
+def _run_batch(stage: Stage, input_count: int, worker: Endpoint) -> None:
+    if not (items := worker.collect()):
         return
     try:
         values: list[Any] = [decode(content) for _, content in items]  # type: ignore[arg-type]
-        results = stage.loaded(*(values[first::input_count] for first in range(input_count)))
-        if isinstance(results, str | bytes | dict | set) or not hasattr(results, "__iter__"):
+        results = stage.loaded(values) if input_count == 1 else stage.loaded(*(values[first::input_count] for first in range(input_count)))
+        if type(results) is not list and (isinstance(results, str | bytes | dict | set) or not hasattr(results, "__iter__")):
             raise TypeError(f"It has returned a {type(results).__name__}. Return a list with one result for each request.")
         pieces = Pieces()
         for result in results:
@@ -118,11 +119,11 @@ def _run_batch(stage: Stage, input_count: int, worker: Handle) -> None:
             # Such an error comes from the request, so it must not get the worker replaced.
             pieces = Pieces()
             pieces.add_failure(_describe(error))
-            library().lockstep_reply(worker, *pieces.array())
+            worker.reply(pieces)
         else:
-            library().lockstep_fail(worker, _describe(error))
+            library().lockstep_fail(worker.handle, _describe(error))
     else:
-        library().lockstep_reply(worker, *pieces.array())
+        worker.reply(pieces)
 
 
 def _describe(error: Exception) -> bytes:

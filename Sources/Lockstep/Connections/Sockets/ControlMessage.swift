@@ -8,6 +8,8 @@ package protocol ControlMessage: ControlValue {
     /// The most bytes that may wait for a peer that does not read.
     static var waitingBytesMax: Int { get }
 
+    init(decoding bytes: [UInt8]) throws(ControlFlaw)
+
     var handshakeStep: HandshakeMessage? { get }
     var isRejection: Bool { get }
     /// Messages of one lane keep their order. A short message passes the long messages of other lanes.

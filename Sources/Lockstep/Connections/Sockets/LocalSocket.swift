@@ -24,6 +24,18 @@ struct LocalSocket: ControlSocket {
         }
     }
 
+    /// Returns the next message if it begins with `mark`, and drops its descriptors. Nil leaves the next arrival to ``receive()``.
+    func receive(beginningWith mark: UInt8) -> ControlArrival? {
+        var first = ~mark
+        let length = recv(descriptor.number, &first, 1, Int32(MSG_PEEK | MSG_TRUNC | MSG_DONTWAIT))
+        if length < 0, errno == EAGAIN { return .nothing }
+        guard first == mark, (1...ControlLimit.messageBytesMax).contains(length) else { return nil }
+        let bytes = [UInt8](unsafeUninitializedCapacity: length) { buffer, filled in
+            filled = max(0, recv(descriptor.number, buffer.baseAddress, length, Int32(MSG_DONTWAIT)))
+        }
+        return bytes.isEmpty ? nil : .message(bytes, [])
+    }
+
     private func receive(_ bytes: inout [UInt8], _ descriptors: inout [Descriptor]) -> Int {
         withUnsafeTemporaryAllocation(of: Int32.self, capacity: ControlLimit.membersMax) { numbers in
             var count = UInt32(numbers.count)

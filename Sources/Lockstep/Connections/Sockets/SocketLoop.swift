@@ -59,8 +59,12 @@ extension SocketLoop {
     }
 
     /// Sleeps until there is work, and does it. Returns false once ``sockets`` is closed. In a simulation it never sleeps.
-    package func turn() -> Bool {
-        let ready = sockets.wait(until: nextDeadline)
+    package func turn() -> Bool { turn(serving: sockets.wait(until: nextDeadline)) }
+
+    /// Does the work of a turn, after a wait that has found some numbers of ``sockets`` ready.
+    func turn(serving numbers: some Sequence<UInt64>) -> Bool {
+        let ready = numbers.sorted()
+        if ready.first == 0 { sockets.orders.wake.clear() }
         // Connections come before listeners: a node that returns must not find its former connection.
         for number in ready { if let link = sockets[number] { serve(link) } }
         for index in sockets.listeners.indices where ready.contains(UInt64(index + 1)) {
@@ -167,7 +171,7 @@ package final class SocketSet<Message: ControlMessage, Link: Connection<Message>
     fileprivate let owner: String
     fileprivate var rejections: RejectionLog
     /// No connection expires or retries before this time.
-    fileprivate var nextCheck = Int64.max
+    fileprivate(set) var nextCheck = Int64.max
     private var ready: ReadySet?
     private var linksByNumber: [UInt64: Link] = [:]
     private var lastNumber: UInt64
@@ -219,8 +223,8 @@ package final class SocketSet<Message: ControlMessage, Link: Connection<Message>
         return ready?.watch(.init(link.polled), as: link.number) == true
     }
 
-    /// Sleeps until the deadline at most, and returns the numbers that are ready, in ascending order.
-    fileprivate func wait(until deadline: Int64?) -> [UInt64] {
+    /// Sleeps until the deadline at most, and returns the numbers that are ready.
+    func wait(until deadline: Int64?) -> ArraySlice<UInt64> {
         guard let ready else { return [] }
         var deadline = deadline
         for index in listeners.indices {
@@ -229,8 +233,6 @@ package final class SocketSet<Message: ControlMessage, Link: Connection<Message>
                 deadline = min(deadline ?? .max, lockstep_monotonic_ns() + ControlLimit.retryNanosecondsMax)
             }
         }
-        let numbers = ready.wait(until: deadline).sorted()
-        if numbers.first == 0 { orders.wake.clear() }
-        return numbers
+        return ready.wait(until: deadline)
     }
 }

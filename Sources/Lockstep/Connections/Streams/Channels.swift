@@ -61,12 +61,17 @@ package final class Channels: SocketLoop {
 
     package final class Link: Connection<Message> {
         var rejection: String?
+        /// The socket for plain messages; nil on another host, and until a peer that has proved the key has sent a message.
+        fileprivate var plainSocket: LocalSocket?
 
         override var expiry: Int64 { handshake.isProven ? .max : openedAt + ControlLimit.silenceNanoseconds }
     }
 
     /// The size of the largest message.
     package static let messageBytesMax = 64 << 20
+    /// The first byte of a plain message. On one host, a short plain message passes to the socket and back as it is. That matters to
+    /// a process that wakes for each message: with cold caches, the layers of other messages take longer than the system calls.
+    package static let plainMark: UInt8 = 0xff
     package static let messagesPerTurn = 64
     private static let linksMax = 8192
 
@@ -142,7 +147,10 @@ package final class Channels: SocketLoop {
 
     /// Sends a message on a channel that has room. A message with a descriptor must not be longer than 64 KiB.
     package func send(_ bytes: [UInt8], with descriptor: Descriptor? = nil, on channel: UInt64) {
-        if let link = sockets[channel] { send(.data(bytes), with: descriptor, on: link) }
+        guard let link = sockets[channel] else { return }
+        let isPlain = bytes.first == Self.plainMark && bytes.count <= ControlLimit.messageBytesMax && descriptor == nil
+        if isPlain, link.waitingBytes == 0, link.plainSocket?.send(bytes) == 0 { return }
+        send(.data(bytes), with: descriptor, on: link)
     }
 
     package func close(_ channel: UInt64) { sockets[channel].map(close) }
@@ -150,8 +158,20 @@ package final class Channels: SocketLoop {
     /// Serves the connections, and returns their events. The wait also ends when a channel gets room.
     package func takeEvents(waitingUntil deadline: Int64?) -> [(channel: UInt64, event: Event)] {
         self.deadline = events.isEmpty ? deadline : 0
-        _ = turn()
+        let unserved = sockets.wait(until: nextDeadline).filter { !receivePlain(on: $0) }
+        if !unserved.isEmpty || sockets.nextCheck <= now() { _ = turn(serving: unserved) }
         return exchange(&events, with: [])
+    }
+
+    /// Receives the plain messages that come next on a channel. Returns false if the channel has other work.
+    private func receivePlain(on channel: UInt64) -> Bool {
+        guard let link = sockets[channel], link.waitingBytes == 0, let socket = link.plainSocket else { return false }
+        for _ in 0..<Self.messagesPerTurn {
+            guard let arrival = socket.receive(beginningWith: Self.plainMark) else { return false }
+            guard case .message(let bytes, _) = arrival else { break }
+            events.append((channel, .message(bytes, nil)))
+        }
+        return true
     }
 
     // MARK: - The loop
@@ -165,7 +185,9 @@ package final class Channels: SocketLoop {
 
     package func receive(_ message: Message, _ descriptor: Descriptor?, from link: Link) throws(ControlFlaw) {
         switch message {
-        case .data(let bytes): events.append((link.number, .message(bytes, descriptor)))
+        case .data(let bytes):
+            link.plainSocket = link.plainSocket ?? link.socket as? LocalSocket
+            events.append((link.number, .message(bytes, descriptor)))
         case .reject(_, let sentence): link.rejection = sentence
         case .handshake: throw .outOfTurn
         }
@@ -174,6 +196,7 @@ package final class Channels: SocketLoop {
     package func close(_ link: Link) {
         guard sockets.remove(link) else { return }
         events.append((link.number, .closed(link.rejection ?? link.socket?.flaw)))
+        link.plainSocket = nil
         link.close()
     }
 
@@ -185,6 +208,15 @@ package final class Channels: SocketLoop {
 extension Channels.Message: ControlMessage {
     package static let bytesMax = Channels.messageBytesMax + ControlLimit.messageBytesMax
     package static let waitingBytesMax = bytesMax
+
+    package init(decoding bytes: [UInt8]) throws(ControlFlaw) {
+        if bytes.first == Channels.plainMark {
+            self = .data(bytes)
+        } else {
+            try ControlHeader.check(bytes)
+            self = try Self(checking: bytes, headerSize: ControlHeader.size)
+        }
+    }
 
     package var handshakeStep: HandshakeMessage? { if case .handshake(let step) = self { step } else { nil } }
     package var isRejection: Bool { if case .reject = self { true } else { false } }
