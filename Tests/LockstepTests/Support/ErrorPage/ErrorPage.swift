@@ -2,15 +2,21 @@ import Foundation
 
 /// The error messages of the libraries, read from their source. This file and `LiteralScanner` compile on their own.
 struct ErrorPage {
-    private static let targets = [
-        "Lockstep", "LockstepCollectives", "LockstepCoordination", "LockstepFabric", "LockstepMonitoring",
-        "LockstepNetwork",
-        "LockstepProcesses", "LockstepProtocol",
-        "LockstepServiceLifecycle", "LockstepSettings", "LockstepShards", "LockstepTesting",
+    /// The targets whose sentences are help texts, diagnostics of the compiler, or the replies of another system's protocol.
+    private static let omitted = [
+        "LockstepCommand", "LockstepConsole", "LockstepMacros", "LockstepRedis", "LockstepStore",
+    ]
+
+    /// The error types that have codes.
+    private static let types = [
+        "LockstepError", "CoordinationError", "CollectiveError", "PipelineError", "ByzantineError",
     ]
 
     /// The files whose sentences are help texts.
-    private static let helpFiles = ["LockstepMonitoring/Metrics/MetricFamily.swift", "LockstepSettings/Setting.swift"]
+    private static let helpFiles = [
+        "LockstepMonitoring/Metrics/MetricFamily.swift", "LockstepSettings/Setting.swift",
+        "LockstepPipelines/Dispatching/PipelineBoard.swift",
+    ]
 
     /// The heading for literals whose enclosing code contains a marker. The first match wins.
     private static let headings: KeyValuePairs = [
@@ -38,6 +44,13 @@ struct ErrorPage {
         "LockstepFabric/": "FabricError",
         "TLS": "TLS certificates and connections",
         "Rendezvous/": "RendezvousError",
+        "LockstepFiles/": "FileError",
+        "LockstepMount/": "Mounts",
+        "LockstepStreams/": "StreamError",
+        "LockstepKafka/": "The Kafka port",
+        "LockstepMirror/": "The mirror",
+        "LockstepPipelines/": "PipelineError",
+        "LockstepLibrary/": "The C library",
         "PlacementPlan": "LockstepError.invalidConfiguration",
     ]
 
@@ -47,7 +60,8 @@ struct ErrorPage {
     private(set) var codes: [String] = []
 
     init(sources: URL) throws {
-        for target in Self.targets {
+        let targets = try FileManager.default.contentsOfDirectory(atPath: sources.path)
+        for target in targets where target.hasPrefix("Lockstep") && !Self.omitted.contains(target) {
             let folder = sources.appending(path: target)
             for path in try FileManager.default.subpathsOfDirectory(atPath: folder.path) where path.hasSuffix(".swift")
             {
@@ -62,6 +76,7 @@ struct ErrorPage {
 
             These are the messages of Lockstep's libraries, by error code or type. A message names the thing, its value,
             the bound and the next step. A ‹placeholder› stands for a value, or for another message of this page.
+            The store's replies follow Redis, and are not listed here.
 
             `LOCKSTEP_RECORD=1 swift test --filter ErrorPageTests` writes this page from the source.
 
@@ -88,12 +103,12 @@ struct ErrorPage {
         if context.contains("precondition") || context.contains("logger.") || context.hasSuffix("doing: ") {
             return nil
         }
-        for type in ["LockstepError", "CoordinationError"] where context.contains(type) {
+        for type in types where context.contains(type) {
             guard let call = context.range(of: "\(type)(.") ?? context.range(of: "self.init(.") else { continue }
             return "\(type).\(context[call.upperBound...].prefix(while: \.isLetter))"
         }
         if let match = headings.first(where: { context.contains($0.key) }) { return match.value }
-        if helpFiles.contains(path) { return nil }
+        if helpFiles.contains(path) || context.contains("Column(") { return nil }
         guard literal.text.hasSuffix(".") || context.contains("Error(") || context.contains(".lost(") else {
             return nil
         }
