@@ -42,7 +42,8 @@ final class Uplink<Party: Role>: Sendable {
         var untried: [ChannelAddress] = []
         /// The number of redirections since the last tick, which members with different views could repeat for ever.
         var redirections = 0
-        var (isOpen, isOnDispatchersHost) = (false, true)
+        var isOpen = false
+        var isOnDispatchersHost = true
         var obstacle: String? = noDispatcher
         var end: (any Error)?
     }
