@@ -254,7 +254,7 @@ let package = Package(
         .target(
             name: "LockstepMount",
             dependencies: [
-                "CLockstepFuse", "Lockstep", "LockstepFiles", "LockstepProcesses",
+                "CLockstepFuse", "Lockstep", "LockstepFabric", "LockstepFiles", "LockstepProcesses",
                 .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings),

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepFabric
 import Synchronization
 
 /// The requests of the kernel that have no answer yet. A request is used only while it is here, so it is answered exactly once.
@@ -35,14 +36,7 @@ final class OpenRequests: Sendable {
 
     /// The kernel turns each fatal signal into a pending `SIGKILL` of all threads.
     private static func isKilled(_ thread: pid_t) -> Bool {
-        var bytes = [UInt8](repeating: 0, count: 8192)
-        let file = open("/proc/\(thread)/status", O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return false }
-        defer { close(file) }
-        let count = max(0, read(file, &bytes, bytes.count))
-        let line = String(decoding: bytes[..<count], as: UTF8.self).split(separator: "\n").first {
-            $0.hasPrefix("SigPnd:")
-        }
+        let line = KernelFile.text("/proc/\(thread)/status")?.split(separator: "\n").first { $0.hasPrefix("SigPnd:") }
         return line.flatMap { UInt64($0.suffix(16), radix: 16) }.map { $0 & 1 << UInt64(SIGKILL - 1) != 0 } ?? false
     }
 }

@@ -1,4 +1,4 @@
-import Glibc
+import LockstepFabric
 
 /// The memory of a process, as the kernel counts it.
 struct ProcessMemory {
@@ -22,13 +22,7 @@ struct ProcessMemory {
     }
 
     /// Reads the memory of the process with a name in `/proc`.
-    init(process: String) {
-        var buffer = [UInt8](repeating: 0, count: 8192)
-        let file = fopen("/proc/\(process)/status", "r")
-        defer { if let file { fclose(file) } }
-        let count = file.map { Int(fread(&buffer, 1, buffer.count, $0)) } ?? 0
-        self.init(status: String(decoding: buffer[..<count], as: UTF8.self))
-    }
+    init(process: String) { self.init(status: KernelFile.text("/proc/\(process)/status") ?? "") }
 
     static var now: ProcessMemory { ProcessMemory(process: "self") }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import LockstepFabric
 
 /// Tells apart the hosts on which nodes can share memory: processes of one user, on one running kernel and in one network
 /// namespace, where they reach each other's local addresses.
@@ -19,19 +20,11 @@ package struct HostIdentity: Sendable, Hashable, Codable {
     func isShared(with other: HostIdentity) -> Bool { value != 0 && value == other.value }
 
     private static func digest() -> UInt64? {
-        guard let kernel = contents(of: "/proc/sys/kernel/random/boot_id"), let network = networkNamespace() else {
+        guard let kernel = KernelFile.text("/proc/sys/kernel/random/boot_id"), let network = networkNamespace() else {
             return nil
         }
         let place = "\(kernel) \(network) \(getuid())"
         return SHA256.hash(Array(place.utf8)).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
-    }
-
-    private static func contents(of path: String) -> String? {
-        guard let file = fopen(path, "re") else { return nil }
-        defer { fclose(file) }
-        var bytes = [UInt8](repeating: 0, count: 64)
-        let count = fread(&bytes, 1, bytes.count, file)
-        return count > 0 ? String(decoding: bytes[..<count], as: UTF8.self) : nil
     }
 
     private static func networkNamespace() -> UInt64? {

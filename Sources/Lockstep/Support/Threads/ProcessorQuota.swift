@@ -1,4 +1,4 @@
-import Glibc
+import LockstepFabric
 
 /// The limit that a control group may put on the processor time of this process.
 ///
@@ -7,14 +7,14 @@ import Glibc
 enum ProcessorQuota {
     /// True if a quota applies. A file that cannot be read counts as no quota.
     static var exists: Bool {
-        guard let memberships = text(of: "/proc/self/cgroup") else { return false }
-        return files(for: memberships).contains { file in text(of: file).map(isLimit) ?? false }
+        guard let memberships = KernelFile.text("/proc/self/cgroup") else { return false }
+        return files(for: memberships).contains { file in KernelFile.text(file).map(isLimit) ?? false }
     }
 
     /// The longest time for which a quota has stopped one of the groups around this process.
     static var throttledSeconds: Double {
-        files(for: text(of: "/proc/self/cgroup") ?? "").compactMap { file in
-            file.lastIndex(of: "/").flatMap { text(of: "\(file[...$0])cpu.stat") }.flatMap(throttledSeconds(in:))
+        files(for: KernelFile.text("/proc/self/cgroup") ?? "").compactMap { file in
+            file.lastIndex(of: "/").flatMap { KernelFile.text("\(file[...$0])cpu.stat") }.flatMap(throttledSeconds(in:))
         }.max() ?? 0
     }
 
@@ -59,16 +59,5 @@ enum ProcessorQuota {
     static func groupsOutwards(from path: Substring) -> [String] {
         let names = path.split(separator: "/")
         return (0...names.count).reversed().map { count in names.prefix(count).map { "/\($0)" }.joined() }
-    }
-
-    /// The beginning of a small file of the kernel's.
-    static func text(of path: String) -> String? {
-        let sizeMax = 16 * 1024
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return nil }
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: sizeMax)
-        let length = read(file, &bytes, bytes.count)
-        return length >= 0 ? String(decoding: bytes.prefix(length), as: UTF8.self) : nil
     }
 }

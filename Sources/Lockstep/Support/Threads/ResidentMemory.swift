@@ -6,7 +6,7 @@ enum ResidentMemory {
     ///
     /// A ring takes its memory when its group is hosted, but the kernel lists a page for the process only after its first use.
     static var usedBytes: Int? {
-        guard let lines = ProcessorQuota.text(of: "/proc/self/status")?.split(separator: "\n") else { return nil }
+        guard let lines = KernelFile.text("/proc/self/status")?.split(separator: "\n") else { return nil }
         func bytes(_ name: String) -> Int {
             1024 * (lines.first { $0.hasPrefix(name) }.flatMap { Int(String($0.filter(\.isNumber))) } ?? 0)
         }
@@ -14,7 +14,7 @@ enum ResidentMemory {
     }
 
     /// Returns the lowest limit of the process's control group and of the groups around it; nil if none has a limit.
-    static func limitBytes(reading text: (String) -> String? = ProcessorQuota.text) -> Int? {
+    static func limitBytes(reading text: (String) -> String? = KernelFile.text) -> Int? {
         let files = (text("/proc/self/cgroup") ?? "").split(separator: "\n").flatMap(limitFiles)
         let limits = files.compactMap(text).compactMap { Int($0.prefix(while: \.isNumber)) }
         // Version 1 writes a number near 2⁶³ for no limit.
