@@ -52,9 +52,6 @@ extension MembershipMachine {
 
     // MARK: - Reading the rows
 
-    /// True until the host has installed the view.
-    package var isInstalling: Bool { phase == .installing }
-
     package var isOut: Bool { if case .out = role { true } else { false } }
 
     /// Rule 2: true if this member hears a majority of its view.
