@@ -93,9 +93,7 @@ public struct PortConfiguration: Sendable {
     {
         let encrypt = try encryption()
         let bootstrap = ServerBootstrap(group: loop)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.backlog, value: 1024)
-            .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             // As in Redis, a client whose host has vanished loses its connection after ten minutes.
@@ -103,16 +101,11 @@ public struct PortConfiguration: Sendable {
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 100)
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 3)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.closeOnExec()
-                    try encrypt(channel)
-                    try accept(channel)
-                }
-            }
         do {
-            let port = try await bootstrap.bindPatiently(to: listen)
-            return (port, NodeAddress(listen.host, port: port.localAddress?.port ?? listen.port))
+            return try await bootstrap.listen(at: listen) { channel in
+                try encrypt(channel)
+                try accept(channel)
+            }
         } catch let error where !(error is CancellationError) {
             let reason = (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
             throw LockstepError(

@@ -35,21 +35,14 @@ final class HTTPPort: MonitoringPort {
         let open = Clients()
         self.open = open
         let bootstrap = ServerBootstrap(group: Self.thread)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
             .childChannelOption(.allowRemoteHalfClosure, value: true)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.closeOnExec()
-                    let exchange = HTTPExchange(respond)
-                    Self.admit((channel, exchange), among: open)
-                    try channel.pipeline.syncOperations.configureHTTPServerPipeline()
-                    try channel.pipeline.syncOperations.addHandler(exchange)
-                }
-            }
         do {
-            port = try await bootstrap.bindPatiently(to: address)
-            self.address = NodeAddress(address.host, port: port.localAddress?.port ?? address.port)
+            (port, self.address) = try await bootstrap.listen(at: address) { channel in
+                let exchange = HTTPExchange(respond)
+                Self.admit((channel, exchange), among: open)
+                try channel.pipeline.syncOperations.configureHTTPServerPipeline()
+                try channel.pipeline.syncOperations.addHandler(exchange)
+            }
         } catch let error where !(error is CancellationError) {
             throw LockstepError(
                 .invalidConfiguration,

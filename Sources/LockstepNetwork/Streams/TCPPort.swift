@@ -22,18 +22,11 @@ final class TCPPort: StreamPort {
     ) async throws {
         let strangers = Strangers(logger)
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
             .childChannelOption(.autoRead, value: false)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.closeOnExec()
-                    try Self.admit(channel, security, strangers, take)
-                }
-            }
         do {
-            port = try await bootstrap.bindPatiently(to: address)
-            self.address = NodeAddress(address.host, port: port.localAddress?.port ?? address.port)
+            (port, self.address) = try await bootstrap.listen(at: address) {
+                try Self.admit($0, security, strangers, take)
+            }
         } catch let error where !(error is CancellationError) {
             let isName = (try? SocketAddress(ipAddress: address.host, port: 0)) == nil
             // The resolver's errors have no errno.
@@ -90,8 +83,26 @@ final class TCPPort: StreamPort {
 }
 
 extension ServerBootstrap {
+    /// Opens a port, and returns it with its address. Child processes inherit neither the port nor its connections.
+    ///
+    /// `accept` runs on the event loop of each new connection.
+    package func listen(at address: NodeAddress, accept: @escaping @Sendable (any Channel) throws -> Void) async throws
+        -> (any Channel, NodeAddress)
+    {
+        let port = try await serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.closeOnExec()
+                    try accept(channel)
+                }
+            }
+            .bindPatiently(to: address)
+        return (port, NodeAddress(address.host, port: port.localAddress?.port ?? address.port))
+    }
+
     /// Binds, with retries: this node's previous incarnation may be about to free the port.
-    package func bindPatiently(to address: NodeAddress) async throws -> any Channel {
+    private func bindPatiently(to address: NodeAddress) async throws -> any Channel {
         for _ in 0..<20 {
             do {
                 return try await bind(host: address.host, port: address.port).get()
