@@ -186,14 +186,12 @@ final class MirrorFeed {
         case .supersede(let view):
             guard view == node.view.number else { return mirror.link.send([.superseded(false)]) }
             try keeper.supersede()
-            // The rest runs on the thread that writes the log, while this thread waits. So the node records no further vote or entry,
-            // and a node that joins after the answer cannot commit anything.
-            nonisolated(unsafe) let end = { self.end(in: view, telling: mirror) }
-            try node.change { _ in end() }
+            nonisolated(unsafe) let answer = { self.confirmSuperseded(in: view, to: mirror) }
+            try node.endAsSuperseded { answer() }
         }
     }
 
-    private func end(in view: UInt64, telling mirror: Connection) {
+    private func confirmSuperseded(in view: UInt64, to mirror: Connection) {
         // A node that has joined meanwhile may have answered calls.
         mirror.link.send([.superseded(view == node.view.number)])
         // The mirror closes the connection when it has all answers. A node that ended at once would change the view of the others.
@@ -205,7 +203,6 @@ final class MirrorFeed {
         {
             mirror.link.flush()
         }
-        node.endAsSuperseded()
     }
 
     // MARK: - Reports

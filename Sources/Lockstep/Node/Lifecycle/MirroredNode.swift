@@ -94,6 +94,17 @@ package struct MirroredNode: Sendable {
     /// Takes the node out of its cluster, because the mirror was promoted.
     package func endAsSuperseded() { log.fail(LockstepError(LogError.superseded(log.store.disk.path))) }
 
+    /// Runs `answer`, and then takes the node out of its cluster. The calling thread waits meanwhile.
+    ///
+    /// `answer` runs on the thread that writes the log. So the node records no further vote or entry, and a node that joins after the
+    /// answer cannot commit anything.
+    package func endAsSuperseded(after answer: @escaping @Sendable () -> Void) throws {
+        try change { _ in
+            answer()
+            endAsSuperseded()
+        }
+    }
+
     // MARK: - The logs
 
     /// The durable groups of the cluster, as one member sees them at one moment.
