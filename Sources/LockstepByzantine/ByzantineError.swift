@@ -17,7 +17,10 @@ public struct ByzantineError: Error, Sendable, CustomStringConvertible {
     /// The kind of the error.
     public let code: Code
     /// The cause and the fix.
-    public let description: String
+    public let message: String
 
-    init(_ code: Code, _ description: String) { (self.code, self.description) = (code, description) }
+    init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+
+    /// The code and the message.
+    public var description: String { "\(code): \(message)" }
 }
