@@ -69,7 +69,11 @@ public final class Party<Machine: AgreedMachine>: Sendable {
                 .invalidConfiguration,
                 "No party of \"\(committee.name)\" has the key \(key.publicKey). Use a party's key.")
         }
-        do { _ = try machine.decoding(machine.encoded()) } catch {
+        let agreement: Agreement
+        do {
+            agreement = try Agreement(machine)
+            try agreement.restore(Executor(machine))
+        } catch {
             throw ByzantineError(
                 .invalidConfiguration, "The machine must decode from its own encoding, for checkpoints: \(error)")
         }
@@ -87,7 +91,7 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             var options = GroupOptions(durability: .everyMember)
             // A checkpoint encodes the whole machine. Changes are only the messages on their way to the gateway.
             (options.execution, options.changesKept) = (.dedicatedThread, 64)
-            let (rules, agreement) = (Constitution(committee), try Agreement(machine))
+            let rules = Constitution(committee)
             let log = try await node.host(GroupID(committee.name), options: options) {
                 PartyLog(
                     agreement, Seat(rules, place: place, machine: machine, sign: Cryptography.signing(with: key)),
