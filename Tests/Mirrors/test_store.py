@@ -3,6 +3,7 @@
 import contextlib
 import ctypes
 import errno
+import functools
 import json
 import os
 import random
@@ -21,6 +22,7 @@ import pytest
 
 sys.path.append(str(Path(__file__).parents[2] / "scripts/checks/store.d"))
 
+import harness
 from harness import LOCKSTEP, Store, free_ports
 
 KEYS = int(os.environ.get("MIRROR_KEYS", "1000000"))
@@ -30,14 +32,7 @@ PATIENCE = 300
 # Constants of Linux that Python lacks.
 SYS_PIDFD_GETFD, SO_MAX_PACING_RATE = 438, 47
 
-
-def until(condition, interval=0.1):
-    """Returns the first result of `condition` that is true."""
-    deadline = time.monotonic() + PATIENCE
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "The condition has not become true."
-        time.sleep(interval)
-    return result
+until = functools.partial(harness.until, seconds=PATIENCE, interval=0.1)
 
 
 def tcp_sockets(process):
@@ -121,7 +116,7 @@ class Region(Store):
             assert self.processes["mirror"].poll() is None, self.log("mirror")
             return time.monotonic() - start > self.status(node)["mirror"]["lagSeconds"]
 
-        until(has_caught_up, 0.2)
+        until(has_caught_up, interval=0.2)
 
     def mirror_files(self, pattern="*"):
         """Returns the sizes of the mirror's files, by name."""
@@ -317,7 +312,7 @@ def test_a_planned_promotion_loses_no_update_of_a_node_that_rejoins_meanwhile():
         region.kill(2)
         assert region.connect(0)("SET", "a", "early") == "OK"
         promotion = region.spawn("promotion", *region.promotion())
-        until(lambda: all("being promoted" in region.log(node) for node in (0, 1)), 0.001)
+        until(lambda: all("being promoted" in region.log(node) for node in (0, 1)), interval=0.001)
         promotion.send_signal(signal.SIGSTOP)
         region.start(2)
         # The node serves unless the promotion has already ended the other nodes.
@@ -377,7 +372,7 @@ def test_the_nodes_keep_their_leases_and_know_the_lag_while_updates_fill_a_slow_
         earlier = [len(region.log(node)) for node in range(3)]
         Data().write_value(region.connect(0), "large", 16 * MIB)
         # A lease that waited for the value would have ended twice by then.
-        until(lambda: region.status()["mirror"]["lagSeconds"] > 10, 1)
+        until(lambda: region.status()["mirror"]["lagSeconds"] > 10, interval=1)
         for node in range(3):
             assert region.connect(node)("INCR", "a") == node + 1
             assert "no lease" not in region.log(node)[earlier[node] :]

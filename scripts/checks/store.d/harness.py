@@ -74,16 +74,25 @@ def free_ports(count):
             return list(range(first, first + count))
 
 
+def until(condition, text="the condition is true", seconds=90, interval=0.05):
+    """Returns the first result of `condition` that is true."""
+    deadline = time.monotonic() + seconds
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"This has not happened within {seconds} seconds: {text}."
+        time.sleep(interval)
+    return result
+
+
 def wait_for(port, host="127.0.0.1", password=None, seconds=90):
     """Returns a connection to a server as soon as that answers a read."""
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
+
+    def connect():
         with contextlib.suppress(OSError):
             connection = Connection(port, host, password)
             if not str(connection("EXISTS", "a")).startswith(("UNAVAILABLE", "LOADING")):
                 return connection
-        time.sleep(0.05)
-    sys.exit(f"The server at {host}:{port} has not answered within {seconds} seconds.")
+
+    return until(connect, f"the server at {host}:{port} answers", seconds)
 
 
 class Store(contextlib.AbstractContextManager):

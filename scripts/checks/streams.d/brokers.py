@@ -4,10 +4,9 @@ import contextlib
 import os
 import socket
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../store.d"))
-from harness import Store, free_ports  # noqa: E402
+from harness import Store, free_ports, until  # noqa: E402
 
 
 class Brokers(Store):
@@ -32,11 +31,3 @@ class Brokers(Store):
 def is_open(port):
     with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)):
         return True
-
-
-def until(condition, text, seconds=90):
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            sys.exit(f"This has not happened within {seconds} seconds: {text}.")
-        time.sleep(0.05)
