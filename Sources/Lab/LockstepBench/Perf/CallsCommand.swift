@@ -47,8 +47,7 @@ struct CallsCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Across hosts") var hosts: HostOptions
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         try ValidationError.check(members, in: 1...64, named: "--members")
@@ -61,7 +60,7 @@ struct CallsCommand: AsyncParsableCommand {
         let setup = setup
         guard let found = try await measure(setup) else { return }
         let report = try CallsReport(setup, found.messages, names: found.names)
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
     }
 
     private var setup: CallsSetup {

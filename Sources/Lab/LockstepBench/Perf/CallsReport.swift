@@ -3,7 +3,7 @@ import LockstepFleet
 
 /// The results of measuring calls: a multicast report with calls in place of messages, and raw messages in place of the
 /// bare ring.
-struct CallsReport {
+struct CallsReport: PrintableReport {
     let setup: CallsSetup
     private let figures: MulticastReport
     private let limits: LimitFigures

@@ -35,8 +35,7 @@ struct FailoverCommand: ParsableCommand {
     @Option(help: "How large the replicated state is, in bytes, up to 16 GiB.")
     var state = 0
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         try ValidationError.check(trials, in: 1...100_000, named: "--trials")
@@ -47,7 +46,7 @@ struct FailoverCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let report = try measure()
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
         if !report.verdict.isGood { throw ProgramExit.failure }
     }
 

@@ -2,7 +2,7 @@ import LockstepConsole
 import LockstepFleet
 
 /// The results of measuring failovers.
-struct FailoverReport {
+struct FailoverReport: PrintableReport {
     let kind: FailoverKind
     let members: Int
     let stateBytes: Int

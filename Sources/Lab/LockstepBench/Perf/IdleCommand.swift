@@ -22,8 +22,7 @@ struct IdleCommand: ParsableCommand {
     @Option(help: "How many groups each member hosts.")
     var groups = 1
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         try ValidationError.check(members, in: 1...64, named: "--members")
@@ -34,7 +33,7 @@ struct IdleCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let report = IdleReport(groups: groups, seconds: seconds, try measure())
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
     }
 
     private func measure() throws -> [IdleFigures] {

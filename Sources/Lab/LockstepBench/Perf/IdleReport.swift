@@ -2,7 +2,7 @@ import LockstepConsole
 import LockstepFleet
 
 /// The resource usage of idle nodes.
-struct IdleReport {
+struct IdleReport: PrintableReport {
     let groups: Int
     let seconds: Double
     private let members: [IdleFigures]

@@ -14,7 +14,7 @@ enum MonitoringUse: String, ExpressibleByArgument, CaseIterable {
 }
 
 /// Compares a multicast with and without monitoring, and measures the processor time of a scrape.
-struct MonitoringCost {
+struct MonitoringCost: PrintableReport {
     private static let (groups, scrapes) = (1000, 10)
 
     private struct Scrape {

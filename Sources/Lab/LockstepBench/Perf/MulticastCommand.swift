@@ -59,8 +59,7 @@ struct MulticastCommand: AsyncParsableCommand {
             """)
     var monitoring = false
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         try ValidationError.check(members, in: 1...64, named: "--members")
@@ -82,11 +81,11 @@ struct MulticastCommand: AsyncParsableCommand {
                 throw ValidationError("--monitoring measures on one host. Leave out the options for several hosts.")
             }
             let cost = try await MonitoringCost(setup)
-            return Terminal.write(json ? try cost.json.line() + "\n" : cost.text)
+            return try output.write(cost)
         }
         guard let found = try await measure(setup) else { return }
         let report = try MulticastReport(setup, found.messages, names: found.names)
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
     }
 
     private var setup: MulticastSetup {

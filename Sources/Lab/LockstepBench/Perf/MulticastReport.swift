@@ -2,7 +2,7 @@ import LockstepConsole
 import LockstepFleet
 
 /// The results of a multicast measurement, computed from the figures of all members.
-struct MulticastReport {
+struct MulticastReport: PrintableReport {
     let setup: MulticastSetup
     /// The rounds that count.
     fileprivate let rounds: [Round]

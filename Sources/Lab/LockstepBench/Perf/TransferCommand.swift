@@ -23,8 +23,7 @@ struct TransferCommand: ParsableCommand {
     @Option(help: "How often, 1 to 1000.")
     var trials = 5
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         try ValidationError.check(state, in: 0...16 << 30, named: "--state")
@@ -34,7 +33,7 @@ struct TransferCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let report = TransferReport(shape: shape, bytes: state, trials: try measure())
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
     }
 
     private func measure() throws -> [TransferFigures] {
@@ -55,7 +54,7 @@ struct TransferCommand: ParsableCommand {
 }
 
 /// The report of the time that a newcomer waited for its state.
-struct TransferReport {
+struct TransferReport: PrintableReport {
     let shape: TransferShape
     let bytes: Int
     let trials: [TransferFigures]

@@ -78,8 +78,7 @@ package struct SoakCommand: ParsableCommand {
     @Option(help: "With --hosts: the members' failureTimeout in milliseconds, for a busy machine. Without it 100.")
     var failureTimeout: Int?
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     /// The lifetime of one cluster.
     private static let seconds = 20.0
@@ -129,7 +128,7 @@ package struct SoakCommand: ParsableCommand {
             } else {
                 try soak(from: seed)
             }
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
         if report.violation != nil { throw ProgramExit.failure }
     }
 
@@ -205,9 +204,7 @@ package struct SoakCommand: ParsableCommand {
 }
 
 /// The report of any kind of soak.
-private protocol SoakResult {
-    var text: String { get }
-    var json: JSONObject { get }
+private protocol SoakResult: PrintableReport {
     var violation: String? { get }
 }
 

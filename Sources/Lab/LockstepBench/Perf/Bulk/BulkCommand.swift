@@ -30,8 +30,7 @@ struct BulkCommand: ParsableCommand {
 
     @OptionGroup var peer: MessagePassingOptions
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         try ValidationError.check(seconds: seconds)
@@ -63,7 +62,7 @@ struct BulkCommand: ParsableCommand {
             }
         }
         if hosts > 0, let size = sizes.max() { try measureHosts(size: size, into: &report) }
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 
     /// Returns the bytes that every member has read in a second: the median of three rounds, after one that fills the pools.

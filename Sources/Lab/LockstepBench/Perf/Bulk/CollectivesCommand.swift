@@ -23,8 +23,7 @@ struct CollectivesCommand: ParsableCommand {
 
     @OptionGroup var peer: MessagePassingOptions
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws { try ValidationError.check(members, in: 2...16, named: "--members") }
 
@@ -47,7 +46,7 @@ struct CollectivesCommand: ParsableCommand {
         report.add("from a kill to the result for 1 MB, median ns", pauses.median)
         report.add("from a kill to the result for 1 MB, most ns", pauses.reduce(0, max))
         report.goals.append(Goal("milliseconds from a kill to the result", pauses.median, to: 1_000_000, atMost: 20))
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 
     private func start() throws -> SteppedMembers {

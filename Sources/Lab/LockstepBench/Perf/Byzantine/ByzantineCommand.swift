@@ -19,8 +19,7 @@ struct ByzantineCommand: AsyncParsableCommand {
     @Option(help: "The number of clients, each with one request under way.")
     var clients = 1024
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     private struct Sum: AgreedMachine {
         var total = 0
@@ -54,7 +53,7 @@ struct ByzantineCommand: AsyncParsableCommand {
         report.add("latency of one request, ns", latency)
         report.add("latency of a durable update on three members, ns", durable)
         report.goals = [Goal("requests / the rate that four checks each allow", 4 * rate, to: checks, atLeast: 0.5)]
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 
     /// Returns the times a second that some tasks together can do some work.

@@ -32,8 +32,7 @@ struct CoordinationCommand: ParsableCommand {
     @Option(help: "How often it is done, 1 to 100.")
     var trials = 1
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         try ValidationError.check(members, in: 3...16, named: "--members")
@@ -52,7 +51,7 @@ struct CoordinationCommand: ParsableCommand {
         }
         progress.clear()
         let report = CoordinationReport(primitive, from: caller, clients: clients, figures)
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
     }
 
     private func measure() throws -> [CoordinationFigures] {

@@ -2,7 +2,7 @@ import LockstepConsole
 import LockstepFleet
 
 /// The results of measuring a coordination primitive.
-struct CoordinationReport {
+struct CoordinationReport: PrintableReport {
     let primitive: Primitive
     private let caller: CallerPlace
     private let clients: Int

@@ -34,8 +34,7 @@ struct DurableCommand: ParsableCommand {
     @Flag(help: "Leave out etcd and ZooKeeper.")
     var noPeers = false
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         try ValidationError.check(seconds: seconds)
@@ -47,7 +46,7 @@ struct DurableCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         let report = try measure()
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
     }
 
     private func measure() throws -> DurableReport {

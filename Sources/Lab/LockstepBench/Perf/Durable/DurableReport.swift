@@ -2,7 +2,7 @@ import LockstepConsole
 import LockstepFleet
 
 /// The figures of `lockstep-lab perf durable`. Rates are updates a second, and times are nanoseconds.
-struct DurableReport {
+struct DurableReport: PrintableReport {
     var rate: UInt64 = 0
     var memoryRate: UInt64 = 0
     var p50: UInt64 = 0

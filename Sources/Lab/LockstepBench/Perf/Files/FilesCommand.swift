@@ -15,22 +15,21 @@ struct FilesCommand: AsyncParsableCommand {
     @Option(help: "The seconds of each measurement.")
     var seconds = 3.0
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws { try ValidationError.check(seconds: seconds) }
 
     func run() async throws {
-        var (report, figures) = try await GoalReport.measure(
+        var report = try await GoalReport.measure(
             with: "python3", script: PackageResources.files_py,
             [try ExecutableFolder.path(of: "lockstep"), "\(seconds)"],
             within: PerfLimits.answer * 5 + .seconds(seconds * 20))
         for (name, bound) in [
             ("stat", 1), ("create and close", 0.5), ("write 4 KiB and fsync", 0.5), ("write 64 MiB and fsync", 1 / 3.0),
         ] {
-            guard let ours = figures["\(name), lockstep"], let theirs = figures["\(name), MooseFS"] else { continue }
+            guard let ours = report["\(name), lockstep"], let theirs = report["\(name), MooseFS"] else { continue }
             report.goals.append(Goal("time to \(name) / MooseFS", ours, to: theirs, atMost: bound))
         }
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 }

@@ -23,20 +23,19 @@ struct MirrorPerfCommand: AsyncParsableCommand {
     )
     var mirrorFolder = "/dev/shm"
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws { try ValidationError.check(seconds: seconds) }
 
     func run() async throws {
-        var (report, figures) = try await GoalReport.measure(
+        var report = try await GoalReport.measure(
             with: "python3", script: PackageResources.mirror_py,
             [
                 try ExecutableFolder.path(of: "lockstep"), try ExecutableFolder.path(of: "lockstep-lab"), "\(seconds)",
                 mirrorFolder,
             ],
             within: PerfLimits.answer * 5 + .seconds(seconds * 20))
-        func figure(_ name: String) -> UInt64 { figures[name] ?? 0 }
+        func figure(_ name: String) -> UInt64 { report[name] ?? 0 }
         report.goals = [
             Goal(
                 "median latency with a mirror / without", figure("paced, mirror, latency ns"),
@@ -48,7 +47,7 @@ struct MirrorPerfCommand: AsyncParsableCommand {
                 "lag at the end of the highest rate, in ms", figure("flood, mirror, last lag ns"), to: 1_000_000,
                 atMost: 1000),
         ]
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 }
 

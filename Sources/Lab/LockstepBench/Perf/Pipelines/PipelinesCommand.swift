@@ -22,17 +22,16 @@ struct PipelinesCommand: AsyncParsableCommand {
     @Option(help: "The seconds of each measurement. Those of the sample take five times as long.")
     var seconds = 3.0
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws { try ValidationError.check(seconds: seconds) }
 
     func run() async throws {
-        var (report, figures) = try await GoalReport.measure(
+        var report = try await GoalReport.measure(
             with: python, script: PackageResources.pipelines_py, ["\(seconds)", sample ?? "", plot ?? ""],
             within: .seconds(1800 + seconds * 200))
         func pair(_ name: String, peer: String = "Ray Serve") -> (UInt64, UInt64)? {
-            figures["\(name), lockstep"].flatMap { ours in figures["\(name), \(peer)"].map { (ours, $0) } }
+            report["\(name), lockstep"].flatMap { ours in report["\(name), \(peer)"].map { (ours, $0) } }
         }
         for (name, bound) in [("latency with 1 KB", 0.05), ("latency with 1 MB", 0.1), ("bytes at rest", 0.25)] {
             if let (ours, theirs) = pair(name) {
@@ -49,9 +48,9 @@ struct PipelinesCommand: AsyncParsableCommand {
         for (name, bound) in [
             ("from the decision until a standby worker runs", 20.0), ("from a kill to the answer", 2000),
         ] {
-            guard let longest = figures["\(name), longest"] else { continue }
+            guard let longest = report["\(name), longest"] else { continue }
             report.goals.append(Goal("milliseconds \(name)", longest, to: 1_000_000, atMost: bound))
         }
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 }

@@ -21,8 +21,7 @@ struct PythonCommand: AsyncParsableCommand {
     @Option(help: "The seconds of each measurement.")
     var seconds = 2.0
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws { try ValidationError.check(seconds: seconds) }
 
@@ -30,25 +29,25 @@ struct PythonCommand: AsyncParsableCommand {
         let server = try peer.map { try Servers.peer($0, isReplicated: false, in: nil) }
         defer { withExtendedLifetime(server) {} }
         let arguments = [ExecutableFolder.runningProgram, "\(seconds)", server?.addresses[0].description ?? ""]
-        var (report, figures) = try await GoalReport.measure(
+        var report = try await GoalReport.measure(
             with: python, script: PackageResources.measure_py, arguments,
             within: PerfLimits.answer * 10 + .seconds(seconds * 20))
         for (size, bound) in [("8 B", 10.0), ("1 MB", 2), ("64 MB", 2)] {
-            guard let ours = figures["all_reduce of \(size), lockstep"],
-                let theirs = figures["all_reduce of \(size), gloo"]
+            guard let ours = report["all_reduce of \(size), lockstep"],
+                let theirs = report["all_reduce of \(size), gloo"]
             else { continue }
             report.goals.append(Goal("speed of all_reduce of \(size) / gloo", theirs, to: ours, atLeast: bound))
         }
-        if let killed = figures["from a kill to the end of the step"], let usual = figures["an ordinary step"] {
+        if let killed = report["from a kill to the end of the step"], let usual = report["an ordinary step"] {
             report.goals.append(
                 Goal("milliseconds that a kill adds to a step", killed - min(killed, usual), to: 1_000_000, atMost: 50))
         }
         for kind in ["asyncio", "blocking"] {
-            guard let ours = figures["\(kind) call, lockstep"], let theirs = figures["\(kind) call, redis-py"] else {
+            guard let ours = report["\(kind) call, lockstep"], let theirs = report["\(kind) call, redis-py"] else {
                 continue
             }
             report.goals.append(Goal("time of the \(kind) call / redis-py", ours, to: theirs, atMost: 1))
         }
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 }

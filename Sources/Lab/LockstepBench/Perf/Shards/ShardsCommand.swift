@@ -29,8 +29,7 @@ struct ShardsCommand: ParsableCommand {
     @Option(help: "A directory on the disk to measure. Without it, $TMPDIR or /var/tmp.")
     var directory: String?
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws { try ValidationError.check(seconds: seconds) }
 
@@ -86,7 +85,7 @@ struct ShardsCommand: ParsableCommand {
                 Goal("processor time for a join / at 06c43950", join, to: Former.joinNanoseconds, atMost: 0.1),
             ]
         }
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 
     private func start(_ count: Int, shards: Int, compares: Bool = false) throws -> SteppedMembers {

@@ -22,15 +22,14 @@ struct StateCommand: ParsableCommand {
     @Option(help: "A directory on the disk to measure. Without it, $TMPDIR or /var/tmp.")
     var directory: String?
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws { try ValidationError.check(accounts, in: 1000...50_000_000, named: "--accounts") }
 
     func run() throws {
         Interruption.watch()
         let report = StateReport(accounts: accounts, dictionary: try measure(.dictionary), map: try measure(.map))
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
     }
 
     private func measure(_ collection: BankCollection) throws -> StateMeasurement.Figures {

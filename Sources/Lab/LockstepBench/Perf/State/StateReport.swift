@@ -1,7 +1,7 @@
 import LockstepConsole
 
 /// The figures of `lockstep-lab perf state`.
-struct StateReport {
+struct StateReport: PrintableReport {
     let accounts: Int
     let dictionary: StateMeasurement.Figures
     let map: StateMeasurement.Figures

@@ -34,8 +34,7 @@ struct StorePerfCommand: ParsableCommand {
     @Option(help: ArgumentHelp("The folder in which the servers keep their data.", valueName: "path"))
     var directory: String?
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     private var keyCount: Int { min(values, 100_000) }
 
@@ -58,7 +57,7 @@ struct StorePerfCommand: ParsableCommand {
             50, 16, &report)
         try measureFailover(store, &report)
         try measureMemory(store, lone, &report)
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 
     private static func key(_ number: Int) -> String { "key:" + String(1_000_000_000_000 + number).dropFirst() }

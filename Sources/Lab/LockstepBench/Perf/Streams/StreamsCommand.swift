@@ -27,8 +27,7 @@ struct StreamsCommand: ParsableCommand {
     @Option(help: ArgumentHelp("The SVG file for a plot of the latencies.", valueName: "path"))
     var plot: String?
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     private struct Measured {
         let name: String
@@ -60,7 +59,7 @@ struct StreamsCommand: ParsableCommand {
             try Self.drawing(of: ours + [theirs].compactMap(\.self)).write(
                 toFile: plot, atomically: true, encoding: .utf8)
         }
-        try report.print(asJSON: json)
+        try output.write(report)
     }
 
     private func measureLockstep() throws -> [Measured] {

@@ -37,8 +37,7 @@ struct FabricCommand: AsyncParsableCommand {
 
     @OptionGroup(title: "Across hosts") var hosts: HostOptions
 
-    @Flag(help: "Print the result as one line of JSON.")
-    var json = false
+    @OptionGroup var output: ReportOutput
 
     func validate() throws {
         for (bytes, limit, name) in [
@@ -55,7 +54,7 @@ struct FabricCommand: AsyncParsableCommand {
         let setup = setup
         guard let found = try await measure(setup) else { return }
         let report = try FabricReport(setup, found.messages)
-        Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try output.write(report)
     }
 
     private var setup: WriteSetup {

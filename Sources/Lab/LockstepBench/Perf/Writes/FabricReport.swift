@@ -2,7 +2,7 @@ import LockstepConsole
 import LockstepFleet
 
 /// The results of measuring writes between two members.
-struct FabricReport {
+struct FabricReport: PrintableReport {
     let setup: WriteSetup
     private let writer: WritesFigures
 
