@@ -1,5 +1,4 @@
 import ArgumentParser
-import CLockstep
 import FoundationEssentials
 import Glibc
 import Lockstep
@@ -46,7 +45,7 @@ struct MountCommand: AsyncParsableCommand {
 
     static func time(_ text: String) throws -> Timestamp {
         if let ago = Formats.duration.parse(text), ago < .seconds(1 << 32) {
-            return Timestamp(nanoseconds: lockstep_realtime_ns()) + (.zero - ago)
+            return Timestamp.present + (.zero - ago)
         }
         let dates = [true, false].lazy.compactMap {
             try? Date.ISO8601FormatStyle(includingFractionalSeconds: $0).parse(text)

@@ -1,4 +1,3 @@
-import CLockstep
 import Lockstep
 import LockstepConsole
 
@@ -82,7 +81,7 @@ extension NodeStatus {
 
     /// The age of the cluster's state.
     private var age: String {
-        let present = Timestamp(nanoseconds: lockstep_realtime_ns())
+        let present = Timestamp.present
         return began.map { ", which began \(max(0, (present - $0).components.seconds).grouped) s ago" } ?? ""
     }
 

@@ -63,8 +63,3 @@ struct Settings: Codable, Sendable {
 
 /// The error of a shard that has no copy of the settings yet. The call has done nothing.
 struct SettingsMissing: Error, Codable {}
-
-extension Timestamp {
-    /// The milliseconds since 1970.
-    var milliseconds: Int { Int(nanoseconds / 1_000_000) }
-}

@@ -1,4 +1,3 @@
-import Glibc
 import LockstepShards
 
 /// The version of a change. Each change of a key has a greater version than the change before.
@@ -51,14 +50,5 @@ public enum Condition: Codable, Sendable, Hashable {
     func check(_ entry: Entry?) throws(StoreError) {
         let present = entry.map { Version(rawValue: $0.version) }
         guard self == .always || self == present.map(Self.version) ?? .absent else { throw .conflict(present: present) }
-    }
-}
-
-extension Timestamp {
-    /// The time of this host's clock.
-    static var present: Timestamp {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return Timestamp(nanoseconds: Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec))
     }
 }

@@ -56,8 +56,3 @@ extension Duration {
     /// The milliseconds, rounded up, and at most a hundred years.
     package var wholeMilliseconds: Int { Int(max(0, min((self / .milliseconds(1)).rounded(.up), 3.2e12))) }
 }
-
-extension Timestamp {
-    /// The milliseconds since 1970.
-    var milliseconds: Int { Int(nanoseconds / 1_000_000) }
-}

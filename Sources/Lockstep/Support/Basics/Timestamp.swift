@@ -1,3 +1,5 @@
+import CLockstep
+
 /// A point in time, in nanoseconds since the beginning of 1970.
 public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringConvertible {
     /// The nanoseconds since the beginning of 1970, in Unix time.
@@ -5,6 +7,12 @@ public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringCo
 
     /// Makes a point in time.
     public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
+
+    /// The time of this host's clock.
+    package static var present: Timestamp { Timestamp(nanoseconds: lockstep_realtime_ns()) }
+
+    /// The milliseconds since 1970.
+    @inlinable package var milliseconds: Int { Int(nanoseconds / 1_000_000) }
 
     /// The time from an earlier point to a later one.
     public static func - (later: Timestamp, earlier: Timestamp) -> Duration {
