@@ -61,7 +61,7 @@ public final class Collectives: Sendable {
     package static var group: GroupID { Teams.group }
 
     /// Returns the number of participants of a team's next operation, and the number of those that wait to form or to join the team.
-    public func census(of team: String) async throws -> (participants: Int, waiting: Int) {
+    package func census(of team: String) async throws -> (participants: Int, waiting: Int) {
         let counts = try await teams.census(of: team)
         return (counts[0], counts[1])
     }

@@ -6,7 +6,7 @@ extension Team {
     ///
     /// The elements are unchanged if the operation throws.
     @discardableResult
-    public nonisolated(nonsending) func allReduce(inPlace buffer: ElementBuffer, _ reduction: Reduction) async throws
+    package nonisolated(nonsending) func allReduce(inPlace buffer: ElementBuffer, _ reduction: Reduction) async throws
         -> [Participant]
     {
         let chunks = try await operate { try await reducedChunks(of: buffer, reduction) }
@@ -17,7 +17,7 @@ extension Team {
     /// Combines the elements of all participants, and returns this participant's chunk of the result with its positions.
     ///
     /// - Throws: As ``allReduce(_:_:)``.
-    public nonisolated(nonsending) func reduceScatter(buffer: ElementBuffer, _ reduction: Reduction) async throws
+    package nonisolated(nonsending) func reduceScatter(buffer: ElementBuffer, _ reduction: Reduction) async throws
         -> Agreed<(range: Range<Int>, elements: ElementBuffer)>
     {
         try await operate {
@@ -34,7 +34,7 @@ extension Team {
     ///
     /// - Throws: As ``broadcast(_:from:)``, and ``CollectiveError/Code/mismatch`` at a participant that has another number of elements
     ///   than the root.
-    public nonisolated(nonsending) func broadcast(inPlace buffer: ElementBuffer, from root: Participant) async throws {
+    package nonisolated(nonsending) func broadcast(inPlace buffer: ElementBuffer, from root: Participant) async throws {
         try await operate {
             let outcome = try await round(
                 Signature(.broadcast, of: buffer, root: root), root == me ? contribution(ofAll: buffer) : Contribution()
@@ -53,7 +53,7 @@ extension Team {
     /// Returns the elements of all contributors one after the other, and the number of each contributor's elements.
     ///
     /// - Throws: As ``allReduce(_:_:)``.
-    public nonisolated(nonsending) func allGather(buffer: ElementBuffer) async throws -> Agreed<
+    package nonisolated(nonsending) func allGather(buffer: ElementBuffer) async throws -> Agreed<
         (elements: ElementBuffer, counts: [Int])
     > {
         try await operate {
@@ -69,7 +69,7 @@ extension Team {
     ///   - buffer: The parts, one after the other.
     ///   - counts: The number of elements for each of ``participants``.
     /// - Throws: As ``allReduce(_:_:)``, and ``CollectiveError/Code/invalid`` if the counts do not add up to the buffer's.
-    public nonisolated(nonsending) func allToAll(buffer: ElementBuffer, counts: [Int]) async throws
+    package nonisolated(nonsending) func allToAll(buffer: ElementBuffer, counts: [Int]) async throws
         -> Agreed<(elements: ElementBuffer, counts: [Int])>
     {
         guard counts.allSatisfy((0...buffer.count).contains), counts.reduce(0, &+) == buffer.count else {

@@ -3,16 +3,16 @@ import Lockstep
 /// Elements in row-major order whose type is known only at run time, such as a tensor of another library.
 ///
 /// `@unchecked Sendable`: the caller of an operation leaves the memory alone until the operation has ended.
-public final class ElementBuffer: @unchecked Sendable, Elements {
+package final class ElementBuffer: @unchecked Sendable, Elements {
     /// The bytes of the elements. If an operation has returned this buffer, they are valid while the buffer is referenced.
-    public let memory: UnsafeMutableRawBufferPointer
+    package let memory: UnsafeMutableRawBufferPointer
     /// The type of the elements.
-    public let elementType: ElementType
+    package let elementType: ElementType
     let rowShape: [Int]
     private let isOwner: Bool
 
     /// The number of elements.
-    public var count: Int { memory.count / elementType.size }
+    package var count: Int { memory.count / elementType.size }
 
     /// Refers to elements without copying them.
     ///
@@ -21,7 +21,7 @@ public final class ElementBuffer: @unchecked Sendable, Elements {
     ///   - type: The type of the elements.
     ///   - shape: The length of each dimension. The participants of an operation must agree on all lengths but the first.
     /// - Throws: ``CollectiveError/Code/invalid`` if no memory can have this address and shape.
-    public init(borrowing start: UnsafeMutableRawPointer?, of type: ElementType, shape: [Int]) throws {
+    package init(borrowing start: UnsafeMutableRawPointer?, of type: ElementType, shape: [Int]) throws {
         let size = shape.reduce(type.size as Int?) { size, length in
             guard let product = size?.multipliedReportingOverflow(by: length), !product.overflow, length >= 0 else {
                 return nil

@@ -87,7 +87,7 @@ final class DirectSocket: Sendable {
 extension Channel {
     /// Keeps the socket from child processes, which SwiftNIO does not. A child would hold the node's port, and hide the end of its
     /// connections from their peers. Call it on the channel's thread.
-    package func closeOnExec() throws {
+    func closeOnExec() throws {
         _ = try pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             fcntl($0, F_SETFD, FD_CLOEXEC)
         }

@@ -35,12 +35,12 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     }
 
     /// The shard of each slot, as runs of consecutive slots in ascending order. During a resize some slots may have moved on already.
-    public var layout: [(slots: Range<Int>, shard: Int)] {
+    package var layout: [(slots: Range<Int>, shard: Int)] {
         get async throws { try await groups.withControl(within: timeout) { try await $0.summary().layout.runs } }
     }
 
     /// The number of shards that have a group. It includes the shards that a resize has emptied.
-    public var groupCount: Int {
+    package var groupCount: Int {
         get async throws { try await groups.withControl(within: timeout) { try await $0.summary().groupCount } }
     }
 

@@ -6,13 +6,13 @@ public struct LocalKeys {
     public let containsAll: Bool
 
     /// The index of the shard; 0 if the actor has no shards.
-    public var shardIndex: Int { shard.place?.index ?? 0 }
+    package var shardIndex: Int { shard.place?.index ?? 0 }
 
     /// Returns whether the shard can use the keys at a position.
     public func contains(_ position: KeyPosition) -> Bool { containsAll || shard.scope.permits(position.rawValue) }
 
     /// Returns the consecutive slots, from `slot` on, in which the shard can use all keys. The range may be empty.
-    public func slots(from slot: Int) -> Range<Int> {
+    package func slots(from slot: Int) -> Range<Int> {
         slot..<(containsAll ? Slot.count : (slot..<Slot.count).first { !shard.isLocal($0) } ?? Slot.count)
     }
 }
