@@ -300,6 +300,11 @@ struct StreamTests {
                 $0.map { "\($1.offset) \($0)" }
             }
             #expect(try await ledger["c"].group.wait(timeout: .seconds(60)) { $0.all(after: 1401) } == expected)
+            // A removed consumer has lost its positions, so it begins again.
+            try await stream.removeConsumer("ledger")
+            try await stream.addConsumer("ledger", calling: Callback(Ledger.self, in: "ledger", method: "note(_:)"))
+            let twice = expected.mapValues { $0 + $0 }
+            #expect(try await ledger["c"].group.wait(timeout: .seconds(60)) { $0.all(after: 2802) } == twice)
         }
     }
 }

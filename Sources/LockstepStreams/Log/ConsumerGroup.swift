@@ -75,6 +75,8 @@ package struct ConsumerGroup: Codable, Sendable {
     package private(set) var kind = ""
     /// The time at which the members that delay the rebalance are removed.
     private var phaseDeadline = 0
+    /// The history of the log in which the members have joined.
+    private var history: HistoryID?
     var alarm = Alarm()
     /// The number of positions that the group has committed. A group without members and positions is removed.
     var positionCount = 0
@@ -210,6 +212,12 @@ package struct ConsumerGroup: Codable, Sendable {
 
     /// Removes the members that are silent, or delay a rebalance.
     mutating func expire(at now: Int) { remove(members.filter { deadline(of: $0) ?? .max <= now }.map(\.id), at: now) }
+
+    /// Removes all members if the log has been restored. Their offsets may lie beyond new records, so they must join again, and go on
+    /// from the committed positions.
+    mutating func enter(_ history: HistoryID?, at now: Int) {
+        if exchange(&self.history, with: history) != history { remove(members.map(\.id), at: now) }
+    }
 
     /// Gives all members their whole time again, after an outage in which no member could be heard.
     mutating func forgive(at now: Int) {

@@ -28,16 +28,21 @@ struct Producer: Codable, Sendable {
 
     /// Notes the batch of a Kafka producer, whose sequence numbers count its records without gaps.
     ///
-    /// - Parameter mayBeForgotten: True if the producer may have earlier batches that this value does not show.
+    /// - Parameters:
+    ///   - mayBeForgotten: True if the producer may have earlier batches that this value does not show.
+    ///   - historyBegan: The time of the last restore. The first batch after it may follow lost batches.
     /// - Returns: The offset that the batch has already; nil for a new batch.
-    mutating func note(_ batch: Written, epoch: Int, mayBeForgotten: Bool, at time: Int) throws(StreamError) -> Int? {
+    mutating func note(_ batch: Written, epoch: Int, mayBeForgotten: Bool, historyBegan: Int = 0, at time: Int)
+        throws(StreamError) -> Int?
+    {
         guard epoch >= self.epoch else { throw .staleEpoch }
         let earlier = epoch == self.epoch ? recent : []
         if let same = earlier.first(where: { ($0.sequence, $0.count) == (batch.sequence, batch.count) }) {
             return same.offset
         }
         let expected = earlier.last.map { ($0.sequence + $0.count) & Int(Int32.max) } ?? 0
-        guard batch.sequence == expected || recent.isEmpty && mayBeForgotten && batch.sequence > 0 else {
+        let allowsGap = recent.isEmpty ? mayBeForgotten : lastActive < historyBegan
+        guard batch.sequence == expected || allowsGap && batch.sequence > expected else {
             throw .outOfOrder(sequence: batch.sequence, expected: expected)
         }
         (self.epoch, recent, lastActive) = (epoch, earlier.suffix(Self.recentCount - 1) + [batch], time)

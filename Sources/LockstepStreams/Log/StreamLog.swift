@@ -38,6 +38,10 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     /// The last producer at the last deletion. A later stream may have the name of a stream in which these producers have written.
     private var lastProducerAtDeletion = 0
 
+    /// The history in which a producer was last heard, and the time at which the first producer was heard in it.
+    private var producerHistory: HistoryID?
+    private var producerHistoryBegan = 0
+
     private var now: Int { context.now.milliseconds }
 
     // MARK: - Streams
@@ -127,10 +131,16 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
 
     /// Returns a number for an idempotent producer. It is a time, so that it does not repeat after a restore.
     package distributed func newProducer() -> Int {
-        let number = max(lastProducer + 1, Int(context.now.nanoseconds / 1000))
-        if lastProducer == 0 { lastForgottenProducer = number - 1 }
-        lastProducer = number
-        return number
+        noteHistory()
+        lastProducer = max(lastProducer + 1, Int(context.now.nanoseconds / 1000))
+        return lastProducer
+    }
+
+    /// After a restore, every earlier producer may have written batches that the log has lost.
+    private func noteHistory() {
+        guard lastProducer == 0 || producerHistory != context.history else { return }
+        lastProducer = max(lastProducer, Int(context.now.nanoseconds / 1000))
+        (lastForgottenProducer, producerHistory, producerHistoryBegan) = (lastProducer, context.history, now)
     }
 
     package distributed func append(_ appends: [Append]) -> [PartitionResult] {
@@ -153,6 +163,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
     {
         let write = append.id
         guard let sequence = write?.sequence ?? batch.producer?.sequence else { return nil }
+        noteHistory()
         let key = ProducerKey(partition: id, number: batch.producer?.id, name: write?.producer)
         let written = Producer.Written(sequence: sequence, count: batch.count, offset: offset)
         let lastUnknown = max(lastForgottenProducer, streams[append.partition.stream]?.lastEarlierProducer ?? 0)
@@ -161,7 +172,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
             if let (number, epoch, _) = batch.producer, write == nil {
                 try producer.note(
                     written, epoch: epoch, mayBeForgotten: number <= lastUnknown || number > lastProducer,
-                    at: now)
+                    historyBegan: producerHistoryBegan, at: now)
             } else {
                 try producer.note(written, at: now)
             }
@@ -340,6 +351,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         }
         var group = groups[name] ?? ConsumerGroup()
         let before = (phase: group.phase, count: group.members.count)
+        group.enter(context.history, at: now)
         let result = try body(&group)
         if let time = group.nextDeadline, time < group.alarm.time {
             let timer = try after(.milliseconds(max(0, time - now))).expireMembers(of: name)
