@@ -1,3 +1,4 @@
+import Distributed
 import LockstepShards
 import LockstepTesting
 import Testing
@@ -10,6 +11,22 @@ private func connect(to node: Node) async throws -> Client {
 
 private func code(_ body: () async throws -> Void) async -> LockstepError.Code? {
     await #expect(throws: LockstepError.self) { try await body() }?.code
+}
+
+/// A value that cannot travel between shards.
+struct Anchor: Codable, Sendable {
+    func encode(to encoder: any Encoder) throws { throw CancellationError() }
+}
+
+@Replicated
+distributed actor Anchors {
+    private var anchors = KeyedMap<String, Anchor>()
+
+    /// Returns true if the name is new.
+    @Keyed(by: "name") distributed func add(_ name: String) -> Bool {
+        defer { anchors[name] = Anchor() }
+        return anchors[name] == nil
+    }
 }
 
 @Suite("Calls by key", .timeLimit(.minutes(2)))
@@ -165,6 +182,17 @@ struct ResizeTests {
             for name in some + some { calls.append(try await remote.pipeline.copyNote(of: name)) }
             for call in calls { #expect(try await call.value == note) }
             await client.close()
+        }
+    }
+
+    @Test("A resize reports the entries that cannot move, and resizing back finds them again")
+    func entriesThatStay() async throws {
+        try await withCluster(of: 1) { nodes in
+            let anchors = try await nodes[0].host("anchors", shards: 1) { Anchors(actorSystem: $0) }
+            for name in names { #expect(try await anchors.add(name)) }
+            #expect(await code { try await anchors.shards.resize(to: 2) } == .shardsInconsistent)
+            try await anchors.shards.resize(to: 1)
+            for name in names { #expect(try await anchors.add(name) == false) }
         }
     }
 

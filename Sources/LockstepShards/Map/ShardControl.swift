@@ -41,15 +41,21 @@ package struct ShardControl: Sendable {
         }
     }
 
+    private func check(_ survey: ShardMap.Progress) throws {
+        if let reason = survey.halt { throw LockstepError.inconsistent(map.group.id, reason) }
+        guard let damage = survey.reports.lazy.compactMap(\.damage).first else { return }
+        throw LockstepError(
+            .shardsInconsistent,
+            """
+            In "\(map.group.id)", \(damage). Check that the entries decode all that they encode, and have at most 512 MiB. Calls \
+            find an entry that has stayed behind when a resize gives its slot back, so try the former number of shards.
+            """)
+    }
+
     /// See ``Shards/verify()``.
     package func verify() async throws -> [ShardStatus] {
         let survey = try await survey()
-        if let reason = survey.halt { throw LockstepError.inconsistent(map.group.id, reason) }
-        if let damage = survey.reports.lazy.compactMap(\.damage).first {
-            throw LockstepError(
-                .shardsInconsistent,
-                "In \"\(map.group.id)\", \(damage). Check that the entries decode all that they encode.")
-        }
+        try check(survey)
         return survey.reports.map {
             ShardStatus(
                 index: $0.shard, slots: RangeSet($0.slots).slotCount, entries: $0.entries, heldSlots: $0.heldSlots)
@@ -83,7 +89,8 @@ package struct ShardControl: Sendable {
     /// See ``Shards/resize(to:progress:)``.
     package func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
         guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
-        _ = try await verify()
+        // Entries that have stayed behind do not prevent a resize, which may be the way back to them.
+        _ = try await survey()
         try await map.resize(to: count, among: map.group.members.count)
         let start = now()
         var surveyedAt = start
@@ -95,6 +102,7 @@ package struct ShardControl: Sendable {
             _ = try await survey(consequence: "The resize goes on when they do")
             surveyedAt = now()
         }
+        try check(await survey(consequence: "The slots have moved"))
     }
 
     /// See ``Shards/repairAcceptingLoss()``.
