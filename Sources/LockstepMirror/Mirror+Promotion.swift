@@ -34,7 +34,7 @@ extension Mirror {
                 for witness in witnesses {
                     _ = try revoke(at: witness, promotions: promotions, directory, isTrial: true)
                 }
-                try drain(into: directory, until: isCancelled, say)
+                try drain(into: directory, from: cut, until: isCancelled, say)
                 cut = try verifiedCut(in: directory)
             }
             // The mirror has granted no lease since it was stopped.
@@ -137,7 +137,10 @@ extension Mirror {
     }
 
     /// Catches up, stops the primary cluster, takes its last updates, and ends its members for good.
-    private func drain(into directory: MirrorDirectory, until isCancelled: () -> Bool, _ say: (String) -> Void) throws {
+    private func drain(
+        into directory: MirrorDirectory, from cut: [String: GroupHistory], until isCancelled: () -> Bool,
+        _ say: (String) -> Void
+    ) throws {
         say(
             "The promotion catches up with \"\(directory.store.manifest.owner.cluster)\", stops that cluster, and takes its last updates."
         )
@@ -154,7 +157,12 @@ extension Mirror {
         }
         follower.noteCompleteness()
         var problem = "it could not take the last updates. \(follower.obstacle ?? "The cluster does not answer.")"
-        if let reading = follower.drained {
+        let dormant = follower.dormantGroup(beyond: cut)
+        if let dormant {
+            problem =
+                "it lacks updates of \"\(dormant)\", which no member hosts. Host that group, or remove it with `lockstep group delete`."
+        }
+        if dormant == nil, let reading = follower.drained {
             directory.record.isDrained = try follower.supersede(after: reading)
             problem = "the cluster has changed while its members were ended, so it may have answered further updates."
         } else {

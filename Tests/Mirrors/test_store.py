@@ -350,6 +350,37 @@ def test_a_second_mirror_cannot_take_a_new_node_from_the_first_mirror():
         region.wait_for_mirror(node=2)
 
 
+def test_a_planned_promotion_has_the_added_shards_of_nodes_that_have_restarted_without_a_lease():
+    with Region(fence="witness") as region:
+        region.start_mirror()
+        region.run("shards", "resize", "store", "--to=4")
+        region.wait_for_mirror()
+        region.kill("mirror")
+        assert region.connect(0)("MSET", *range(80)) == "OK"
+        region.kill("witness", 0, 1, 2)
+        for node in range(3):
+            region.start(node)
+        until(lambda: "store/3" in [group["group"] for group in region.status()["groups"]])
+        region.run(*region.promotion())
+        del region.processes["witness"]
+        region.take_over()
+        assert region.connect(1)("DBSIZE") == 40
+
+
+def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_node_hosts():
+    with Region("--kafka-port=0") as region:
+        port = until(lambda: re.search(r"Kafka clients at (\S+)", region.log(0)))[1]
+        subprocess.run(["kcat", "-b", port, "-t", "topic", "-P"], input=b"record", check=True, timeout=PATIENCE)
+        region.kill(0, 1, 2)
+        region.options = []
+        region.start_all()
+        region.start_mirror()
+        region.wait_for_mirror()
+        assert region.spawn("promotion", *region.promotion()).wait(PATIENCE) != 0
+        assert 'it lacks updates of "streams"' in region.log("promotion")
+        assert region.connect(0)("SET", "a", 1) == "OK"
+
+
 def test_a_mirror_restarts_and_is_promoted_after_its_only_seed_has_left():
     with Region() as region:
         region.start_mirror(seeds=region.seeds[2:])

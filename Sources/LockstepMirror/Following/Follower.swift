@@ -337,7 +337,7 @@ final class Follower {
     private var expected: Set<String> {
         var groups: Set<String> = []
         for member in members.values where member.isCurrent {
-            for (group, standing) in member.standings where standing != .dormant { groups.insert(group) }
+            for (group, standing) in member.standings where !standing.isDormant { groups.insert(group) }
         }
         return groups
     }
@@ -456,6 +456,16 @@ final class Follower {
         meter.covered.flatMap { reading in
             pauses && reading.hosts.allSatisfy { members[$0]?.pausedRound ?? .max <= reading.round } ? reading : nil
         }
+    }
+
+    /// Returns a group that no member runs, and of which a member has later updates than a cut. No member can send those updates.
+    func dormantGroup(beyond cut: [String: GroupHistory]) -> String? {
+        let running = expected
+        for case (let group, .dormant(let version)) in members.values.flatMap(\.standings)
+        where !running.contains(group) && version > cut[group]?.end.version ?? 0 {
+            return group
+        }
+        return nil
     }
 
     /// True if a member has confirmed a pause, and not yet its end.

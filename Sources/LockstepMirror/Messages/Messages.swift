@@ -121,8 +121,10 @@ enum Standing: Codable, Sendable, Equatable {
     case held(origin: UInt64, end: UInt64)
     /// The group runs without this member, or may run later.
     case expected
-    /// Only data directories have the group, because the present release does not host it.
-    case dormant
+    /// Only data directories have the group, because the present release does not host it. Its log ends at this version.
+    case dormant(version: UInt64)
+
+    var isDormant: Bool { if case .dormant = self { true } else { false } }
 }
 
 /// A request to a witness.

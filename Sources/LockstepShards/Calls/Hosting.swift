@@ -37,7 +37,12 @@ extension Node {
         performing perform: @escaping @Sendable (Replica.Effect, EffectID) async throws -> Void,
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
-        let shards = try await Shards.host(name, count: shards, on: self, options, ShardTuning(), make) {
+        // The map cannot be asked while a mirror's fence is closed, and a shard that stays unhosted counts as dropped by the release.
+        let begun = begunDurableGroups
+        let existing = (1...ShardMap.shardsMax).last { begun.contains(name.shard($0 - 1).name) }
+        let shards = try await Shards.host(
+            name, count: shards, existing: existing, on: self, options, ShardTuning(), make
+        ) {
             group, options, make in
             try await self.host(group, placement: placement, options: options, performing: perform, make)
         }
@@ -89,8 +94,11 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
     package typealias Make = @Sendable (LockstepSystem) throws -> Replica
 
     /// Hosts the first shards and the map, and from then on the shards that the map asks for.
+    ///
+    /// - Parameter existing: The number of shards that are known to exist, which are hosted in place of the first `count`.
     package static func host(
-        _ name: GroupID, count: Int, on host: some GroupHost, _ options: GroupOptions, _ tuning: ShardTuning,
+        _ name: GroupID, count: Int, existing: Int? = nil, on host: some GroupHost, _ options: GroupOptions,
+        _ tuning: ShardTuning,
         _ make: @escaping Make,
         hostShard: @escaping @Sendable (GroupID, GroupOptions, @escaping Make) async throws -> Replica.Handle
     ) async throws -> Shards {
@@ -122,7 +130,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 cause: error)
         }
         let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)
-        try await groups.open(first: count)
+        try await groups.open(first: existing ?? count)
         Task.detached { await follow(map, groups, firstCount: count) }
         return Shards(name, groups, timeout: map.group.usualTimeout, flaw: tuning.flaw)
     }

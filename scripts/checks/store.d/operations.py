@@ -12,7 +12,7 @@ import tempfile
 import time
 import urllib.request
 
-from harness import LOCKSTEP, free_ports, wait_for
+from harness import LOCKSTEP, Store, free_ports, wait_for
 
 
 def lockstep(*arguments):
@@ -80,3 +80,9 @@ with tempfile.TemporaryDirectory() as folder:
             start(name)
         assert [wait_for(ports[name])("GET", "a") for name in "abc"] == [b"1"] * 3
     print("The store comes back after only its witnesses have survived.")
+
+with Store("--shards=2") as sharded:
+    sharded.kill(0)
+    sharded.options = ["--shards=4"]
+    sharded.start_all()
+print("A node ignores --shards at a later start.")

@@ -1,5 +1,6 @@
 import Distributed
 import LockstepFabric
+import LockstepLog
 import Logging
 
 /// This process as a member of a cluster: it hosts replicas and calls groups.
@@ -196,6 +197,19 @@ public final class Node: Sendable {
         _ make: @escaping @Sendable (Node) async throws -> Value
     ) async throws -> Value {
         try await lifecycle.nodeLocals.value { [self] in try await make(self) }
+    }
+
+    package var logger: Logger { lifecycle.incarnation.logger }
+
+    /// The durable groups that have begun, as far as the data directory or the cluster shows them. It needs no call of any group.
+    package var begunDurableGroups: Set<String> {
+        let incarnation = lifecycle.incarnation
+        let stored = incarnation.registry.pollers.log?.store.manifest.groups ?? [:]
+        var names = Set(stored.keys.filter { stored[$0]?.stored.vote.origin ?? 0 != 0 })
+        if let (catalogue, _) = incarnation.deleter.catalogue.latest {
+            for (name, origin) in catalogue.durableOrigins where origin != 0 { names.insert(name) }
+        }
+        return names
     }
 
     /// Begins to accept channels for this node's present incarnation. One module of a node may do so.
