@@ -102,7 +102,7 @@ extension GroupRegistry {
             )
         }
         let state = first.inIsolationOfItsMaker(ActorReplica<Replica>.captureState(of:))
-        let log = try await NodeLog.read(within: node.configuration.joinTimeout) {
+        let log = try await NodeLog.read(within: node.loadTimeout) {
             let log = try GroupLog(
                 group, channel.schema, build: channel.options.build ?? lockstep_build_id(), channel.options.snapshots,
                 signing: channel.options.signing, in: node

@@ -9,6 +9,8 @@ import Synchronization
 package final class NodeLog: Sendable {
     let store: LogStore
     let configuration: NodeConfiguration
+    /// The time for checking a group's files: `joinTimeout`, and a second for each MiB, because a new release decodes each snapshot.
+    let loadTimeout: Duration
     let rules: Rules
     let logger: Logger
     /// The time at which the directory was locked. Its former process has granted no lease since.
@@ -62,6 +64,8 @@ package final class NodeLog: Sendable {
     }
 
     private init(_ store: LogStore, _ configuration: NodeConfiguration, _ rules: Rules, _ logger: Logger) {
+        let bytes = store.manifest.groups.values.reduce(0) { $0 + ($1.snapshots.first.map($1.bytes(from:)) ?? 0) }
+        loadTimeout = configuration.joinTimeout + .seconds(bytes >> 20)
         (self.store, self.configuration, self.rules, self.logger) = (store, configuration, rules, logger)
         fence = configuration.mirror.map { _ in Fence() }
         acceptedLosses = Mutex(Set(store.manifest.groups.filter(\.value.stored.acceptsLoss).keys))
@@ -100,7 +104,8 @@ package final class NodeLog: Sendable {
     {
         let reply = PendingReply(onCancel: .ends)
         return try await reply.value(
-            within: timeout, or: "The data directory did not answer within \(timeout). Check its disk, or wait longer."
+            within: timeout,
+            or: "The data directory did not answer within \(timeout). Check its disk, or raise `joinTimeout`."
         ) {
             BlockingThread.run(named: "lockstep-disk") {
                 do { reply.succeed(try body()) } catch { reply.fail(LockstepError(storage: error)) }
