@@ -204,6 +204,8 @@ struct ClientTests {
         #expect(try await lit == Array(1...60))
         let again = beacon.group.changes(after: first)
         #expect(try await again.lit(upTo: 60) == Array(1...60))
+        // The client has never received the changes before its first watch.
+        #expect(try await beacon.group.changes(after: first - 1).first(1) == [.lagged(version: first)])
         await client.close()
         await leave(nodes)
     }

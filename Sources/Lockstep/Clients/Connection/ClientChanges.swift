@@ -24,8 +24,15 @@ final class ClientChanges: Sendable {
     func note(version: UInt64) { state.withLock { $0.version = max($0.version, version) } }
 
     /// Starts with the changes after `version`; nil means the version that the client knows.
-    func begin(after version: UInt64?) {
-        state.withLock { state in state.last = state.last ?? (version ?? state.version, .max) }
+    ///
+    /// - Returns: False if the changes have been started before.
+    func begin(after version: UInt64?) -> Bool {
+        state.withLock { state in
+            guard state.last == nil else { return false }
+            state.last = (version ?? state.version, .max)
+            feed.lack(upTo: version ?? state.version)
+            return true
+        }
     }
 
     /// Returns the version after which a member has to resume sending changes, and the number of changes of the next

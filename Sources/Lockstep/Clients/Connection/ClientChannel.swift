@@ -14,7 +14,6 @@ final class ClientChannel: Sendable {
     private let begun = Mutex<Deque<PendingReply>>([])
     /// The number of the next update.
     private let nextSequence = Mutex<UInt64>(0)
-    private let isWatching = Mutex(false)
 
     init(
         _ core: ClientCore, _ group: GroupID, _ schema: ActorSchema, _ policy: MemberPolicy, changes: ChangeFeed,
@@ -152,14 +151,7 @@ final class ClientChannel: Sendable {
 
     /// Returns the feed of changes that the group publishes from now on, or after `version`.
     func watch(after version: UInt64? = nil) -> ChangeFeed {
-        let begins = isWatching.withLock { isWatching in
-            defer { isWatching = true }
-            return !isWatching
-        }
-        if begins {
-            session.changes.begin(after: version)
-            submit(.watch, PendingReply(), deadline: .max)
-        }
+        if session.changes.begin(after: version) { submit(.watch, PendingReply(), deadline: .max) }
         return session.changes.feed
     }
 }

@@ -168,6 +168,9 @@ final class ChangeFeed: Sendable {
         if !isFirst { skip(to: last.version) }
     }
 
+    /// Notes that a client has asked only for the changes after `version`, so that a later reader of earlier changes is told of the gap.
+    func lack(upTo version: UInt64) { state.withLock { $0.lostVersion = version } }
+
     /// Notes that the changes up to `version` are missing on this node.
     func skip(to version: UInt64) {
         let waiting = state.withLock { state in
