@@ -9,6 +9,7 @@
 #include <spawn.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
@@ -55,6 +56,11 @@ bool lockstep_turn_is_over(uint32_t calls) {
     if (processor - used < 1000000) return false;
     used = processor;
     return true;
+}
+
+void lockstep_limit_arenas(void) {
+    long processors = sysconf(_SC_NPROCESSORS_ONLN);
+    if (!getenv("MALLOC_ARENA_MAX")) mallopt(M_ARENA_MAX, processors > 4 ? (int)processors : 4);
 }
 
 void lockstep_trim_heap(void) { malloc_trim(0); }

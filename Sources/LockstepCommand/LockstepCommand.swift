@@ -1,9 +1,13 @@
 import ArgumentParser
+import CLockstep
 import LockstepConsole
 
 @main
 enum Program {
-    static func main() async { await LockstepCommand.runAndExit() }
+    static func main() async {
+        lockstep_limit_arenas()
+        await LockstepCommand.runAndExit()
+    }
 }
 
 /// The command for users and operators.

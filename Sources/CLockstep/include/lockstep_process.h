@@ -29,6 +29,10 @@ bool lockstep_turn_is_over(uint32_t calls);
 // Makes the kernel end this process when the given parent is gone. -ESRCH: it is gone already.
 int lockstep_die_with_parent(pid_t parent);
 
+// Lets the heap have one arena for each processor and at least four, unless MALLOC_ARENA_MAX is set. Each arena keeps the memory of its
+// own peak, so with the usual eight for each processor a server seems to leak for hours. Call it before the first thread starts.
+void lockstep_limit_arenas(void);
+
 // Returns the free pages of the heap to the kernel.
 void lockstep_trim_heap(void);
 
