@@ -45,6 +45,12 @@ public final class Coordination: Sendable {
 
         /// Creates options that suit most clusters.
         public init() {}
+
+        /// Creates the options of a member without a Swift program. They are durable if possible, because a holder that is cut off
+        /// cannot notice that a restart of all nodes has freed its lock.
+        package init(on node: Node) {
+            if node.configuration.dataDirectory != nil { group.durability = .everyMember }
+        }
     }
 
     let coordinator: Coordinator.Handle

@@ -190,12 +190,14 @@ struct StoreCommand: AsyncParsableCommand {
         var settings = server
         settings.connectionsMax = min(
             server.connectionsMax, Int(clamping: limit.rlim_max / 8 * (streams == nil ? 6 : 3)))
-        let redis = try await RedisServer(serving: namespace, on: node, settings)
+        // Each server hosts a group and then waits for its data, which must not delay the other server's group.
+        let opening = Task { [settings] in try await RedisServer(serving: namespace, on: node, settings) }
         settings.listen = NodeAddress(bind, port: kafkaPort ?? 0)
         let kafka: KafkaServer? =
             if let streams {
                 try await KafkaServer(serving: streams, on: node, settings, partitions: kafkaPartitions)
             } else { nil }
+        let redis = try await opening.value
         let further = kafka.map { " and Kafka clients at \($0.address)" } ?? ""
         Terminal.writeLine(
             "\(configuration.name) \(LocalStore.readyText) \(redis.address)\(further) (process \(getpid())).")
@@ -209,14 +211,13 @@ struct StoreCommand: AsyncParsableCommand {
     /// If witnesses have kept the cluster alive while all other nodes were down, the store's groups in memory have lost their state, all
     /// together. They describe only connections, so one node deletes them. The teams go last, because the other nodes wait for them.
     private func hostCoordination(on node: Node) async throws {
-        let inMemory: [GroupID] =
-            ["store.watches", "store.redis", "streams.kafka", PipelineService.group] + Coordination.groups + [
-                Collectives.group
-            ]
+        let inMemory: [GroupID] = [
+            "store.watches", "store.redis", "streams.kafka", PipelineService.group, Collectives.group,
+        ]
         let deadline = ContinuousClock.now + node.configuration.joinTimeout
         while true {
             do {
-                _ = try await (node.collectives(), node.coordination(), node.hostPipelines())
+                _ = try await (node.collectives(), node.coordination(.init(on: node)), node.hostPipelines())
                 return
             } catch let error as LockstepError where error.code == .stateLost && .now < deadline {
                 let first = await node.views.first { _ in true }?.members.first { $0.role != .witness }
