@@ -246,7 +246,7 @@ let package = Package(
         .target(
             name: "LockstepByzantine",
             dependencies: [
-                "CLockstep", "Lockstep", .product(name: "Logging", package: "swift-log"),
+                "CLockstep", "Lockstep", "LockstepNetwork", .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
             ],
             swiftSettings: simulatedSwiftSettings),
@@ -262,6 +262,7 @@ let package = Package(
             name: "LockstepServing",
             dependencies: [
                 "Lockstep", "LockstepNetwork",
+                .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),

@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepNetwork
 import Logging
 import NIOCore
 import NIOPosix
@@ -125,14 +126,10 @@ public final class Party<Machine: AgreedMachine>: Sendable {
 
     private static func listen(at address: NodeAddress, for gateway: NIOLoopBound<Gateway>) async throws {
         do {
-            _ = try await ServerBootstrap(group: gateway.eventLoop).serverChannelOption(
-                .socketOption(.so_reuseaddr), value: 1
+            _ = try await ServerBootstrap(group: gateway.eventLoop).childChannelOption(
+                .tcpOption(.tcp_nodelay), value: 1
             )
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try gateway.value.accept(channel) }
-            }
-            .bind(host: address.host, port: address.port).get()
+            .listen(at: address) { try gateway.value.accept($0) }
         } catch {
             throw ByzantineError(
                 .invalidConfiguration, "The party cannot listen at \(address): \(error). Choose another address.")

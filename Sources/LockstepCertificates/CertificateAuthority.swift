@@ -96,6 +96,9 @@ package struct CertificateAuthority: Sendable {
             throw CertificateProblem("\(files.key) is not a private key in PEM.")
         }
         try CredentialFile(files.certificate).write(certificate, isReplacing: true)
+        // While the authority changes, the file has both authorities, and must keep them.
+        let trusted = ((try? CredentialFile(files.authority).read()) ?? "").filter { !$0.isWhitespace }
+        guard !trusted.contains(self.certificate.filter { !$0.isWhitespace }) else { return }
         try CredentialFile(files.authority).write(self.certificate, isReplacing: true)
     }
 

@@ -5,6 +5,8 @@ import SwiftASN1
 package struct CertificateFields: Sendable {
     /// The validity period, in seconds since 1970.
     package let validFrom, validUntil: Int
+    /// The encoded names of the signer and of the owner.
+    package let issuer, subject: ArraySlice<UInt8>
     package let organization: String?
     package let name: String?
     /// True if its key may sign other certificates.
@@ -24,9 +26,12 @@ package struct CertificateFields: Sendable {
         guard let body = try Self.children(of: DER.parse(bytes)).first else { throw Self.flaw("it is empty") }
         var fields = try Self.children(of: body)[...]
         if fields.first?.identifier == .init(tagWithNumber: 0, tagClass: .contextSpecific) { fields.removeFirst() }
-        // The serial number, the algorithm and the issuer come before the validity.
-        fields = fields.dropFirst(3)
-        guard let validity = fields.popFirst(), let subject = fields.popFirst() else { throw Self.flaw("it is short") }
+        // The serial number and the algorithm come first.
+        fields = fields.dropFirst(2)
+        guard let issuer = fields.popFirst(), let validity = fields.popFirst(), let subject = fields.popFirst() else {
+            throw Self.flaw("it is short")
+        }
+        (self.issuer, self.subject) = (issuer.encodedBytes, subject.encodedBytes)
         let times = try Self.children(of: validity).map(Self.seconds)
         guard times.count == 2 else { throw Self.flaw("it has no validity") }
         (validFrom, validUntil) = (times[0], times[1])

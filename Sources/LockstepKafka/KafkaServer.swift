@@ -34,7 +34,7 @@ public final class KafkaServer: Sendable {
         try configuration.check()
         let broker = try await Broker(streams, on: node, configuration, partitions: partitions)
         try await broker.waitUntilServing()
-        (port, address) = try await configuration.open(on: Broker.loop.eventLoop) { try broker.accept($0) }
+        (port, address) = try await configuration.open(for: node, on: Broker.loop.eventLoop) { try broker.accept($0) }
         let announced = configuration.announced(address, of: node)
         self.broker = broker
         tasks = [

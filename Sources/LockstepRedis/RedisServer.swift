@@ -30,7 +30,7 @@ public final class RedisServer: Sendable {
         try configuration.check()
         let server = try await Server(namespace, on: node, configuration)
         try await server.waitUntilLoaded(namespace)
-        (port, address) = try await configuration.open(on: RedisLoop.eventLoop) { channel in
+        (port, address) = try await configuration.open(for: node, on: RedisLoop.eventLoop) { channel in
             try RedisLoop.assumeIsolated { try server.accept(channel) }
         }
         self.server = server

@@ -40,7 +40,8 @@ final class Server {
     /// Returns when the node has loaded its replicas. Until then its port stays closed, so that clients use the other nodes.
     func waitUntilLoaded(_ namespace: Namespace) async throws {
         let isLoading = { (group: GroupReport) in
-            group.name.hasPrefix("\(namespace.name)/") && [.restoring, .recovering, .busy].contains(group.state)
+            group.state == .restoring
+                || group.name.hasPrefix("\(namespace.name)/") && [.recovering, .busy].contains(group.state)
         }
         while await node.report().groups.contains(where: isLoading) { try await Task.sleep(for: .milliseconds(20)) }
         await namespace.waitForSlots()

@@ -4,10 +4,6 @@ import LockstepNetwork
 import NIOCore
 import NIOPosix
 
-#if TLS
-    import NIOSSL
-#endif
-
 /// The settings of a port at which a node serves the clients of another system, such as Redis or Kafka.
 public struct PortConfiguration: Sendable {
     /// The address of the port. With port 0 the system chooses one.
@@ -17,6 +13,7 @@ public struct PortConfiguration: Sendable {
     /// The password of the user `default`. The server requires one unless it listens on loopback.
     public var password: String?
     /// The PEM files with the server's certificate chain and its private key; nil for no TLS. TLS needs the package trait `TLS`.
+    /// New connections use changed files after a few seconds.
     public var tls: (certificateFile: String, keyFile: String)?
     /// The most connections. The server refuses a further client.
     public var connectionsMax = 10_000
@@ -29,7 +26,7 @@ public struct PortConfiguration: Sendable {
 
     /// Throws `invalidConfiguration` if a server would refuse these settings. A program can call this before it joins its cluster.
     public func check() throws(LockstepError) {
-        _ = try encryption()
+        if let tls { _ = try PortCredentials(certificateFile: tls.certificateFile, keyFile: tls.keyFile, logger: nil) }
         guard password != "" else {
             throw LockstepError(.invalidConfiguration, "The password is empty. Choose a long one.")
         }
@@ -45,32 +42,11 @@ public struct PortConfiguration: Sendable {
         return address == "::1" || address?.hasPrefix("127.") == true
     }
 
-    /// Returns a function that prepares a new connection for TLS, if that is configured.
-    private func encryption() throws(LockstepError) -> @Sendable (any Channel) throws -> Void {
-        guard let (certificateFile, keyFile) = tls else { return { _ in } }
-        #if TLS
-            do {
-                var settings = try TLSConfiguration.makeServerConfiguration(
-                    certificateChain: NIOSSLCertificate.fromPEMFile(certificateFile).map { .certificate($0) },
-                    privateKey: .privateKey(NIOSSLPrivateKey(file: keyFile, format: .pem)))
-                settings.minimumTLSVersion = .tlsv12
-                let context = try NIOSSLContext(configuration: settings)
-                return { try $0.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: context)) }
-            } catch {
-                throw LockstepError(
-                    .invalidConfiguration,
-                    "\"\(certificateFile)\" and \"\(keyFile)\" must be readable PEM files with a certificate and its key: \(error)."
-                )
-            }
-        #else
-            throw LockstepError(
-                .invalidConfiguration,
-                "This build has no TLS, and cannot use \"\(certificateFile)\" and \"\(keyFile)\". Build it with `--traits TLS`."
-            )
-        #endif
-    }
-
     // MARK: - For servers
+
+    /// The time in which a client must have given the password.
+    package static let loginTimeout = TimeAmount.seconds(10)
+    private static let refusedMax = 32
 
     /// Returns whether a guess is the password. Any guess is right if there is no password.
     package func accepts(password guess: some Collection<UInt8>) -> Bool {
@@ -88,10 +64,17 @@ public struct PortConfiguration: Sendable {
     }
 
     /// Opens the port, and returns it with its address. `accept` runs on the event loop for each new connection.
-    package func open(on loop: any EventLoop, accept: @escaping @Sendable (any Channel) throws -> Void) async throws
+    package func open(for node: Node, on loop: any EventLoop, accept: @escaping @Sendable (any Channel) throws -> Void)
+        async throws
         -> (any Channel, NodeAddress)
     {
-        let encrypt = try encryption()
+        let credentials = try tls.map { [logger = node.logger] certificateFile, keyFile in
+            try RenewingCredentials([certificateFile, keyFile], logger: logger) { () throws(LockstepError) in
+                try PortCredentials(certificateFile: certificateFile, keyFile: keyFile, logger: logger)
+            }
+        }
+        credentials?.watch(every: .seconds(1))
+        let count = NIOLoopBoundBox.makeBoxSendingValue(0, eventLoop: loop)
         let bootstrap = ServerBootstrap(group: loop)
             .serverChannelOption(.backlog, value: 1024)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
@@ -103,7 +86,11 @@ public struct PortConfiguration: Sendable {
             .childChannelOption(.allowRemoteHalfClosure, value: true)
         do {
             return try await bootstrap.listen(at: listen) { channel in
-                try encrypt(channel)
+                // A refused client keeps its socket until it has read the reason. Such sockets must not take the descriptors of the log.
+                guard count.value - Self.refusedMax < connectionsMax else { throw ChannelError.ioOnClosedChannel }
+                count.value += 1
+                channel.closeFuture.whenComplete { _ in count.value -= 1 }
+                try (credentials?.current as? PortCredentials)?.encrypt(channel)
                 try accept(channel)
             }
         } catch let error where !(error is CancellationError) {

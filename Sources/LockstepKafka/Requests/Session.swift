@@ -34,7 +34,8 @@ final class Session {
     /// Serves the client until it leaves.
     func run() async {
         defer { connection.channel.close(promise: nil) }
-        let alarm = Broker.loop.eventLoop.scheduleTask(in: .seconds(10)) { [channel = connection.channel] in
+        let alarm = Broker.loop.eventLoop.scheduleTask(in: PortConfiguration.loginTimeout) {
+            [channel = connection.channel] in
             channel.close(promise: nil)
         }
         while true {

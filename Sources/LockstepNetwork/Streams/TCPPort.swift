@@ -48,11 +48,8 @@ final class TCPPort: StreamPort {
         _ channel: any Channel, _ security: StreamSecurity, _ strangers: Strangers,
         _ take: @escaping (IncomingStream) -> Bool
     ) throws {
-        guard strangers.add() else { throw ChannelError.ioOnClosedChannel }
-        let isKnown = NIOLoopBound(Flag(), eventLoop: channel.eventLoop)
-        channel.closeFuture.whenComplete { _ in
-            if !isKnown.value.isSet { strangers.remove() }
-        }
+        strangers.add(channel)
+        channel.closeFuture.whenComplete { _ in strangers.remove(channel) }
         try channel.setConnectionOptions()
         let socket = try TCPSocket()
         let whom = "process at \(channel.remoteAddress.map(NodeAddress.init)?.description ?? "an address unknown")"
@@ -66,10 +63,10 @@ final class TCPPort: StreamPort {
                 try gate.install(on: channel)
             }
         #endif
-        let handler = MessageHandler(socket) { bytes in
-            isKnown.value.isSet = true
-            strangers.remove()
-            guard let purpose = StreamPurpose(rawValue: bytes[0]) else { return false }
+        let handler = MessageHandler(socket) { [weak channel] bytes in
+            guard let channel, strangers.remove(channel), let purpose = StreamPurpose(rawValue: bytes[0]) else {
+                return false
+            }
             return take(IncomingStream(socket: socket, purpose: purpose))
         } onFlaw: {
             strangers.note("The \(whom) \($0)")
@@ -77,7 +74,7 @@ final class TCPPort: StreamPort {
         try channel.pipeline.syncOperations.addHandler(handler)
         socket.begin(on: channel)
         channel.eventLoop.scheduleTask(in: .nanoseconds(ControlLimit.silenceNanoseconds)) {
-            if !isKnown.value.isSet { channel.close(promise: nil) }
+            if strangers.remove(channel) { channel.close(promise: nil) }
         }
     }
 }
@@ -114,27 +111,35 @@ extension ServerBootstrap {
     }
 }
 
-private final class Flag {
-    var isSet = false
-}
-
-/// Counts the connections that have not stated their purpose, and reports their errors.
+/// Keeps the connections that have not stated their purpose, and reports their errors.
 private final class Strangers: Sendable {
-    private let count = Mutex(0)
+    private let channels = Mutex<[any Channel]>([])
     private let rejections: Mutex<RejectionLog>
 
     init(_ logger: Logger) { rejections = Mutex(RejectionLog(logger)) }
 
-    /// Counts a connection. Returns false if there are too many.
-    func add() -> Bool {
-        count.withLock { count in
-            guard count < ControlLimit.connectionsMax else { return false }
-            count += 1
+    /// Adds a connection. At the limit it closes the oldest, so that silent connections cannot keep others out.
+    func add(_ channel: any Channel) {
+        let oldest = channels.withLock { channels in
+            channels.append(channel)
+            return channels.count > ControlLimit.connectionsMax ? channels.removeFirst() : nil
+        }
+        guard let oldest else { return }
+        note(
+            "Over \(ControlLimit.connectionsMax) connections have not stated their purpose. Look for the process that opens them."
+        )
+        oldest.close(promise: nil)
+    }
+
+    /// Returns false if the connection was removed before.
+    @discardableResult
+    func remove(_ channel: any Channel) -> Bool {
+        channels.withLock { channels in
+            guard let place = channels.firstIndex(where: { $0 === channel }) else { return false }
+            channels.remove(at: place)
             return true
         }
     }
-
-    func remove() { count.withLock { $0 -= 1 } }
 
     func note(_ sentence: String) { rejections.withLock { $0.note(because: sentence) } }
 }

@@ -35,12 +35,14 @@
             let keyFile = PEMFile(what: "The key of the node's certificate", path: files.key, isSecret: true)
             own = PeerCertificate(chain[0])
             // While the authority changes, the file has the old and the new one.
-            let authorityEnd: Int = authorities.map { PeerCertificate($0).validUntil }.max() ?? .max
-            validUntil = chain.map { PeerCertificate($0).validUntil }.reduce(authorityEnd) { min($0, $1) }
+            let links = chain.map(PeerCertificate.init)
+            let issuers = authorities.map(PeerCertificate.init).filter { links.contains(where: $0.mayHaveIssued) }
+            validUntil = links.reduce(issuers.map(\.validUntil).max() ?? .max) { min($0, $1.validUntil) }
             var configuration = TLSConfiguration.makeServerConfiguration(
                 certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(try Self.key(keyFile)))
             configuration.minimumTLSVersion = .tlsv13
-            configuration.trustRoots = .certificates(authorities)
+            // Of two certificates of one authority the first counts, although it may have expired.
+            configuration.trustRoots = .certificates(authorities.sorted { $0.notValidAfter > $1.notValidAfter })
             // Nodes are identified by node name, not host name; `TLSGate` checks the node name.
             configuration.certificateVerification = .noHostnameVerification
             do {

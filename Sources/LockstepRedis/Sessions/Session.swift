@@ -53,11 +53,16 @@ final class Session {
 
     /// Serves the client until it leaves.
     func run() async {
+        var loginAlarm =
+            isAuthenticated
+            ? nil : RedisLoop.schedule(at: .now() + PortConfiguration.loginTimeout) { self.connection.close() }
+        defer { loginAlarm?.cancel() }
         while !isLeaving, let words = await connection.nextCommand() {
             let isSkipped = exchange(&skipsNextReply, with: false)
             if isSkipped { mute(true) }
             (lastActive, server.commandCount) = (.now(), server.commandCount + 1)
             await answering { try await handle(words) }
+            if loginAlarm != nil, isAuthenticated { loginAlarm.take()?.cancel() }
             if isSkipped { mute(false) }
             if reply.bytes.count > 1 << 16 { connection.flush() }
         }

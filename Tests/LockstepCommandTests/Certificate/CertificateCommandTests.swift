@@ -65,6 +65,16 @@ import LockstepProcesses
             #expect(after.text.contains("ok    \(nodes)/a/node.pem"), "\(after.text)")
         }
 
+        @Test("Renewal keeps the other authorities that a node trusts")
+        func keepsABundle() async throws {
+            _ = try await (makeAuthority(), makeNodes())
+            let path = "\(nodes)/a/authority.pem"
+            let bundle = try "Another authority\n" + String(contentsOfFile: path, encoding: .utf8)
+            try bundle.write(toFile: path, atomically: true, encoding: .utf8)
+            #expect(try await makeNodes("--renew").status == .code(0))
+            #expect(folder.text(of: "nodes/a/authority.pem") == bundle)
+        }
+
         @Test("The certificate command rejects a missing or foreign authority, a bad name and a bad term")
         func badAuthorityNameOrTermIsRejected() async throws {
             let without = try await makeNodes()

@@ -193,7 +193,7 @@ package final class ClientLoop: SocketLoop {
             """
             No member could be reached before the deadline, so the call was not sent. Check the network and that the \
             nodes are running, and try again.
-            """)
+            """ + (flaw.map { " \($0.message)" } ?? ""))
     }
 
     private func sendWaiting() {
@@ -211,7 +211,8 @@ package final class ClientLoop: SocketLoop {
     /// Returns false if the call has to wait. Updates of a session do not overtake each other.
     private func trySending(_ call: ClientCall, _ held: inout Set<ObjectIdentifier>) -> Bool {
         if case .connect = call.content {
-            if let flaw, links.allSatisfy({ !$0.isReady }), flaw.code == .invalidConfiguration {
+            // The flaw may be that of one member, such as an expired certificate, so all members are tried first.
+            if let flaw, links.allSatisfy({ !$0.isReady }), flaw.code == .invalidConfiguration, map.hasTriedAll() {
                 fail(call, flaw)
                 return true
             }

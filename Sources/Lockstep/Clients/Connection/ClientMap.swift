@@ -92,6 +92,9 @@ struct ClientMap {
     /// True if it is too early for another attempt.
     func rests(_ place: ClientPlace) -> Bool { failures[place].map { $0.until > now() } ?? false }
 
+    /// Returns true if an attempt has failed at each of the ``leads()``.
+    mutating func hasTriedAll() -> Bool { leads().allSatisfy { [failures] in failures[$0] != nil } }
+
     mutating func noteFailure(of place: ClientPlace) {
         // Members may come back under other names and addresses for ever.
         if failures.count > 4 * ControlLimit.membersMax { failures = failures.filter { $0.value.until > now() } }

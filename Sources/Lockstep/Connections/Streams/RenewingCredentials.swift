@@ -6,8 +6,8 @@ import Synchronization
 ///
 /// Changed files are read when they have stayed the same for one interval. If they are not valid together, as in the middle of
 /// a renewal, the former credentials stay in use.
-final class RenewingCredentials: StreamCredentials {
-    typealias Read = @Sendable () throws(LockstepError) -> any StreamCredentials
+package final class RenewingCredentials: StreamCredentials {
+    package typealias Read = @Sendable () throws(LockstepError) -> any StreamCredentials
 
     private struct State {
         var credentials: any StreamCredentials
@@ -27,17 +27,17 @@ final class RenewingCredentials: StreamCredentials {
     /// Reads the credentials.
     ///
     /// - Parameter read: Reads the files and checks them.
-    init(_ files: NodeCertificate.Files, logger: Logger, read: @escaping Read) throws(LockstepError) {
-        (paths, self.read, self.logger) = ([files.certificate, files.key, files.authority], read, logger)
+    package init(_ paths: [String], logger: Logger, read: @escaping Read) throws(LockstepError) {
+        (self.paths, self.read, self.logger) = (paths, read, logger)
         let versions = paths.map(FileVersion.init)
         state = Mutex(State(credentials: try read(), used: versions, seen: versions))
     }
 
-    var current: any StreamCredentials { state.withLock { $0.credentials } }
-    var validUntil: Int { current.validUntil }
+    package var current: any StreamCredentials { state.withLock { $0.credentials } }
+    package var validUntil: Int { current.validUntil }
 
     /// Looks at the files once in each interval, until the credentials are released.
-    func watch(every interval: Duration) {
+    package func watch(every interval: Duration) {
         Task { [weak self] in
             while (try? await sleep(for: interval)) != nil, let self {
                 // A file system may hang, so each look has a thread of its own, and looks do not pile up.

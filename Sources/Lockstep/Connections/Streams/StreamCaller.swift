@@ -27,7 +27,8 @@ extension StreamCaller {
         case .plaintext: self.security = .plaintext
         case .tls(let certificate):
             let files = certificate.files(of: node)
-            let credentials = try RenewingCredentials(files, logger: logger) { [network] () throws(LockstepError) in
+            let credentials = try RenewingCredentials([files.certificate, files.key, files.authority], logger: logger) {
+                [network] () throws(LockstepError) in
                 try network.credentials(files, of: node, logger: logger)
             }
             credentials.watch(every: .seconds(1))

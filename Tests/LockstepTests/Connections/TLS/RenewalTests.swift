@@ -2,6 +2,7 @@ import Foundation
 import Testing
 
 @testable import Lockstep
+@testable import LockstepNetwork
 
 @Suite("Renewed certificates", .timeLimit(.minutes(1)))
 struct RenewalTests {
@@ -23,7 +24,8 @@ struct RenewalTests {
             }
             return Numbered(validUntil: number)
         }
-        let credentials = try RenewingCredentials(files, logger: log.logger, read: read)
+        let credentials = try RenewingCredentials(
+            [files.certificate, files.key, files.authority], logger: log.logger, read: read)
 
         try "22".write(toFile: files.certificate, atomically: true, encoding: .utf8)
         for _ in 0..<3 { credentials.look() }
@@ -64,6 +66,25 @@ struct RenewalTests {
             let second = try await cluster.join("b")
             #expect(second.membership.view.members.count == 2)
             await leave([first, second])
+        }
+
+        @Test("A client connects although its first seeds have expired certificates")
+        func passesOverAnExpiredSeed() async throws {
+            let addresses = NodeAddress.free(4)
+            var cluster = ClusterFixture(size: 1, seeds: [addresses[3]])
+            let certificates = try TestCertificates(of: cluster.name)
+            cluster.security = { certificates.security($0) }
+            let node = try await cluster.join("a")
+            let expired = try certificates.credentials("b", from: -3, until: -2)
+            var ports: [TCPPort] = []
+            defer { for port in ports { port.close() } }
+            for address in addresses.dropLast() {
+                ports.append(try await TCPPort(at: address, .tls(expired), logger: LogLines().logger) { _ in false })
+            }
+            var configuration = ClientConfiguration(cluster: cluster.name)
+            (configuration.seeds, configuration.security) = (addresses, certificates.security("client"))
+            try await Client.connect(configuration).close()
+            await node.leave()
         }
     #endif
 }

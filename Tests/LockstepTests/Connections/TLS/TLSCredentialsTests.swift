@@ -79,6 +79,17 @@
             expectObjection(to: mixed, "cannot be verified with the authority in \(others.authority)")
         }
 
+        @Test("Credentials end with the authority that has signed them, and not with another one in the file")
+        func endsWithItsIssuer() throws {
+            let files = try certificates.files("a", until: 20)
+            let other = try TestCertificates(of: "other", days: 30)
+            let bundle = try [files, other.files("a")].map { try String(contentsOfFile: $0.authority, encoding: .utf8) }
+            try bundle.joined().write(toFile: files.authority, atomically: true, encoding: .utf8)
+            #expect(
+                try TLSCredentials(reading: files, of: node).validUntil == TestCertificates.now + 10
+                    * TestCertificates.day)
+        }
+
         @Test("An expired or not yet valid certificate is rejected")
         func isNotValidNow() throws {
             expectObjection(to: try certificates.files("a", from: -3, until: -2), "was valid until 20", "--renew")

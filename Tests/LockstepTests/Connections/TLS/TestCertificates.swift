@@ -15,10 +15,10 @@
         let folder = FileManager.default.temporaryDirectory.appending(path: "lockstep-\(UUID().uuidString)").path
         private let authority: CertificateAuthority
 
-        init(of cluster: String = "shop") throws {
+        init(of cluster: String = "shop", days: Int = 10) throws {
             self.cluster = cluster
             authority = try CertificateAuthority(
-                of: cluster, valid: Self.now - 10 * Self.day..<Self.now + 10 * Self.day)
+                of: cluster, valid: Self.now - 10 * Self.day..<Self.now + days * Self.day)
         }
 
         deinit { try? FileManager.default.removeItem(atPath: folder) }
