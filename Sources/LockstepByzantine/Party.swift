@@ -1,4 +1,5 @@
 import Lockstep
+import LockstepNetwork
 import Logging
 import NIOCore
 import NIOPosix
@@ -69,7 +70,11 @@ public final class Party<Machine: AgreedMachine>: Sendable {
                 .invalidConfiguration,
                 "No party of \"\(committee.name)\" has the key \(key.publicKey). Use a party's key.")
         }
-        do { _ = try machine.decoding(machine.encoded()) } catch {
+        let agreement: Agreement
+        do {
+            agreement = try Agreement(machine)
+            try agreement.restore(Executor(machine))
+        } catch {
             throw ByzantineError(
                 .invalidConfiguration, "The machine must decode from its own encoding, for checkpoints: \(error)")
         }
@@ -87,7 +92,7 @@ public final class Party<Machine: AgreedMachine>: Sendable {
             var options = GroupOptions(durability: .everyMember)
             // A checkpoint encodes the whole machine. Changes are only the messages on their way to the gateway.
             (options.execution, options.changesKept) = (.dedicatedThread, 64)
-            let (rules, agreement) = (Constitution(committee), try Agreement(machine))
+            let rules = Constitution(committee)
             let log = try await node.host(GroupID(committee.name), options: options) {
                 PartyLog(
                     agreement, Seat(rules, place: place, machine: machine, sign: Cryptography.signing(with: key)),
@@ -121,14 +126,10 @@ public final class Party<Machine: AgreedMachine>: Sendable {
 
     private static func listen(at address: NodeAddress, for gateway: NIOLoopBound<Gateway>) async throws {
         do {
-            _ = try await ServerBootstrap(group: gateway.eventLoop).serverChannelOption(
-                .socketOption(.so_reuseaddr), value: 1
+            _ = try await ServerBootstrap(group: gateway.eventLoop).childChannelOption(
+                .tcpOption(.tcp_nodelay), value: 1
             )
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try gateway.value.accept(channel) }
-            }
-            .bind(host: address.host, port: address.port).get()
+            .listen(at: address) { try gateway.value.accept($0) }
         } catch {
             throw ByzantineError(
                 .invalidConfiguration, "The party cannot listen at \(address): \(error). Choose another address.")

@@ -3,6 +3,7 @@
 import contextlib
 import ctypes
 import errno
+import functools
 import json
 import os
 import random
@@ -21,6 +22,7 @@ import pytest
 
 sys.path.append(str(Path(__file__).parents[2] / "scripts/checks/store.d"))
 
+import harness
 from harness import LOCKSTEP, Store, free_ports
 
 KEYS = int(os.environ.get("MIRROR_KEYS", "1000000"))
@@ -30,14 +32,7 @@ PATIENCE = 300
 # Constants of Linux that Python lacks.
 SYS_PIDFD_GETFD, SO_MAX_PACING_RATE = 438, 47
 
-
-def until(condition, interval=0.1):
-    """Returns the first result of `condition` that is true."""
-    deadline = time.monotonic() + PATIENCE
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "The condition has not become true."
-        time.sleep(interval)
-    return result
+until = functools.partial(harness.until, seconds=PATIENCE, interval=0.1)
 
 
 def tcp_sockets(process):
@@ -121,7 +116,7 @@ class Region(Store):
             assert self.processes["mirror"].poll() is None, self.log("mirror")
             return time.monotonic() - start > self.status(node)["mirror"]["lagSeconds"]
 
-        until(has_caught_up, 0.2)
+        until(has_caught_up, interval=0.2)
 
     def mirror_files(self, pattern="*"):
         """Returns the sizes of the mirror's files, by name."""
@@ -317,7 +312,7 @@ def test_a_planned_promotion_loses_no_update_of_a_node_that_rejoins_meanwhile():
         region.kill(2)
         assert region.connect(0)("SET", "a", "early") == "OK"
         promotion = region.spawn("promotion", *region.promotion())
-        until(lambda: all("being promoted" in region.log(node) for node in (0, 1)), 0.001)
+        until(lambda: all("being promoted" in region.log(node) for node in (0, 1)), interval=0.001)
         promotion.send_signal(signal.SIGSTOP)
         region.start(2)
         # The node serves unless the promotion has already ended the other nodes.
@@ -355,6 +350,37 @@ def test_a_second_mirror_cannot_take_a_new_node_from_the_first_mirror():
         region.wait_for_mirror(node=2)
 
 
+def test_a_planned_promotion_has_the_added_shards_of_nodes_that_have_restarted_without_a_lease():
+    with Region(fence="witness") as region:
+        region.start_mirror()
+        region.run("shards", "resize", "store", "--to=4")
+        region.wait_for_mirror()
+        region.kill("mirror")
+        assert region.connect(0)("MSET", *range(80)) == "OK"
+        region.kill("witness", 0, 1, 2)
+        for node in range(3):
+            region.start(node)
+        until(lambda: "store/3" in [group["group"] for group in region.status()["groups"]])
+        region.run(*region.promotion())
+        del region.processes["witness"]
+        region.take_over()
+        assert region.connect(1)("DBSIZE") == 40
+
+
+def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_node_hosts():
+    with Region("--kafka-port=0") as region:
+        port = until(lambda: re.search(r"Kafka clients at (\S+)", region.log(0)))[1]
+        subprocess.run(["kcat", "-b", port, "-t", "topic", "-P"], input=b"record", check=True, timeout=PATIENCE)
+        region.kill(0, 1, 2)
+        region.options = []
+        region.start_all()
+        region.start_mirror()
+        region.wait_for_mirror()
+        assert region.spawn("promotion", *region.promotion()).wait(PATIENCE) != 0
+        assert 'it lacks updates of "streams"' in region.log("promotion")
+        assert region.connect(0)("SET", "a", 1) == "OK"
+
+
 def test_a_mirror_restarts_and_is_promoted_after_its_only_seed_has_left():
     with Region() as region:
         region.start_mirror(seeds=region.seeds[2:])
@@ -377,7 +403,7 @@ def test_the_nodes_keep_their_leases_and_know_the_lag_while_updates_fill_a_slow_
         earlier = [len(region.log(node)) for node in range(3)]
         Data().write_value(region.connect(0), "large", 16 * MIB)
         # A lease that waited for the value would have ended twice by then.
-        until(lambda: region.status()["mirror"]["lagSeconds"] > 10, 1)
+        until(lambda: region.status()["mirror"]["lagSeconds"] > 10, interval=1)
         for node in range(3):
             assert region.connect(node)("INCR", "a") == node + 1
             assert "no lease" not in region.log(node)[earlier[node] :]

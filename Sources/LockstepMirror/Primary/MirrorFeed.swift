@@ -186,14 +186,12 @@ final class MirrorFeed {
         case .supersede(let view):
             guard view == node.view.number else { return mirror.link.send([.superseded(false)]) }
             try keeper.supersede()
-            // The rest runs on the thread that writes the log, while this thread waits. So the node records no further vote or entry,
-            // and a node that joins after the answer cannot commit anything.
-            nonisolated(unsafe) let end = { self.end(in: view, telling: mirror) }
-            try node.change { _ in end() }
+            nonisolated(unsafe) let answer = { self.confirmSuperseded(in: view, to: mirror) }
+            try node.endAsSuperseded { answer() }
         }
     }
 
-    private func end(in view: UInt64, telling mirror: Connection) {
+    private func confirmSuperseded(in view: UInt64, to mirror: Connection) {
         // A node that has joined meanwhile may have answered calls.
         mirror.link.send([.superseded(view == node.view.number)])
         // The mirror closes the connection when it has all answers. A node that ended at once would change the view of the others.
@@ -205,7 +203,6 @@ final class MirrorFeed {
         {
             mirror.link.flush()
         }
-        node.endAsSuperseded()
     }
 
     // MARK: - Reports
@@ -226,7 +223,7 @@ final class MirrorFeed {
     private func finish(_ report: Report, with survey: MirroredNode.Survey?, for mirror: Connection) {
         var report = report
         if let survey {
-            var standings = node.manifest.groups.mapValues { _ in Standing.dormant }
+            var standings = node.manifest.groups.mapValues { Standing.dormant(version: $0.end.version) }
             for group in survey.expected { standings[group] = .expected }
             for (group, log) in survey.held { standings[group] = .held(origin: log.origin, end: log.end) }
             let former = exchange(&mirror.standings, with: standings)
