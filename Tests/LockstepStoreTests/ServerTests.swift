@@ -192,6 +192,18 @@ struct ServerTests {
         }
     }
 
+    @Test("A node whose disk has failed closes a connection, so that its client tries another node")
+    func failedDisk() async throws {
+        try await withStore { store in
+            store.nodes[0].membership.giveUp(LockstepError(.storageFailed, "The disk is full."))
+            await #expect(throws: RedisClient.Closed.self) {
+                var reply = "OK"
+                while reply == "OK" || reply.hasPrefix("-UNKNOWN") { reply = try await store.clients[0]("SET a 1") }
+            }
+            #expect(try await store.clients[1]("SET a 2") == "OK")
+        }
+    }
+
     @Test("Keys that expire leave the state although no client reads them")
     func sweeping() async throws {
         try await withStore(shards: 2) { store in

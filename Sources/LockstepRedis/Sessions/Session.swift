@@ -139,7 +139,7 @@ extension CommandError {
     /// Creates the reply for a failure of the cluster; nil if the node is leaving, and so has not run the command.
     fileprivate init?(_ error: LockstepError) {
         switch error.code {
-        case .notMember: return nil
+        case .notMember, .storageFailed: return nil
         case .outcomeUnknown:
             self.init(code: "UNKNOWN", "The command may have run, or may still run, at most once. \(error.message)")
         // Not CLUSTERDOWN, at which cluster clients repeat the commands that other shards have run.

@@ -637,7 +637,7 @@ extension LockstepError {
     fileprivate var mayGoWellElsewhere: Bool {
         let codes: [Code] = [
             .groupNotHosted, .notReplica, .notSender, .notMember, .excluded, .outcomeUnknown, .notExecuted, .noAnswer,
-            .groupNotActive, .groupSuspended, .overloaded,
+            .groupNotActive, .groupSuspended, .overloaded, .storageFailed,
         ]
         return codes.contains(code)
     }
