@@ -196,6 +196,8 @@ struct ClientTests {
         let beacon = try await client.group(Beacon.self, "beacon")
         let first = try await beacon.light(0)
         let changes = beacon.group.changes
+        // The client never receives the changes before its first watch, and says so although the group is quiet.
+        #expect(try await beacon.group.changes(after: first - 1).first(1) == [.lagged(version: first)])
         async let lit = changes.lit(upTo: 60)
         for level in 1...30 { _ = try await beacons[2].light(level) }
         await nodes[0].leave()
@@ -204,8 +206,6 @@ struct ClientTests {
         #expect(try await lit == Array(1...60))
         let again = beacon.group.changes(after: first)
         #expect(try await again.lit(upTo: 60) == Array(1...60))
-        // The client has never received the changes before its first watch.
-        #expect(try await beacon.group.changes(after: first - 1).first(1) == [.lagged(version: first)])
         await client.close()
         await leave(nodes)
     }

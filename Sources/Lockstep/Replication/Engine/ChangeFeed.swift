@@ -216,7 +216,7 @@ final class ChangeFeed: Sendable {
     /// - Parameter known: The reader has everything up to this version, though this replica may not have executed it yet.
     func next(_ position: inout Position, after known: UInt64 = 0, for client: SessionKey? = nil) throws -> Finding {
         try state.withLock { state in
-            if !state.hasBegun, position.version > 0 {
+            if !state.hasBegun, position.version > 0, position.version >= state.lostVersion {
                 let reader = PendingReply(onCancel: .ends)
                 state.waitingToBegin.removeAll(where: \.reader.isAnswered)
                 state.waitingToBegin.append((reader, position))
