@@ -257,6 +257,28 @@ struct StreamTests {
         }
     }
 
+    @Test("Deleting a stream removes the members of the groups that subscribe to it, which would keep their offsets")
+    func deletionEndsGenerations() async throws {
+        try await withCluster(of: 1) { nodes in
+            let streams = try await hostStreams(on: nodes)[0]
+            var memberships: [ConsumerGroup.Membership] = []
+            for name in ["a", "b"] {
+                _ = try await streams.stream(name, of: Int.self)
+                var subscription = ByteWriter()
+                subscription.array([name]) { $0.string($1) }
+                let member = ConsumerGroup.Member(
+                    id: try await streams.log.newMember(for: "test"), client: "", host: "", kind: "consumer",
+                    strategies: [.init("range", subscription: subscription.written)], sessionTimeout: 60_000,
+                    rebalanceTimeout: 0)
+                let generation = try await streams.log.joinAndWait(name, as: member).generation
+                memberships.append(.init(group: name, member: member.id, generation: generation))
+            }
+            try await streams.delete("a")
+            await #expect(throws: StreamError.unknownMember) { try await streams.log.heartbeat(memberships[0]) }
+            try await streams.log.heartbeat(memberships[1])
+        }
+    }
+
     @Test("Members that join at the same time all get a generation, and no error")
     func joiningTogether() async throws {
         try await withCluster(of: 1) { nodes in

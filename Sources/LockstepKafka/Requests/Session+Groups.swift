@@ -25,6 +25,7 @@ extension Session {
                 ConsumerGroup.Strategy(try $0.string(), subscription: try $0.bytes())
             },
             sessionTimeout: sessionTimeout, rebalanceTimeout: rebalanceTimeout)
+        lostGroup = nil
         let isNew = member.id.isEmpty
         if isNew { member.id = try await log.newMember(for: request.client) }
         let joined = try await attempt {
@@ -47,10 +48,19 @@ extension Session {
         return ConsumerGroup.Membership(group: group, member: try request.input.string(), generation: generation)
     }
 
+    /// Runs a call of a group's member, and notes if the group has gone on without that member.
+    private func attempt<Value>(as membership: ConsumerGroup.Membership, _ call: () async throws -> Value) async throws
+        -> Result<Value, Refusal>
+    {
+        let result = try await attempt(call)
+        if [.unknownMemberID, .illegalGeneration].contains(result.failure?.code) { lostGroup = membership.group }
+        return result
+    }
+
     func syncGroup(_ request: Request) async throws {
         let membership = try readMembership(of: request)
         let assignments = Dictionary(try request.input.array { (try $0.string(), try $0.bytes()) }) { $1 }
-        let assignment = try await attempt { try await log.syncAndWait(membership, assignments) }
+        let assignment = try await attempt(as: membership) { try await log.syncAndWait(membership, assignments) }
         request.writeThrottle(since: 1)
         request.output.code(assignment.failure)
         request.output.bytes(assignment.value ?? [])
@@ -58,7 +68,7 @@ extension Session {
 
     func heartbeat(_ request: Request) async throws {
         let membership = try readMembership(of: request)
-        let refusal = try await attempt { try await log.heartbeat(membership) }.failure
+        let refusal = try await attempt(as: membership) { try await log.heartbeat(membership) }.failure
         request.writeThrottle(since: 1)
         request.output.code(refusal)
     }
@@ -82,7 +92,11 @@ extension Session {
             return Position(partition, offset: offset, note: try input.string())
         }
         let positions = items(of: topics)
-        let results = try await attempt { try await log.commit(positions, as: membership, stream: nil) }
+        let results = try await attempt(as: membership) {
+            // aiokafka commits once more without a generation, as a tool does. After a restore, that offset would skip records.
+            guard membership.generation >= 0 || membership.group != lostGroup else { throw StreamError.unknownMember }
+            return try await log.commit(positions, as: membership, stream: nil)
+        }
         request.writeThrottle(since: 3)
         request.writeTopics(
             topics, results.value?.map { $0.error.map(Refusal.init) } ?? positions.map { _ in results.failure }

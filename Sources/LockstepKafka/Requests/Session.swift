@@ -21,6 +21,8 @@ final class Session {
     let connection: Connection
     let broker: Broker
     private var login: Login
+    /// The group that has refused this client as a member, until the client joins again.
+    var lostGroup: String?
 
     var log: StreamLog.Handle { broker.streams.log }
 

@@ -213,10 +213,19 @@ package struct ConsumerGroup: Codable, Sendable {
     /// Removes the members that are silent, or delay a rebalance.
     mutating func expire(at now: Int) { remove(members.filter { deadline(of: $0) ?? .max <= now }.map(\.id), at: now) }
 
-    /// Removes all members if the log has been restored. Their offsets may lie beyond new records, so they must join again, and go on
-    /// from the committed positions.
+    /// Removes all members, so that they join again and go on from the committed positions.
+    mutating func removeMembers(at now: Int) { remove(members.map(\.id), at: now) }
+
+    /// Returns true if the subscription of a member names a stream. Other bytes that look the same cost only a rebalance.
+    func subscribes(to stream: String) -> Bool {
+        var name = ByteWriter()
+        name.string(stream)
+        return members.contains { $0.strategies.contains { $0.subscription.contains(name.written) } }
+    }
+
+    /// Removes all members if the log has been restored, because their offsets may lie beyond new records.
     mutating func enter(_ history: HistoryID?, at now: Int) {
-        if exchange(&self.history, with: history) != history { remove(members.map(\.id), at: now) }
+        if exchange(&self.history, with: history) != history { removeMembers(at: now) }
     }
 
     /// Gives all members their whole time again, after an outage in which no member could be heard.

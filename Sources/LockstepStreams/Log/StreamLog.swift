@@ -83,6 +83,10 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         for id in stream.partitions { partitions[id] = nil }
         for key in actorKeys(of: stream.number) { actors[key] = nil }
         (streams[name], lastProducerAtDeletion) = (nil, lastProducer)
+        // The members would go on at their offsets in a later stream of this name.
+        for group in groups.filter({ $0.value.subscribes(to: name) }).map(\.key) {
+            try change(group) { $0.removeMembers(at: now) }
+        }
     }
 
     /// Removes some batches and positions of a deleted stream.
