@@ -367,15 +367,34 @@ def test_a_planned_promotion_has_the_added_shards_of_nodes_that_have_restarted_w
         assert region.connect(1)("DBSIZE") == 40
 
 
-def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_node_hosts():
-    with Region("--kafka-port=0") as region:
+@pytest.mark.parametrize("has_deleted_namesake", [False, True])
+def test_a_planned_promotion_is_refused_while_the_mirror_lacks_a_group_that_no_node_hosts(has_deleted_namesake):
+    def produce():
         port = until(lambda: re.search(r"Kafka clients at (\S+)", region.log(0)))[1]
         subprocess.run(["kcat", "-b", port, "-t", "topic", "-P"], input=b"record", check=True, timeout=PATIENCE)
+
+    def restart(*options):
         region.kill(0, 1, 2)
-        region.options = []
+        region.path("0.log").unlink()
+        region.options = list(options)
         region.start_all()
+
+    def run_mirror():
         region.start_mirror()
         region.wait_for_mirror()
+
+    with Region("--kafka-port=0") as region:
+        if has_deleted_namesake:
+            for _ in range(20):
+                produce()
+            run_mirror()
+            region.kill("mirror")
+            region.run("group", "delete", "streams")
+            restart("--kafka-port=0")
+        produce()
+        restart()
+        if not has_deleted_namesake:
+            run_mirror()
         assert region.spawn("promotion", *region.promotion()).wait(PATIENCE) != 0
         assert 'it lacks updates of "streams"' in region.log("promotion")
         assert region.connect(0)("SET", "a", 1) == "OK"

@@ -461,9 +461,11 @@ final class Follower {
     /// Returns a group that no member runs, and of which a member has later updates than a cut. No member can send those updates.
     func dormantGroup(beyond cut: [String: GroupHistory]) -> String? {
         let running = expected
-        for case (let group, .dormant(let version)) in members.values.flatMap(\.standings)
-        where !running.contains(group) && version > cut[group]?.end.version ?? 0 {
-            return group
+        for case (let group, .dormant(let origin, let version)) in members.values.flatMap(\.standings)
+        where !running.contains(group) {
+            // The cut may have a deleted group of the same name.
+            let mirrored = cut[group].flatMap { $0.stored.vote.origin == origin ? $0.end.version : nil }
+            if version > mirrored ?? 0 { return group }
         }
         return nil
     }

@@ -121,8 +121,9 @@ enum Standing: Codable, Sendable, Equatable {
     case held(origin: UInt64, end: UInt64)
     /// The group runs without this member, or may run later.
     case expected
-    /// Only data directories have the group, because the present release does not host it. Its log ends at this version.
-    case dormant(version: UInt64)
+    /// Only data directories have the group, because the present release does not host it. The log of that history ends at
+    /// the version.
+    case dormant(origin: UInt64, version: UInt64)
 
     var isDormant: Bool { if case .dormant = self { true } else { false } }
 }

@@ -223,7 +223,9 @@ final class MirrorFeed {
     private func finish(_ report: Report, with survey: MirroredNode.Survey?, for mirror: Connection) {
         var report = report
         if let survey {
-            var standings = node.manifest.groups.mapValues { Standing.dormant(version: $0.end.version) }
+            var standings = node.manifest.groups.mapValues {
+                Standing.dormant(origin: $0.stored.vote.origin, version: $0.end.version)
+            }
             for group in survey.expected { standings[group] = .expected }
             for (group, log) in survey.held { standings[group] = .held(origin: log.origin, end: log.end) }
             let former = exchange(&mirror.standings, with: standings)
