@@ -38,8 +38,10 @@ extension Node {
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
         // The map cannot be asked while a mirror's fence is closed, and a shard that stays unhosted counts as dropped by the release.
-        let begun = begunDurableGroups
-        let existing = (1...ShardMap.shardsMax).last { begun.contains(name.shard($0 - 1).name) }
+        let existing = {
+            let begun = self.begunDurableGroups
+            return (1...ShardMap.shardsMax).last { begun.contains(name.shard($0 - 1).name) }
+        }
         let shards = try await Shards.host(
             name, count: shards, existing: existing, on: self, options, ShardTuning(), make
         ) {
@@ -95,9 +97,10 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
 
     /// Hosts the first shards and the map, and from then on the shards that the map asks for.
     ///
-    /// - Parameter existing: The number of shards that are known to exist, which are hosted in place of the first `count`.
+    /// - Parameter existing: Returns the number of shards that are known to exist, which are hosted in place of the first `count`. It
+    ///   runs after the map is hosted, because only then has the node erased the logs of deleted groups.
     package static func host(
-        _ name: GroupID, count: Int, existing: Int? = nil, on host: some GroupHost, _ options: GroupOptions,
+        _ name: GroupID, count: Int, existing: () -> Int? = { nil }, on host: some GroupHost, _ options: GroupOptions,
         _ tuning: ShardTuning,
         _ make: @escaping Make,
         hostShard: @escaping @Sendable (GroupID, GroupOptions, @escaping Make) async throws -> Replica.Handle
@@ -130,7 +133,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 cause: error)
         }
         let groups = ShardGroups<Replica>(map: map, openMap: { map }, open)
-        try await groups.open(first: existing ?? count)
+        try await groups.open(first: existing() ?? count)
         Task.detached { await follow(map, groups, firstCount: count) }
         return Shards(name, groups, timeout: map.group.usualTimeout, flaw: tuning.flaw)
     }
