@@ -13,9 +13,15 @@ private func code(_ body: () async throws -> Void) async -> LockstepError.Code? 
     await #expect(throws: LockstepError.self) { try await body() }?.code
 }
 
-/// A value that cannot travel between shards.
+/// A value that cannot travel between shards, unless it is movable.
 struct Anchor: Codable, Sendable {
-    func encode(to encoder: any Encoder) throws { throw CancellationError() }
+    var isMovable = false
+
+    func encode(to encoder: any Encoder) throws {
+        guard isMovable else { throw CancellationError() }
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        try container.encode(isMovable, forKey: .isMovable)
+    }
 }
 
 @Replicated
@@ -27,6 +33,8 @@ distributed actor Anchors {
         defer { anchors[name] = Anchor() }
         return anchors[name] == nil
     }
+
+    @Keyed(by: "name") distributed func addMovable(_ name: String) { anchors[name] = Anchor(isMovable: true) }
 }
 
 @Suite("Calls by key", .timeLimit(.minutes(2)))
@@ -193,6 +201,18 @@ struct ResizeTests {
             #expect(await code { try await anchors.shards.resize(to: 2) } == .shardsInconsistent)
             try await anchors.shards.resize(to: 1)
             for name in names { #expect(try await anchors.add(name) == false) }
+        }
+    }
+
+    @Test("Resizing back reports a key that was written while its entry had stayed behind")
+    func keysWrittenInBetween() async throws {
+        try await withCluster(of: 1) { nodes in
+            let anchors = try await nodes[0].host("anchors", shards: 1) { Anchors(actorSystem: $0) }
+            for name in names { _ = try await anchors.add(name) }
+            #expect(await code { try await anchors.shards.resize(to: 2) } == .shardsInconsistent)
+            for name in names { try await anchors.addMovable(name) }
+            let error = await #expect(throws: LockstepError.self) { try await anchors.shards.resize(to: 1) }
+            #expect(error?.message.contains("repeat those writes") == true)
         }
     }
 

@@ -41,6 +41,8 @@ public struct KeyedMapVisit {
     @usableFromInline var failure: (any Error)?
     /// The additions that could not be decoded.
     var unreadable: [MapEntries] = []
+    /// The additions with a key that the map had already. The map keeps its own entry of that key.
+    var conflicting: [MapEntries] = []
 
     init(_ work: Work, _ chosen: [ClosedRange<UInt64>] = [], adding additions: [MapEntries] = []) {
         (self.work, self.chosen, self.additions) = (work, chosen, additions)
@@ -67,7 +69,7 @@ public struct KeyedMapVisit {
         case .showAll: if let all = hidden.removeFirst() as? ReplicatedMap<Key, Value> { map.entries = all }
         case .protect: map.isGuarded = true
         }
-        add(named: name) { _ = try map.add(from: &$0) }
+        add(named: name) { try map.add(from: &$0) }
     }
 
     @inlinable
@@ -126,10 +128,12 @@ public struct KeyedMapVisit {
     }
 
     @usableFromInline
-    mutating func add(named name: String, _ addOne: (inout WireReader) throws -> Void) {
+    mutating func add(named name: String, _ addOne: (inout WireReader) throws -> Bool) {
         for entries in additions where entries.name == name {
             do {
-                try WireReader.readAll(of: entries.bytes, addOne)
+                var areAllNew = true
+                try WireReader.readAll(of: entries.bytes) { if try !addOne(&$0) { areAllNew = false } }
+                if !areAllNew { conflicting.append(entries) }
             } catch {
                 unreadable.append(entries)
             }

@@ -43,13 +43,32 @@ package struct ShardControl: Sendable {
 
     private func check(_ survey: ShardMap.Progress) throws {
         if let reason = survey.halt { throw LockstepError.inconsistent(map.group.id, reason) }
-        guard let damage = survey.reports.lazy.compactMap(\.damage).first else { return }
-        throw LockstepError(
-            .shardsInconsistent,
-            """
-            In "\(map.group.id)", \(damage). Check that the entries decode all that they encode, and have at most 512 MiB. Calls \
-            find an entry that has stayed behind when a resize gives its slot back, so try the former number of shards.
-            """)
+        for report in survey.reports { if let damage = report.damage { throw error(for: damage, in: report.shard) } }
+    }
+
+    private func error(for damage: ShardReport.Damage, in shard: Int) -> LockstepError {
+        let group = map.group.id.shard(shard)
+        return switch damage {
+        case .undecodable(let name):
+            LockstepError(
+                .shardsInconsistent,
+                "\"\(group)\" keeps entries of \"\(name)\" that it could not decode. Check that the entries decode all that they encode."
+            )
+        case .leftBehind(let count):
+            LockstepError(
+                .shardsInconsistent,
+                """
+                "\(group)" has \(count) entries of other shards, which it could not encode or which have more than 512 MiB. Calls find \
+                them again when a resize gives their slots back. So stop writing their keys, and try the former number of shards.
+                """)
+        case .conflicting(let name):
+            LockstepError(
+                .shardsInconsistent,
+                """
+                Keys of "\(name)" were written while their entries had stayed behind in "\(group)". Calls now find the earlier \
+                entries, so repeat those writes.
+                """)
+        }
     }
 
     /// See ``Shards/verify()``.
@@ -90,7 +109,11 @@ package struct ShardControl: Sendable {
     package func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
         guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
         // Entries that have stayed behind do not prevent a resize, which may be the way back to them.
-        _ = try await survey()
+        for report in try await survey().reports {
+            if case .some(let damage) = report.damage, case .undecodable = damage {
+                throw error(for: damage, in: report.shard)
+            }
+        }
         try await map.resize(to: count, among: map.group.members.count)
         let start = now()
         var surveyedAt = start

@@ -28,6 +28,8 @@ public final class Shard {
         var pongsAwaited = 0
         /// Entries of other shards that could not be decoded here.
         var unreadable: [MapEntries] = []
+        /// Entries of other shards, of which some have met an entry that had stayed behind here.
+        var conflicting: [MapEntries] = []
         /// The reason why the shard runs no call.
         var halt: String?
     }

@@ -95,6 +95,13 @@ struct ShardMessage: Codable, Sendable {
 
 /// A shard's answer to a survey.
 struct ShardReport: Codable, Sendable {
+    /// Entries that have not survived a move or a loan.
+    enum Damage: Codable, Sendable {
+        case undecodable(map: String)
+        case leftBehind(count: Int)
+        case conflicting(map: String)
+    }
+
     let shard: Int
     let survey: Int
     /// The slots that the shard owns and has whole.
@@ -103,8 +110,7 @@ struct ShardReport: Codable, Sendable {
     let orders: [Int]
     let entries: Int
     let heldSlots: Int
-    /// A description of entries that have not survived a move or a loan.
-    let damage: String?
+    let damage: Damage?
 }
 
 /// The methods that every shard has beside those of its actor. Each takes and returns a value as bytes, so that the

@@ -16,6 +16,7 @@ struct ShardUpdate {
     func visit(_ work: consuming KeyedMapVisit) -> KeyedMapVisit {
         visitMaps(&work)
         if !work.unreadable.isEmpty { shard.state.unreadable += work.unreadable }
+        if !work.conflicting.isEmpty { shard.state.conflicting += work.conflicting }
         return work
     }
 
@@ -101,7 +102,7 @@ struct ShardUpdate {
         let former = shard.state
         shard.state = Shard.State(
             epoch: epoch, pointers: layout, received: [ShardMessage.map: 1], lastTicket: former.lastTicket,
-            unreadable: former.unreadable)
+            unreadable: former.unreadable, conflicting: former.conflicting)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
         for errand in former.earlyCalls { try carry(errand) }
         for message in former.earlyMessages { try receive(message) }
@@ -179,11 +180,13 @@ struct ShardUpdate {
         let state = shard.state
         let present = state.pointers.slots(of: index).union(RangeSet(state.leaving ?? 0..<0))
         let counted = visit(KeyedMapVisit(.count, slots: present.ranges))
-        let damage: String? =
-            if counted.count < counted.total {
-                "shard \(index) has \(counted.total - counted.count) entries of other shards, which it could not encode"
+        let damage: ShardReport.Damage? =
+            if let entries = state.unreadable.first {
+                .undecodable(map: entries.name)
+            } else if counted.count < counted.total {
+                .leftBehind(count: counted.total - counted.count)
             } else {
-                state.unreadable.first.map { "shard \(index) keeps entries of \"\($0.name)\" that it could not decode" }
+                state.conflicting.first.map { .conflicting(map: $0.name) }
             }
         try map.note(
             ShardReport(
