@@ -4,6 +4,13 @@ import LockstepConsole
 import LockstepSettings
 import Logging
 
+extension ArgumentHelp {
+    /// The help of the option `--cluster`.
+    static var cluster: Self {
+        "The name of the cluster. The default is LOCKSTEP_CLUSTER, or the only cluster on this host."
+    }
+}
+
 extension ClientConfiguration {
     /// Returns the configuration with which a command reaches a cluster, from the settings `LOCKSTEP_…`.
     ///

@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import Lockstep
 import LockstepConsole
+import LockstepSettings
 
 /// `lockstep drain`: lets a node of this host leave in order.
 struct DrainCommand: ParsableCommand {
@@ -61,24 +62,26 @@ struct Departure: ParsableArguments {
     @Argument(help: "The member's name, as 'lockstep members' prints it.")
     var name: String
 
-    @Option(help: "The name of the cluster. Required if nodes of several clusters run on this host.")
+    @Option(help: .cluster)
     var cluster: String?
 
     @Flag(help: "Proceed even if a group would lose its only replica or be suspended.")
     var force = false
 
-    @Option(help: "How long to wait until the member has left, in seconds.")
-    var timeout: UInt32 = 60
+    @Option(
+        help: ArgumentHelp("How long to wait until the member has left.", valueName: "duration"),
+        transform: Formats.duration.value)
+    var timeout = Duration.seconds(60)
 
     /// Gives an order, and waits until the member has left. The error at the timeout ends with `advice`.
     func give(_ order: NodeOrder, to node: StatusAddress, advice: String) throws {
         let incarnation: UInt64?
         do { incarnation = try order.give(to: node)[name] } catch { throw ProgramFailure(error.message) }
         guard incarnation != nil else { return Terminal.writeLine("\(name) is no voter of \(node.cluster) any more.") }
-        let deadline = ContinuousClock.now + .seconds(timeout)
+        let deadline = ContinuousClock.now + timeout
         while !hasLeft(incarnation, asking: node) {
             guard .now < deadline else {
-                throw ProgramFailure("\"\(name)\" has not left after \(timeout) s. \(advice)")
+                throw ProgramFailure("\"\(name)\" has not left after \(timeout). \(advice)")
             }
             usleep(50_000)
         }

@@ -23,7 +23,7 @@ struct GroupDeleteCommand: ParsableCommand {
     @Argument(help: "The group's name, as 'lockstep status' or 'lockstep log describe' prints it.")
     var name: String
 
-    @Option(help: "The name of the cluster. Required if nodes of several clusters run on this host.")
+    @Option(help: .cluster)
     var cluster: String?
 
     func run() throws {

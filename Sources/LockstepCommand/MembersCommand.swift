@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import Lockstep
 import LockstepConsole
+import LockstepSettings
 
 /// `lockstep members`: the list of members, and decisions that only an operator can make.
 struct MembersCommand: ParsableCommand {
@@ -13,7 +14,7 @@ struct MembersCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "List the members of the latest view that a node on this host knows.")
 
-        @Option(help: "The name of the cluster. Required if nodes of several clusters run on this host.")
+        @Option(help: .cluster)
         var cluster: String?
 
         func run() throws {
@@ -48,7 +49,7 @@ struct MembersCommand: ParsableCommand {
         @Argument(help: "The names of the members, as 'lockstep status' prints them.")
         var names: [String]
 
-        @Option(help: "The name of the cluster. Required if nodes of several clusters run on this host.")
+        @Option(help: .cluster)
         var cluster: String?
 
         @Flag(help: "Do not ask for confirmation that the members are dead.")
@@ -88,9 +89,10 @@ struct MembersCommand: ParsableCommand {
 }
 
 extension StatusAddress {
-    /// Returns this user's nodes on this host in the named cluster, or in the only one. Throws if there is none.
+    /// Returns this user's nodes on this host in the named cluster, or in that of `LOCKSTEP_CLUSTER`, or in the only one. Throws if there
+    /// is none.
     static func all(inOne cluster: String?) throws -> [StatusAddress] {
-        let nodes = try all(in: cluster)
+        let nodes = try all(in: cluster ?? NodeSettings()["LOCKSTEP_CLUSTER"])
         let names = Set(nodes.map(\.cluster)).sorted()
         guard names.count == 1 else {
             throw ValidationError(

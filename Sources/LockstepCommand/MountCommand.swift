@@ -23,7 +23,7 @@ struct MountCommand: AsyncParsableCommand {
     @Argument(help: "An existing directory.")
     var directory: String
 
-    @Option(help: "The name of the cluster. The default is LOCKSTEP_CLUSTER, or the only cluster on this host.")
+    @Option(help: .cluster)
     var cluster: String?
 
     @Option(help: "The name of the files, if a program of your own hosts them under another name.")
@@ -81,7 +81,7 @@ struct MountCommand: AsyncParsableCommand {
             } catch {
                 await client.close()
                 guard let error = error as? MountError, error.isUnavailable else { throw error }
-                Terminal.writeLine(error.description)
+                Terminal.writeError(error.description)
                 // `EX_UNAVAILABLE` of `sysexits.h`.
                 throw ProgramExit(code: 69)
             }

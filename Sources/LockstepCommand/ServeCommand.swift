@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import LockstepConsole
+import LockstepProcesses
 
 /// Hands `lockstep serve` to the Python package, which has to run the user's functions. The command of the wheel does not come here.
 struct ServeCommand: ParsableCommand {
@@ -14,6 +15,7 @@ struct ServeCommand: ParsableCommand {
     var arguments: [String] = []
 
     func run() throws {
+        Spawner.unblockSignals()
         execvp("python3", (["python3", "-m", "lockstep", "serve"] + arguments).map { strdup($0) } + [nil])
         throw ProgramFailure(
             "python3 cannot be started: \(String(cString: strerror(errno))). Install Python 3.11 or later.")

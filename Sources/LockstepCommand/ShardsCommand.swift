@@ -20,7 +20,7 @@ struct ShardedActorOptions: ParsableArguments {
     @Argument(help: "The name under which the actor is hosted, without the number of a shard.")
     var name: String
 
-    @Option(help: "The name of the cluster. The default is LOCKSTEP_CLUSTER, or the only cluster on this host.")
+    @Option(help: .cluster)
     var cluster: String?
 
     /// Runs `body` with the actor's shards, and reports its error as the failure of the command.

@@ -24,7 +24,7 @@ package func endWell(_ body: () async throws -> Void) async throws {
     do {
         try await body()
     } catch let error as LockstepError {
-        Terminal.writeLine("\(error)")
+        Terminal.writeError("\(error)")
         throw ProgramExit(code: error.exitCode)
     }
 }

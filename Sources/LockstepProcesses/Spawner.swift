@@ -7,7 +7,7 @@ import Synchronization
 /// A child that asks to die with its parent dies, on Linux, with the *thread* that started it. The threads of
 /// the concurrency pool come and go, so children are started by one that stays until the process ends. Being
 /// the only one, it also keeps a child from inheriting the pipe of another that is just being started.
-final class Spawner: Sendable {
+package final class Spawner: Sendable {
     static let shared = Spawner()
 
     private struct Request: Sendable {
@@ -57,8 +57,8 @@ final class Spawner: Sendable {
         }
     }
 
-    /// Children inherit the mask, and the threads of the concurrency pool block the signals that would end a program.
-    private static func unblockSignals() {
+    /// Unblocks all signals of this thread. Children inherit the mask, and the threads of the concurrency pool block the signals that would end a program.
+    package static func unblockSignals() {
         var none = sigset_t()
         sigemptyset(&none)
         pthread_sigmask(SIG_SETMASK, &none, nil)

@@ -26,6 +26,9 @@ public struct NodeSettings: Sendable {
 
     package func isSet(_ variable: String) -> Bool { values[variable] != nil }
 
+    /// The text of a variable; nil if it is not set.
+    package subscript(variable: String) -> String? { values[variable]?.text }
+
     /// Gives a variable a value, unless the operator has set it.
     package mutating func fallBack(_ variable: String, to text: @autoclosure () -> String) {
         if !isSet(variable) { values[variable] = Value(text: text(), origin: "the program") }

@@ -5,8 +5,11 @@ from __future__ import annotations
 import atexit
 import contextlib
 import ctypes
+import os
+import re
 import weakref
 from collections.abc import AsyncIterator, Iterator, Sequence
+from pathlib import Path
 from typing import Any, ParamSpec, Self, TypeVar
 
 from . import wire
@@ -25,6 +28,16 @@ A = ParamSpec("A")
 
 Setting = str | float | Sequence[str] | None
 """The value of a setting. A timeout is in seconds, a list is that of `seeds`, and None leaves the setting to the environment."""
+
+
+def _given_settings() -> dict[str, str]:
+    """Returns the variables of the settings file, overridden by the environment. The library reports the mistakes in that file."""
+    try:
+        lines = Path(os.environ["LOCKSTEP_SETTINGS_FILE"]).read_text().splitlines()
+    except (KeyError, OSError, ValueError):
+        lines = []
+    assignments = (re.fullmatch(r"""(LOCKSTEP_\w+)\s*=\s*(["']?)(.*)\2""", line.strip()) for line in lines)
+    return {found[1]: found[3] for found in assignments if found} | dict(os.environ)
 
 
 def _settings(settings: dict[str, Setting]) -> Any:

@@ -31,7 +31,7 @@ from torch.futures import Future
 from torch.nn.parallel import DistributedDataParallel
 
 from . import errors
-from .processes import Member, join
+from .processes import Member, _given_settings, join
 from .teams import Reduction, Team
 
 __all__ = ["ElasticDDP", "Stateful"]
@@ -61,8 +61,8 @@ class _Job:
     count = 0
 
     def __init__(self, store: Store, rank: int, size: int, timeout: float) -> None:
-        # The first rank that comes names the cluster, unless the address or the environment has.
-        named, _Job.address = os.environ.get("LOCKSTEP_CLUSTER") or _Job.address, None
+        # The first rank that comes names the cluster, unless the address or a setting has.
+        named, _Job.address = _given_settings().get("LOCKSTEP_CLUSTER") or _Job.address, None
         cluster = named or store.compare_set(_CLUSTER_KEY, "", f"torch-{uuid.uuid4().hex[:16]}").decode()
         # A rank that initializes again must not find the cluster that a slower rank has not left yet.
         cluster, _Job.count = f"{cluster}-{_Job.count + 1}" if _Job.count else cluster, _Job.count + 1

@@ -7,6 +7,7 @@ import re
 import signal
 import socket
 import subprocess
+import sys
 import textwrap
 import time
 import urllib.error
@@ -17,6 +18,7 @@ import lockstep
 import numpy as np
 import pytest
 from conftest import COMMAND, Processes
+from lockstep._library import binary
 
 APP = """
 import dataclasses, os, time
@@ -308,6 +310,16 @@ def test_a_frozen_worker_is_replaced_although_the_dispatcher_changes(processes, 
     os.kill(*served.processes("lockstep-front"), signal.SIGKILL)
     eventually(lambda: worker not in served.processes("w:"))
     assert served.post({"x": 2}) == (200, 2)
+
+
+def test_the_command_without_the_wheel_reads_the_settings_file_and_ends_at_a_signal(processes, tmp_path, name):
+    (tmp_path / "app.py").write_text(APP)
+    (tmp_path / "settings").write_text(f"# A comment.\nLOCKSTEP_CLUSTER = '{name}'\n")
+    command = [binary("lockstep"), "serve", tmp_path / "app.py", f"--port={free_port()}", "--timeout=5s"]
+    process = processes.start(command, LOCKSTEP_SETTINGS_FILE=f"{tmp_path}/settings", PATH=os.path.dirname(sys.executable))
+    assert f'runs in the cluster "{name}"' in process.stdout.readline()
+    process.terminate()
+    assert process.wait(60) == 0
 
 
 def test_a_command_without_stages_only_serves_http(processes, tmp_path):

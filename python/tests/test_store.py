@@ -53,6 +53,16 @@ def test_a_lock_outlasts_a_restart_of_all_nodes(store, name):
             pass
 
 
+def test_the_commands_take_the_cluster_and_the_directory_from_the_settings(processes, name, tmp_path, monkeypatch):
+    (tmp_path / "settings").write_text(f"LOCKSTEP_CLUSTER={name}\nLOCKSTEP_DATA_DIRECTORY={tmp_path}/data\n")
+    monkeypatch.setenv("LOCKSTEP_SETTINGS_FILE", f"{tmp_path}/settings")
+    assert "accepts Redis clients" in processes.start([binary("lockstep"), "store", "--port=0"]).stdout.readline()
+    assert subprocess.check_output([binary("lockstep"), "members"], text=True).startswith(name)
+    monkeypatch.setenv("LOCKSTEP_CLUSTER", "another")
+    result = subprocess.run([binary("lockstep"), "group", "delete", "files"], capture_output=True, text=True, check=False)
+    assert 'No node of a cluster "another"' in result.stderr
+
+
 def test_silent_connections_leave_the_log_its_descriptors_and_are_closed(secure_store):
     process, port = secure_store
     with connect_securely(port) as client, contextlib.ExitStack() as sockets:

@@ -2,6 +2,7 @@ import ArgumentParser
 import Lockstep
 import LockstepConsole
 import LockstepProcesses
+import LockstepSettings
 
 /// `lockstep log replay`: runs a log with the actor of the user's program.
 struct LogReplayCommand: AsyncParsableCommand {
@@ -37,8 +38,10 @@ struct LogReplayCommand: AsyncParsableCommand {
         help: "The number of updates between two comparisons. Raise it for a large state, and then narrow with --from.")
     var every: UInt64 = 1
 
-    @Option(help: "How long to wait for the program to host the group, in seconds.")
-    var startTimeout: UInt32 = 60
+    @Option(
+        help: ArgumentHelp("How long to wait for the program to host the group.", valueName: "duration"),
+        transform: Formats.duration.value)
+    var startTimeout = Duration.seconds(60)
 
     @Option(parsing: .remaining, help: "The program that hosts the group, and its arguments. Put this option last.")
     var program: [String] = []
@@ -77,7 +80,7 @@ struct LogReplayCommand: AsyncParsableCommand {
         (replay.from, replay.comparisonInterval) = (from, every)
         do {
             let child = try ChildProcess("/usr/bin/env", [replay.environmentEntry] + program)
-            _ = try await child.line(within: .seconds(startTimeout)) { $0.hasSuffix(LogReplay.firstLine) }
+            _ = try await child.line(within: startTimeout) { $0.hasSuffix(LogReplay.firstLine) }
             return child
         } catch {
             Terminal.writeError(

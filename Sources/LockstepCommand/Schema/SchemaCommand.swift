@@ -17,7 +17,7 @@ struct SchemaCommand: ParsableCommand {
     @Argument(help: "The groups to describe. By default, all groups of your own actors are described.")
     var groups: [String] = []
 
-    @Option(help: "The name of the cluster. Required unless the nodes of exactly one cluster run on this host.")
+    @Option(help: .cluster)
     var cluster: String?
 
     @Flag(help: "Print a Python module with a class for each actor, instead of one line of JSON for each group.")

@@ -77,7 +77,7 @@ struct StoreCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The bytes on each node's disk for the past of the files. By default 2GiB, or a sixteenth of a smaller disk.",
+            "The bytes on each node's disk for the past of the files. By default the size of the last start, or 2GiB, or a sixteenth of a smaller disk.",
             valueName: "size"),
         transform: Formats.size.value)
     var filesHistory: Int?
@@ -101,12 +101,10 @@ struct StoreCommand: AsyncParsableCommand {
     @Option(help: .hidden)
     var parent: Int32?
 
-    private static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
-
-    var directory: String { data ?? Self.variable("LOCKSTEP_DATA_DIRECTORY") ?? "" }
+    var directory: String { data ?? NodeSettings()["LOCKSTEP_DATA_DIRECTORY"] ?? "" }
 
     var monitoringAddress: NodeAddress? {
-        (monitoring ?? Self.variable("LOCKSTEP_MONITORING")).flatMap(NodeAddress.init)
+        (monitoring ?? NodeSettings()["LOCKSTEP_MONITORING"]).flatMap(NodeAddress.init)
     }
 
     func validate() throws {
@@ -140,7 +138,8 @@ struct StoreCommand: AsyncParsableCommand {
     private func serverConfiguration() throws -> PortConfiguration {
         var configuration = PortConfiguration(listen: NodeAddress(bind, port: port))
         configuration.announcedHost = announce
-        configuration.password = try passwordFile.map(Self.firstLine) ?? Self.variable("LOCKSTEP_STORE_PASSWORD")
+        configuration.password =
+            try passwordFile.map(Self.firstLine) ?? getenv("LOCKSTEP_STORE_PASSWORD").map { String(cString: $0) }
         if let tlsCertificate, let tlsKey { configuration.tls = (tlsCertificate, tlsKey) }
         return configuration
     }
@@ -150,7 +149,9 @@ struct StoreCommand: AsyncParsableCommand {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         defer { if file >= 0 { close(file) } }
         guard file >= 0, case let count = read(file, &bytes, bytes.count), count >= 0 else {
-            throw ProgramFailure("The password file \"\(path)\" cannot be read: \(String(cString: strerror(errno))).")
+            throw LockstepError(
+                .invalidConfiguration,
+                "The password file \"\(path)\" cannot be read: \(String(cString: strerror(errno))).")
         }
         return String(decoding: bytes[..<count].prefix { $0 != 10 && $0 != 13 }, as: UTF8.self)
     }
@@ -158,7 +159,7 @@ struct StoreCommand: AsyncParsableCommand {
     /// Returns the name of the cluster: that of the setting, or that of the first directory that has one, or a new name. The port in a
     /// new name keeps two stores of one machine apart.
     func cluster(ofAny directories: [String]) -> String {
-        Self.variable("LOCKSTEP_CLUSTER") ?? directories.lazy.compactMap(Self.owner).first?.cluster ?? "store-\(port)"
+        NodeSettings()["LOCKSTEP_CLUSTER"] ?? directories.lazy.compactMap(Self.owner).first?.cluster ?? "store-\(port)"
     }
 
     /// Returns the node to which a data directory belongs; nil if the directory is new.
@@ -183,8 +184,9 @@ struct StoreCommand: AsyncParsableCommand {
         let node = try await Node.join(configuration, logger: .ofCommand(configuration.name))
         guard configuration.role != .witness else { return try await node.run() }
         try await hostCoordination(on: node)
+        let replicas = try remembered(replicas, as: "replicas")
         let namespace = try await node.namespace(
-            shards: shards, placement: try rememberedReplicas().map { .replicas($0, atLeast: 1) } ?? .everyone)
+            shards: shards, placement: replicas.map { .replicas($0, atLeast: 1) } ?? .everyone)
         let streams = kafkaPort == nil ? nil : try await node.streams()
         try await hostFiles(on: node)
         var settings = server
@@ -230,7 +232,8 @@ struct StoreCommand: AsyncParsableCommand {
     private func hostFiles(on node: Node) async throws {
         var disk = statvfs()
         let diskBytes = statvfs(directory, &disk) == 0 ? Int(clamping: disk.f_blocks * disk.f_frsize) : 0
-        let history = filesHistory ?? min(2 << 30, diskBytes > 0 ? diskBytes / 16 + 1 : .max)
+        let history =
+            try remembered(filesHistory, as: "files-history") ?? min(2 << 30, diskBytes > 0 ? diskBytes / 16 + 1 : .max)
         var options = GroupOptions(durability: .everyMember)
         // Each snapshot writes all files again, which takes the disk from the writers.
         options.snapshots.logBytes = min(256 << 20, max(1 << 20, history / 4))
@@ -239,16 +242,17 @@ struct StoreCommand: AsyncParsableCommand {
         if let filesSize { try await files.setCapacity(filesSize) }
     }
 
-    /// Returns `--replicas`, or else the value of the last start. Without it, a restart would copy every shard to every node.
-    private func rememberedReplicas() throws -> Int? {
-        let path = "\(directory)/replicas"
-        guard let replicas else { return (try? Self.firstLine(of: path)).flatMap { Int($0) }.map { max(1, $0) } }
-        let (file, line) = (open(path, O_WRONLY | O_CREAT | O_TRUNC | O_SYNC | O_CLOEXEC, 0o600), "\(replicas)\n")
+    /// Returns the value of an option, or else that of the last start. Otherwise a restart without the option would copy every shard to
+    /// every node, or remove the past of the files.
+    private func remembered(_ value: Int?, as option: String) throws -> Int? {
+        let path = "\(directory)/\(option)"
+        guard let value else { return (try? Self.firstLine(of: path)).flatMap { Int($0) }.map { max(1, $0) } }
+        let (file, line) = (open(path, O_WRONLY | O_CREAT | O_TRUNC | O_SYNC | O_CLOEXEC, 0o600), "\(value)\n")
         defer { if file >= 0 { close(file) } }
         guard file >= 0, write(file, line, line.utf8.count) > 0 else {
             throw ProgramFailure("\"\(path)\" cannot be written: \(String(cString: strerror(errno))).")
         }
-        return replicas
+        return value
     }
 
     private func nodeConfiguration() throws -> NodeConfiguration {

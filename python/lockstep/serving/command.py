@@ -10,6 +10,7 @@ import importlib.util
 import ipaddress
 import json
 import os
+import re
 import resource
 import signal
 import socket
@@ -22,6 +23,7 @@ from typing import Any
 
 from .._library import library
 from ..pipelines import Pipeline
+from ..processes import _given_settings
 from . import forking
 from .front import serve_front
 from .plan import Outline, Plan
@@ -30,6 +32,13 @@ from .workers import CANNOT_SHARE, serve_forks
 
 class _Failure(Exception):
     """A mistake that the user must fix."""
+
+
+def _seconds(text: str) -> float:
+    """Reads a duration, in the form that the settings and the other commands have."""
+    if not (found := re.fullmatch(r"(\d+) *(ms|s|m|h)", text)):
+        raise argparse.ArgumentTypeError("It must be a whole number with `ms`, `s`, `m` or `h`.")
+    return int(found[1]) * {"ms": 0.001, "s": 1, "m": 60, "h": 3600}[found[2]]
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -47,7 +56,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--token-file", type=Path, metavar="PATH", help="the file with the token that HTTP requests must have")
     add("--tls-certificate", metavar="PATH", help="the PEM file with the certificate chain for HTTPS")
     add("--tls-key", metavar="PATH", help="the PEM file with the private key for HTTPS")
-    add("--timeout", type=float, default=30, metavar="SECONDS", help="the time limit of an HTTP request (default: 30)")
+    add("--timeout", type=_seconds, default=30, metavar="DURATION", help="the time limit of an HTTP request (default: 30s)")
     add("--monitoring", metavar="HOST:PORT", help="the address of the live page and the metrics (default: loopback, the port after --port)")
     add("--client", action="store_true", help="be no member, and add workers to the running cluster LOCKSTEP_CLUSTER")
     add("--stages", metavar="NAMES", help="the stages that run on this host, separated by commas (default: all)")
@@ -116,7 +125,8 @@ def _tls(options: argparse.Namespace) -> ssl.SSLContext | None:
 def _plan(options: argparse.Namespace) -> Plan:
     if not 0 < options.timeout <= 86400 or not 0 < options.port < 65535:
         raise _Failure("--timeout must be positive and at most a day, and --port must be from 1 to 65534.")
-    if options.client and "LOCKSTEP_CLUSTER" not in os.environ:
+    settings = _given_settings()
+    if options.client and "LOCKSTEP_CLUSTER" not in settings:
         raise _Failure("--client needs the name of a running cluster. Set LOCKSTEP_CLUSTER.")
     try:
         token = options.token_file.read_text().partition("\n")[0] if options.token_file else os.environ.get("LOCKSTEP_SERVE_TOKEN")
@@ -130,12 +140,12 @@ def _plan(options: argparse.Namespace) -> Plan:
     chosen = names if options.stages is None else [name for name in options.stages.split(",") if name]
     if unknown := set(chosen) - set(names):
         raise _Failure(f"--stages names {sorted(unknown)}, and the stages of the pipeline are {names}.")
-    member: dict[str, Any] = {"monitoring": options.monitoring or os.environ.get("LOCKSTEP_MONITORING", f"127.0.0.1:{options.port + 1}")}
+    member: dict[str, Any] = {"monitoring": options.monitoring or settings.get("LOCKSTEP_MONITORING", f"127.0.0.1:{options.port + 1}")}
     # A member that is given a name is meant to join others, and must not found a cluster of its own by mistake.
-    if not {"LOCKSTEP_NAME", "LOCKSTEP_SEEDS"} & set(os.environ):
+    if not {"LOCKSTEP_NAME", "LOCKSTEP_SEEDS"} & set(settings):
         member |= {"name": "serve", "expecting": 1}
     stages = {number: outline for number, outline in enumerate(outlines) if outline.name in chosen}
-    cluster = os.environ.get("LOCKSTEP_CLUSTER", f"serve-{options.port}")
+    cluster = settings.get("LOCKSTEP_CLUSTER", f"serve-{options.port}")
     pipeline = functools.partial(_import, options.file)
     return Plan(
         title, pipeline, stages, cluster, None if options.client else member, options.announce, listener, tls, token, options.timeout
@@ -213,7 +223,7 @@ def serve(arguments: list[str]) -> int:
         return _supervise(_plan(options), children)
     except _Failure as failure:
         forking.say(f"Error: {failure}")
-        return 1
+        return os.EX_CONFIG
     except KeyboardInterrupt:
         return 130
     finally:
