@@ -52,8 +52,8 @@ extension CoordinationError {
         CoordinationError(
             .timedOut,
             """
-            "\(key)" was not available within \(timeout): other tasks hold it, or have not arrived. Try again, or wait \
-            longer.
+            "\(key)" was not available within \(timeout): other tasks hold it or have not arrived, or the cluster does not \
+            answer. Try again, or wait longer.
             """
         )
     }

@@ -4,7 +4,7 @@ import Foundation
 struct ErrorPage {
     /// The targets whose sentences are help texts, diagnostics of the compiler, or the replies of another system's protocol.
     private static let omitted = [
-        "LockstepCommand", "LockstepConsole", "LockstepMacros", "LockstepRedis", "LockstepStore",
+        "LockstepCommand", "LockstepConsole", "LockstepMacros", "LockstepRedis",
     ]
 
     /// The error types that have codes.
@@ -46,6 +46,7 @@ struct ErrorPage {
         "Rendezvous/": "RendezvousError",
         "LockstepFiles/": "FileError",
         "LockstepMount/": "Mounts",
+        "LockstepStore/": "StoreError",
         "LockstepStreams/": "StreamError",
         "LockstepKafka/": "The Kafka port",
         "LockstepMirror/": "The mirror",
@@ -63,8 +64,9 @@ struct ErrorPage {
         let targets = try FileManager.default.contentsOfDirectory(atPath: sources.path)
         for target in targets where target.hasPrefix("Lockstep") && !Self.omitted.contains(target) {
             let folder = sources.appending(path: target)
-            for path in try FileManager.default.subpathsOfDirectory(atPath: folder.path) where path.hasSuffix(".swift")
-            {
+            // The store's other files have the replies of Redis.
+            let ending = target == "LockstepStore" ? "/StoreError.swift" : ".swift"
+            for path in try FileManager.default.subpathsOfDirectory(atPath: folder.path) where path.hasSuffix(ending) {
                 add(Array(try Data(contentsOf: folder.appending(path: path))), path: "\(target)/\(path)")
             }
         }
