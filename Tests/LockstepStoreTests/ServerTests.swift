@@ -194,7 +194,7 @@ struct ServerTests {
 
     @Test("A node whose disk has failed closes a connection, so that its client tries another node")
     func failedDisk() async throws {
-        try await withStore { store in
+        try await withStore { store throws in
             store.nodes[0].membership.giveUp(LockstepError(.storageFailed, "The disk is full."))
             await #expect(throws: RedisClient.Closed.self) {
                 var reply = "OK"
