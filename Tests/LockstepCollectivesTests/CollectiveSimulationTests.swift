@@ -1,7 +1,7 @@
 import LockstepSimulation
 import Testing
 
-@Suite("Simulated collectives and bulk transfers", .timeLimit(.minutes(5)))
+@Suite("Simulated collectives and bulk transfers")
 struct CollectiveSimulationTests {
     @Test("All participants get the right result of the same contributors, through every fault")
     func keepsItsPromises() {

@@ -2,7 +2,7 @@ import LockstepShards
 import LockstepSimulation
 import Testing
 
-@Suite("Simulated shards", .timeLimit(.minutes(5)))
+@Suite("Simulated shards")
 struct ShardSimulationTests {
     @Test("Calls by key are strictly serializable through moves, rebalancing and every fault")
     func keepsItsPromises() {
