@@ -24,7 +24,12 @@ final class SeedCalls: Sendable {
     }
 
     private final class Board: Sendable {
-        let state = Mutex<(news: News, onDeparture: (@Sendable (Discovery.Departure) -> Void)?)>((News(), nil))
+        struct State {
+            var news = News()
+            var onDeparture: (@Sendable (Discovery.Departure) -> Void)?
+        }
+
+        let state = Mutex(State())
     }
 
     private let board = Board()

@@ -174,7 +174,9 @@ package struct HeldLog: Sendable {
     package func noteDamage(_ error: LogError) { session.log.noteDamage(error) }
 
     /// Passes each further record to a closure, on the poller; nil ends that.
-    package func observe(_ observer: (@Sendable (LogRecord) -> Void)?) { session.observer.withLock { $0 = observer } }
+    package func observe(_ observer: (@Sendable (LogRecord) -> Void)?) {
+        session.observer.withLock { $0 = observer.map(LogSession.Observer.init) }
+    }
 
     package func isOfOneSession(with other: HeldLog) -> Bool { session === other.session }
 }

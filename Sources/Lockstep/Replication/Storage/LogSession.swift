@@ -20,8 +20,13 @@ final class LogSession: Sendable {
     let snapshotBase = Mutex<SnapshotBase?>(nil)
     /// Nil unless the replica is being loaded.
     let loadProgress = Mutex<LoadProgress?>(nil)
-    /// Gets each record that is appended, while a mirror follows the log.
-    let observer = Mutex<(@Sendable (LogRecord) -> Void)?>(nil)
+    /// Nil unless a mirror follows the log.
+    let observer = Mutex<Observer?>(nil)
+
+    /// A receiver of each record that is appended.
+    struct Observer {
+        let receive: @Sendable (LogRecord) -> Void
+    }
 
     init(_ log: GroupLog, _ wake: @escaping @Sendable () -> Void) { (self.log, self.wake) = (log, wake) }
 
@@ -47,7 +52,7 @@ final class LogSession: Sendable {
 
     func append(_ record: LogRecord) {
         log.node.append(record, in: self)
-        if log.node.fence != nil { observer.withLock { $0?(record) } }
+        if log.node.fence != nil { observer.withLock { $0?.receive(record) } }
         if !log.node.rules.contains(.persistedBeforePublished) { notePersisted(record.end.index) }
     }
 
