@@ -357,17 +357,17 @@ def test_forks_read_a_file_from_their_own_positions(processes, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("source", "options", "text"),
+    ("source", "options", "text", "code"),
     [
-        ("", [], "Define one with"),
-        (APP, ["--bind=0.0.0.0"], "needs a token"),
-        (APP, ["--stages=other"], "the stages of the pipeline are"),
-        (APP.replace("batch=8", "batch=0"), [], "`batch` is 0"),
-        (APP.replace("self.loader = os.getpid()", "open('missing.model')"), [], "missing.model"),
+        ("", [], "Define one with", os.EX_CONFIG),
+        (APP, ["--bind=0.0.0.0"], "needs a token", os.EX_CONFIG),
+        (APP, ["--stages=other"], "the stages of the pipeline are", os.EX_CONFIG),
+        (APP.replace("batch=8", "batch=0"), [], "`batch` is 0", 1),
+        (APP.replace("self.loader = os.getpid()", "open('missing.model')"), [], "missing.model", 1),
     ],
     ids=["no pipeline", "no token", "wrong stage", "wrong option", "no model"],
 )
-def test_the_command_ends_with_the_cause_if_it_cannot_start(tmp_path, source, options, text):
+def test_the_command_ends_with_the_cause_if_it_cannot_start(tmp_path, source, options, text, code):
     (tmp_path / "app.py").write_text(source)
     ended = subprocess.run([*COMMAND, "serve", tmp_path / "app.py", f"--port={free_port()}", *options], capture_output=True, text=True)
-    assert ended.returncode == 1 and text in ended.stderr
+    assert ended.returncode == code and text in ended.stderr
