@@ -67,10 +67,21 @@ void lockstep_trim_heap(void) { malloc_trim(0); }
 
 size_t lockstep_heap_allocated_bytes(void) { return mallinfo2().uordblks; }
 
-int lockstep_die_with_parent(pid_t parent) {
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0) return -errno;
+// The kernel forgets the request when the asking thread ends, as an idle thread of the concurrency pool does. So this thread never ends.
+static void *await_death_of_parent(void *parent) {
+    sigset_t all;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, NULL);
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
     // The parent may have died before the request was made.
-    return getppid() == parent ? 0 : -ESRCH;
+    if (getppid() != (pid_t)(intptr_t)parent) raise(SIGKILL);
+    for (;;) pause();
+}
+
+int lockstep_die_with_parent(pid_t parent) {
+    if (getppid() != parent) return -ESRCH;
+    pthread_t thread;
+    return -pthread_create(&thread, NULL, await_death_of_parent, (void *)(intptr_t)parent);
 }
 
 uint64_t lockstep_process_namespace(void) {
