@@ -1,6 +1,7 @@
 """Starts this build on the data directories that released versions have written. STORE_COMMAND names the command `lockstep`.
 
-To keep the directories of a new version, run this file with that version's command. Never write the archive of a released version again.
+To keep the directories of a new version, run this file with that version's command and Python package. Never write the archive of a
+released version again.
 """
 
 import contextlib
@@ -18,7 +19,7 @@ sys.path.append(str(HERE.parents[1] / "scripts/checks/streams.d"))
 from brokers import Brokers  # noqa: E402
 from harness import LOCKSTEP  # noqa: E402
 
-# The same data is written twice: before the snapshots, and into the log after them. The records of the stream are only in the log.
+# The same data is written twice: before the snapshots, and into the log after them.
 PARTS = ["snapshot", "log"]
 CONTENT = bytes(range(256)) * 200
 # For each type of value: a write, a read and its reply. The key is the second word of both commands.
@@ -82,19 +83,40 @@ def test_the_files_are_there(store):
         assert {path.name: path.read_bytes() for path in directory.iterdir()} == dict.fromkeys(PARTS, CONTENT)
 
 
+def write(store, part):
+    # Only the recording needs the package.
+    import lockstep
+
+    with contextlib.closing(store.connect(0)) as call, mounted(store) as directory:
+        for kind, ((command, *words), _, _) in VALUES.items():
+            call(command, f"{part}-{kind}", *words)
+        (directory / part).write_bytes(CONTENT)
+    kcat(store, "-P", "-X", "enable.idempotence=true", records=f"{part}\n")
+    kcat(store, "-G", part, "-o", "beginning", "-e", "topic")
+    with lockstep.connect(store.cluster) as client, client.lock(part):
+        pass
+
+
+def take_snapshots(store):
+    """Lets the log grow until each group that has changed writes a snapshot. Then removes that log."""
+    with contextlib.closing(store.connect(0)) as call:
+        for _ in range(80):
+            call("SET", "filler", bytes(1 << 20))
+        call("DEL", "filler")
+    for node in range(3):
+        with contextlib.closing(store.connect(node)) as call:
+            call("SAVE")
+    store.kill(0, 1, 2)
+    for node in "012":
+        subprocess.run([LOCKSTEP, "log", "prune", f"{store.folder}/{node}", "--keep=1"], check=True)
+    store.start_all()
+
+
 def record():
     with new_store() as store:
-        for part in PARTS:
-            with contextlib.closing(store.connect(0)) as call, mounted(store) as directory:
-                for kind, ((write, *words), _, _) in VALUES.items():
-                    call(write, f"{part}-{kind}", *words)
-                (directory / part).write_bytes(CONTENT)
-                if part == "snapshot":
-                    call("SAVE")
-                    # The files write a snapshot after a quarter of their history.
-                    for _ in range(30):
-                        (directory / part).write_bytes(CONTENT)
-            kcat(store, "-P", records=f"{part}\n")
+        write(store, "snapshot")
+        take_snapshots(store)
+        write(store, "log")
         store.kill(0, 1, 2)
         version = subprocess.check_output([LOCKSTEP, "--version"], text=True).strip()
         with tarfile.open(HERE / f"{version}.tar.xz", "x:xz") as archive:
