@@ -57,7 +57,8 @@ package final class Spawner: Sendable {
         }
     }
 
-    /// Unblocks all signals of this thread. Children inherit the mask, and the threads of the concurrency pool block the signals that would end a program.
+    /// Unblocks all signals of this thread. Children inherit the mask, and the threads of the concurrency pool block the signals that
+    /// would end a program.
     package static func unblockSignals() {
         var none = sigset_t()
         sigemptyset(&none)
