@@ -48,7 +48,7 @@ extension CoordinationError {
         )
     }
 
-    static func timedOut(_ key: String, after timeout: Duration) -> CoordinationError {
+    package static func timedOut(_ key: String, after timeout: Duration) -> CoordinationError {
         CoordinationError(
             .timedOut,
             """

@@ -4,7 +4,8 @@ import LockstepCoordination
 /// A lock or an office that the caller has. A task waits inside the scoped form, because only that form notices a loss.
 private final class OpenHold: Resource {
     typealias Scope =
-        @Sendable (Coordination, _ body: @escaping @Sendable (FencingToken) async throws -> Void) async throws -> Void
+        @Sendable (Coordination, _ timeout: Duration?, _ body: @escaping @Sendable (FencingToken) async throws -> Void)
+        async throws -> Void
 
     private struct Grant {
         let token: UInt64
@@ -17,12 +18,12 @@ private final class OpenHold: Resource {
     private let released = PendingReply(onCancel: .ends)
     private let task: Task<Void, any Error>
 
-    private init(_ name: String, _ process: any Process, _ scope: @escaping Scope) {
+    private init(_ name: String, _ process: any Process, _ timeout: Duration?, _ scope: @escaping Scope) {
         self.name = name
         task = Task.detached { [granted, released] in
             do {
-                try await process.withCoordination { coordination in
-                    try await scope(coordination) { token in
+                try await process.coordinate(name, timeout: timeout) { coordination, timeout in
+                    try await scope(coordination, timeout) { token in
                         granted.succeed(Grant(token: token.value, coordination: coordination))
                         try await released.value(as: Void.self)
                     }
@@ -34,10 +35,12 @@ private final class OpenHold: Resource {
         }
     }
 
-    static func acquire(_ name: String, _ handle: UInt64, _ scope: @escaping Scope) throws -> Operation.Body {
+    static func acquire(_ name: String, _ handle: UInt64, _ timeout: Double, _ scope: @escaping Scope) throws
+        -> Operation.Body
+    {
         let process: any Process = try Handles.opened(handle, as: "client or member")
         return {
-            let hold = OpenHold(name, process, scope)
+            let hold = OpenHold(name, process, Duration(timeout: timeout), scope)
             do {
                 return Outcome(opened: hold, number: try await hold.granted.value(as: Grant.self).token)
             } catch {
@@ -74,8 +77,8 @@ private final class OpenHold: Resource {
 package func acquireLock(_ process: UInt64, _ name: UnsafePointer<CChar>?, _ timeout: Double) -> UInt64 {
     Handles.begin {
         let name = try String(text: name)
-        return try OpenHold.acquire(name, process) {
-            try await $0.lock(name).withLock(timeout: Duration(timeout: timeout), $1)
+        return try OpenHold.acquire(name, process, timeout) {
+            try await $0.lock(name).withLock(timeout: $1, $2)
         }
     }
 }
@@ -86,8 +89,8 @@ package func campaign(
 ) -> UInt64 {
     Handles.begin {
         let (office, candidate) = (try String(text: office), try String(text: candidate))
-        return try OpenHold.acquire(office, process) {
-            try await $0.election(office).whileLeader(as: candidate, timeout: Duration(timeout: timeout), $1)
+        return try OpenHold.acquire(office, process, timeout) {
+            try await $0.election(office).whileLeader(as: candidate, timeout: $1, $2)
         }
     }
 }
@@ -115,7 +118,9 @@ package func askForLeader(_ handle: UInt64, _ office: UnsafePointer<CChar>?) -> 
             try Handles.opened(handle, as: "client or member"), try String(text: office)
         )
         return {
-            let leader = try await process.withCoordination { try await $0.election(office).leader }
+            let leader = try await process.coordinate(office, timeout: nil) { coordination, _ in
+                try await coordination.election(office).leader
+            }
             return Outcome(value: try WireWriter.bytes(of: leader?.name), number: leader?.term.value ?? 0)
         }
     }
@@ -130,8 +135,8 @@ package func waitAtBarrier(_ handle: UInt64, _ name: UnsafePointer<CChar>?, _ pa
         )
         return {
             Outcome(
-                number: try await process.withCoordination {
-                    try await $0.barrier(name, parties: parties).wait(timeout: Duration(timeout: timeout))
+                number: try await process.coordinate(name, timeout: Duration(timeout: timeout)) {
+                    try await $0.barrier(name, parties: parties).wait(timeout: $1)
                 })
         }
     }

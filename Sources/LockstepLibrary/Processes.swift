@@ -7,16 +7,18 @@ import Synchronization
 
 /// This process as a client or as a member.
 protocol Process: Resource {
-    /// Runs `body` with the cluster's locks, elections and barriers.
-    func withCoordination<Value: Sendable>(_ body: @Sendable (Coordination) async throws -> Value) async throws -> Value
+    /// Work with the cluster's locks, elections and barriers, which may wait for the given time.
+    typealias Work<Value> = @Sendable (Coordination, _ timeout: Duration?) async throws -> Value
+
+    /// Runs `work` on the primitive `key`. The time that a client takes to open its sessions is part of a positive `timeout`.
+    func coordinate<Value: Sendable>(_ key: String, timeout: Duration?, _ work: Work<Value>) async throws -> Value
 
     func collectives() async throws -> Collectives
 }
 
 extension Node: Process {
-    func withCoordination<Value: Sendable>(_ body: @Sendable (Coordination) async throws -> Value) async throws -> Value
-    {
-        try await body(coordination())
+    func coordinate<Value: Sendable>(_ key: String, timeout: Duration?, _ work: Work<Value>) async throws -> Value {
+        try await work(coordination(), timeout)
     }
 
     func close() async throws { await leave() }
@@ -26,25 +28,46 @@ extension Node: Process {
 final class ClientProcess: Process {
     let client: Client
     private let coordination = Mutex<Coordination?>(nil)
+    /// The attempt to open the sessions. It outlasts a caller that gives up, so that callers with short timeouts succeed in the end.
+    private let opening = Mutex<Task<Coordination, any Error>?>(nil)
 
     init(_ client: Client) { self.client = client }
 
-    func withCoordination<Value: Sendable>(_ body: @Sendable (Coordination) async throws -> Value) async throws -> Value
-    {
+    func coordinate<Value: Sendable>(_ key: String, timeout: Duration?, _ work: Work<Value>) async throws -> Value {
+        let start = ContinuousClock.now
         if let known = coordination.withLock({ $0 }) {
             do {
-                return try await body(known)
+                return try await work(known, timeout)
             } catch let error as LockstepError where error.code == .sessionExpired {
                 coordination.withLock { if $0 === known { $0 = nil } }
-                return try await withCoordination(body)
             }
         }
-        let opened = try await client.coordination()
-        return try await body(
-            coordination.withLock { known in
-                known = known ?? opened
-                return known ?? opened
-            })
+        // A timeout of zero waits for the cluster's answer, as no timeout does. So the rest of another timeout stays positive.
+        let limit = timeout == .zero ? nil : timeout
+        var rest: Duration? { limit.map { max($0 - (.now - start), .nanoseconds(1)) } }
+        do {
+            let opened = try await within(rest ?? .seconds(Int32.max)) { try await self.open().value }
+            if let opened { return try await work(opened, rest ?? timeout) }
+        } catch let error as CoordinationError where error.code == .timedOut {
+            // That error names only the rest of the time.
+        }
+        throw CoordinationError.timedOut(key, after: timeout ?? .zero)
+    }
+
+    private func open() -> Task<Coordination, any Error> {
+        opening.withLock { running in
+            let task =
+                running
+                ?? Task.detached { [self] in
+                    defer { opening.withLock { $0 = nil } }
+                    if let known = coordination.withLock({ $0 }) { return known }
+                    let opened = try await client.coordination()
+                    coordination.withLock { $0 = opened }
+                    return opened
+                }
+            running = task
+            return task
+        }
     }
 
     func collectives() async throws -> Collectives { try await Collectives(client) }

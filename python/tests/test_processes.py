@@ -47,6 +47,20 @@ def test_a_taken_lock_times_out_and_is_not_reentrant(client, cluster, name):
         assert hold.is_lost
 
 
+def test_the_first_lock_of_a_client_times_out_while_the_cluster_is_silent(processes, name):
+    members = processes.gallery(name)
+    with lockstep.connect(name) as client:
+        for member in members:
+            member.send_signal(signal.SIGSTOP)
+            os.waitpid(member.pid, os.WUNTRACED)
+        with pytest.raises(TimeoutError, match=r"not available within 0\.1 seconds"), client.lock("a", timeout=0.1):
+            pass
+        for member in members:
+            member.send_signal(signal.SIGCONT)
+        with client.lock("a", timeout=20):
+            pass
+
+
 def test_an_election_names_its_leader(client, name):
     with client.election(name, "ann") as hold:
         assert client.leader(name) == lockstep.Leader("ann", hold.token)

@@ -56,7 +56,7 @@ extension GroupRegistry {
 }
 
 /// Returns the result of `body`, or nil if it takes longer than `time`; `body` then keeps running.
-func within<Value: Sendable>(
+package func within<Value: Sendable>(
     _ time: Duration, _ body: @escaping @Sendable () async throws -> Value
 ) async throws -> Value? {
     let reply = PendingReply(onCancel: .ends)
