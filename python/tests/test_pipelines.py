@@ -92,6 +92,14 @@ class Served:
         with response:
             return response.status, json.load(response)
 
+    def is_healthy(self):
+        try:
+            with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/health", timeout=60):
+                return True
+        except urllib.error.HTTPError as error:
+            error.close()
+            return False
+
     def status(self):
         with urllib.request.urlopen(f"http://127.0.0.1:{self.port + 1}/status.json", timeout=60) as response:
             return json.load(response)
@@ -291,10 +299,13 @@ def test_three_hosts_serve_again_after_two_of_their_members_have_restarted_at_on
     with concurrent.futures.ThreadPoolExecutor() as pool:
         hosts = list(pool.map(start, range(3)))
         fronts = [host.processes("lockstep-front")[0] for host in hosts[:2]]
+        assert hosts[2].is_healthy()
         for number in (signal.SIGSTOP, signal.SIGKILL):
             for front in fronts:
                 os.kill(front, number)
+        eventually(lambda: not hosts[2].is_healthy())
         assert hosts[0].post({"x": 1}) == (200, 1)
+        eventually(hosts[2].is_healthy)
 
 
 def test_a_frozen_worker_is_replaced_although_the_dispatcher_changes(processes, tmp_path):

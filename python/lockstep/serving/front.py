@@ -26,7 +26,7 @@ async def serve_front(plan: Plan) -> None:
         stack.enter_context(contextlib.suppress(asyncio.CancelledError))
         if plan.member is not None:
             member = await stack.enter_async_context(await join_async(plan.cluster, **plan.member))
-            stack.callback(asyncio.create_task(_end_without_quorum(member)).cancel)
+            stack.callback(asyncio.create_task(_end_without_quorum(plan, member)).cancel)
         client = await stack.enter_async_context(await connect_async(plan.cluster))
         if plan.listener:
             from .http import serving
@@ -35,16 +35,15 @@ async def serve_front(plan: Plan) -> None:
         await _follow_orders(plan, client)
 
 
-async def _end_without_quorum(member: AsyncMember) -> None:
+async def _end_without_quorum(plan: Plan, member: AsyncMember) -> None:
     """Ends this process, which the command starts again. A member without a disk cannot regain its quorum from restarted members."""
-    failures = 0
-    while failures < 10:
+    while plan.checks_without_quorum < 10:
         await asyncio.sleep(1)
         try:
             await asyncio.wait_for(member.leader("serve"), 1)
-            failures = 0
+            plan.checks_without_quorum = 0
         except (LockstepError, TimeoutError):
-            failures += 1
+            plan.checks_without_quorum += 1
     say("The member has lost its quorum. It starts again, so that it can found a new cluster with members that have restarted.")
     os._exit(1)
 

@@ -89,6 +89,8 @@ class _Handler:
     async def health(self, request: web.Request) -> web.Response:
         if unloaded := self._plan.unloaded:
             return _error(503, "notReady", f"The stages {unloaded} are not loaded. The command's output has any error.")
+        if self._plan.checks_without_quorum > 1:
+            return _error(503, "notReady", "The member has no quorum. Start the missing members, or repair the network.")
         return web.json_response({"ready": True})
 
     async def call(self, request: web.Request) -> web.Response:

@@ -44,6 +44,8 @@ class Plan:
     token: str | None
     timeout: float
     launcher: int = dataclasses.field(default_factory=lambda: secrets.randbits(63) | 1)
+    # The number of checks in a row at which the member had no quorum. Only the front counts and reads it.
+    checks_without_quorum: int = 0
 
     def __post_init__(self) -> None:
         def shared_numbers(count: int) -> memoryview:
