@@ -209,7 +209,7 @@ public final class Coordination: Sendable {
             do {
                 try await body()
                 return true
-            } catch let error as LockstepError where Self.ends.contains(error.code) {
+            } catch let error as LockstepError where Self.ends.contains(error.code) || coordinator.group.hasLeft {
                 return false
             } catch let error as LockstepError where error.code == .notReplica && forgottenAfter == nil {
                 // A member without a replica holds nothing.

@@ -204,6 +204,18 @@ struct ServerTests {
         }
     }
 
+    @Test("The maintenance of a store ends when its node has left because of a failed disk")
+    func maintenanceEnds() async throws {
+        try await withStore { store in
+            let (node, namespace) = (store.nodes[0], store.namespaces[0])
+            let group = try await namespace.shards.shards.shard(0).group
+            #expect(!group.hasLeft)
+            node.membership.giveUp(LockstepError(.storageFailed, "The disk is full."))
+            let ended: Void? = try await within(.seconds(30)) { await Maintenance(namespace, on: node).run() }
+            #expect(ended != nil && group.hasLeft)
+        }
+    }
+
     @Test("Keys that expire leave the state although no client reads them")
     func sweeping() async throws {
         try await withStore(shards: 2) { store in

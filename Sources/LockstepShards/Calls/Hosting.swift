@@ -151,7 +151,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 try await map.group.wait(timeout: .seconds(3600)) { $0.groupCount() > summary.groupCount }
             } catch {
                 let code = (error as? LockstepError)?.code
-                guard code != .notMember, code != .groupDeleted, code != .stateLost else { return }
+                guard !map.group.hasLeft, code != .notMember, code != .groupDeleted, code != .stateLost else { return }
                 if ![.timedOut, .excluded, .notExecuted, .outcomeUnknown, .groupNotActive].contains(code) {
                     map.group.logger?.error(
                         "this node cannot follow a sharded actor",

@@ -23,11 +23,12 @@ struct Maintenance {
     func run() async {
         var shards: [Shard] = []
         for period in 0... {
+            guard !node.hasLeft else { return }
             let isSlowPeriod = period.isMultiple(of: Self.slowPeriods)
             do {
                 if isSlowPeriod { try await addNew(to: &shards) }
             } catch {
-                if let code = (error as? LockstepError)?.code, [.notMember, .groupDeleted].contains(code) { return }
+                if (error as? LockstepError)?.code == .groupDeleted { return }
             }
             for index in shards.indices where isSlowPeriod || shards[index].rank != nil {
                 guard shards[index].handle.group.members.first?.name == node.configuration.name else { continue }

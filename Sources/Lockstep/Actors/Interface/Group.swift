@@ -55,6 +55,12 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The present incarnation of this member; nil in a client.
     package var incarnation: UInt64? { (try? channel)?.current.registry.view.me.incarnation }
 
+    /// True once this member has left its cluster for good; false in a client. A task that retries should end then.
+    ///
+    /// The code of an error cannot tell that: a node also leaves with `storageFailed` or `excluded`, and a relayed call can bring the
+    /// error of another member.
+    package var hasLeft: Bool { (try? channel)?.registry.hasLeft() ?? false }
+
     /// Ends a client's session locally at once, even if no member can be reached. The group ends it when it has not
     /// heard from the client for ``ClientConfiguration/sessionTimeout``. Does nothing on a member.
     package func abandonSession() {

@@ -20,6 +20,9 @@ final class ViewFeed: Sendable {
 
     var current: View { state.withLock(\.current) }
 
+    /// True once the node has left for good.
+    var hasEnded: Bool { state.withLock(\.hasEnded) }
+
     var use: ResourceUse { ResourceUse(.unreadViews, state.withLock { $0.unread }, of: Self.unreadMax) }
 
     /// A stream of its own that begins with the current view and ends when the node has left.

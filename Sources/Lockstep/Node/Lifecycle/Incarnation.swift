@@ -86,7 +86,7 @@ final class Incarnation: Sendable {
         log?.onFailure(membership.giveUp)
         let registry = GroupRegistry(
             pollers: resources.pollers, region: resources.region, catalogueQueue: resources.catalogueQueue,
-            calls: resources.calls, view: { membership.view },
+            calls: resources.calls, view: { membership.view }, hasLeft: { membership.feed.hasEnded },
             configuration: configuration, logger: logger
         )
         let incarnation = Incarnation(membership, registry, cluster: configuration.cluster, logger)

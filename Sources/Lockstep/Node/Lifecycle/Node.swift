@@ -201,6 +201,9 @@ public final class Node: Sendable {
 
     package var logger: Logger { lifecycle.incarnation.logger }
 
+    /// True once the node has left its cluster for good.
+    package var hasLeft: Bool { membership.feed.hasEnded }
+
     /// The durable groups that have begun, as far as the data directory or the cluster shows them. It needs no call of any group.
     package var begunDurableGroups: Set<String> {
         let incarnation = lifecycle.incarnation

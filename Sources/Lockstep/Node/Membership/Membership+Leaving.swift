@@ -94,6 +94,6 @@ extension Membership {
         logger.info("this node is out of the cluster", metadata: ["reason": "\(error.message)"])
         // An excluded member delivers nothing more: only the others know the trims.
         resources.pollers.runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
-        if exclusion == .left || configuration.rejoin != .automatically { feed.end() }
+        if exclusion == .left || error.code != .excluded || configuration.rejoin != .automatically { feed.end() }
     }
 }

@@ -12,6 +12,8 @@ package final class GroupRegistry: Sendable {
     private let currentView: @Sendable () -> View
     /// The view that this node is in.
     var view: View { currentView() }
+    /// Returns true once the node has left, and will not rejoin.
+    let hasLeft: @Sendable () -> Bool
     let catalogueQueue: SendQueue
     let parts: PartBudget
     private let ringSize: Int
@@ -44,10 +46,11 @@ package final class GroupRegistry: Sendable {
 
     package init(
         pollers: Pollers, region: SharedMemoryRegion, catalogueQueue: SendQueue, calls: MemberCalls,
-        view: @escaping @Sendable () -> View,
+        view: @escaping @Sendable () -> View, hasLeft: @escaping @Sendable () -> Bool = { false },
         configuration: NodeConfiguration, logger: Logger
     ) {
         currentView = view
+        self.hasLeft = hasLeft
         self.logger = logger
         self.pollers = pollers
         clock = HybridClock(pollers.clock)
