@@ -35,7 +35,8 @@ def run_unit(source, port, unit):
 def main(valkey, redis_py, *units):
     scripting = pathlib.Path(valkey, "tests/unit/scripting.tcl")
     scripting.write_text(scripting.read_text().replace("foreach is_eval {0 1}", "foreach is_eval {1}", 1))
-    named = re.findall(r"`([^`]{8,})`", DOCUMENT.read_text().partition("## Valkey's test suite")[2])
+    first_column = re.findall(r"^\|([^|]*)", DOCUMENT.read_text().partition("## Valkey's test suite")[2], re.M)
+    named = re.findall(r"`([^`]+)`", "".join(first_column))
     passed, unexplained = 0, 0
     with Store() as store:
         for index, unit in enumerate(units or UNITS):
