@@ -11,9 +11,10 @@ let isStrict = Context.environment["LOCKSTEP_STRICT"] == "1"
 /// `LOCKSTEP_DOCS=1` adds the DocC plugin, which consumers should not have to resolve.
 let wantsDocumentation = Context.environment["LOCKSTEP_DOCS"] == "1"
 
-/// `LOCKSTEP_QUICK_DEMO=1` builds the demonstration without SwiftNIO, which only its `--monitoring` needs.
-let demoMonitoring: [Target.Dependency] =
-    Context.environment["LOCKSTEP_QUICK_DEMO"] == "1" ? [] : ["LockstepMonitoring"]
+/// `LOCKSTEP_QUICK_DEMO=1` builds the demonstration without SwiftNIO, which only its `--monitoring` needs, and without
+/// ArgumentParser, which only the other programs need.
+let isQuickDemo = Context.environment["LOCKSTEP_QUICK_DEMO"] == "1"
+let demoMonitoring: [Target.Dependency] = isQuickDemo ? [] : ["LockstepMonitoring"]
 
 /// Compiles a module in one piece, and once: its importers wait for all of it anyway.
 /// A clean build is faster that way.
@@ -319,7 +320,9 @@ let package = Package(
             ],
             swiftSettings: simulatedSwiftSettings
         ),
-        .target(name: "LockstepConsole", dependencies: ["Lockstep", argumentParser], swiftSettings: swiftSettings),
+        .target(
+            name: "LockstepConsole", dependencies: isQuickDemo ? ["Lockstep"] : ["Lockstep", argumentParser],
+            exclude: isQuickDemo ? ["Commands.swift"] : [], swiftSettings: swiftSettings),
         .executableTarget(
             name: "LockstepCommand",
             dependencies: [
