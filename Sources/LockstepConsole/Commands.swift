@@ -14,7 +14,12 @@ extension AsyncParsableCommand {
         } catch let exit as ProgramExit {
             Glibc.exit(exit.code)
         } catch {
-            exit(withError: error)
+            let code = exitCode(for: error)
+            let message = fullMessage(for: error)
+            if code.isSuccess || message.isEmpty { exit(withError: error) }
+            // ArgumentParser writes an error byte by byte, so a running node's log could land inside it.
+            Terminal.writeError(message)
+            Glibc.exit(code.rawValue)
         }
     }
 }

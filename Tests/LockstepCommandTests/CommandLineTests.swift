@@ -37,6 +37,25 @@ struct CommandLineTests {
         #expect(try await CommandRun("dance").status == .code(64))
     }
 
+    @Test(
+        "An error is written at once, so that no line of the log can land inside it",
+        arguments: ["lockstep", "lockstep-lab", "lockstep-demo"])
+    func errorIsWrittenAtOnce(program: String) async throws {
+        // A packet socket keeps the bounds between writes, which a pipe does not.
+        let printFirstWrite = """
+            import socket, subprocess, sys
+            reader, writer = socket.socketpair(type=socket.SOCK_SEQPACKET)
+            subprocess.Popen(sys.argv[1:], stderr=writer)
+            print(reader.recv(65536).decode(), end="")
+            """
+        let path = try ExecutableFolder.path(of: program)
+        let whole = try await ChildProcess(path, ["--speed"]).finish(within: patience)
+        let first = try await ChildProcess("/usr/bin/python3", ["-c", printFirstWrite, path, "--speed"])
+            .finish(within: patience)
+        #expect(whole.lines.contains { $0.contains("--speed") })
+        #expect(first.lines == whole.lines)
+    }
+
     @Test("The doctor reports on the host and fails only for a bad finding")
     func doctorReportsOnTheHost() async throws {
         let run = try await CommandRun("doctor")
