@@ -35,7 +35,9 @@ struct LogUpkeepTests {
                 _ = try await ledger.store([UInt8](repeating: 1, count: 9_000_000))
             }
             try await ledger.group.takeSnapshot()
-            while try !cluster.history(at: "a").extents.allSatisfy({ $0.segment.file.hasPrefix("archive") }) {
+            // The manifest on the disk can be read before it is flushed, but the status follows only the durable one.
+            let store = try #require(node.membership.resources.pollers.log).store
+            while !store.reader(of: "diary").history.extents.allSatisfy({ $0.segment.file.hasPrefix("archive") }) {
                 try await Task.sleep(for: .milliseconds(5))
             }
             #expect(try await diary.group.status().storage?.bytes ?? .max < 100_000)
