@@ -13,30 +13,6 @@ private func code(_ body: () async throws -> Void) async -> LockstepError.Code? 
     await #expect(throws: LockstepError.self) { try await body() }?.code
 }
 
-/// A value that cannot travel between shards, unless it is movable.
-struct Anchor: Codable, Sendable {
-    var isMovable = false
-
-    func encode(to encoder: any Encoder) throws {
-        guard isMovable else { throw CancellationError() }
-        var container = encoder.container(keyedBy: CodingKeys.self)
-        try container.encode(isMovable, forKey: .isMovable)
-    }
-}
-
-@Replicated
-distributed actor Anchors {
-    private var anchors = KeyedMap<String, Anchor>()
-
-    /// Returns true if the name is new.
-    @Keyed(by: "name") distributed func add(_ name: String) -> Bool {
-        defer { anchors[name] = Anchor() }
-        return anchors[name] == nil
-    }
-
-    @Keyed(by: "name") distributed func addMovable(_ name: String) { anchors[name] = Anchor(isMovable: true) }
-}
-
 @Suite("Calls by key", .timeLimit(.minutes(2)))
 struct KeyedCallTests {
     @Test("Members and clients call by key, for a list of keys, and for all shards")
@@ -190,29 +166,6 @@ struct ResizeTests {
             for name in some + some { calls.append(try await remote.pipeline.copyNote(of: name)) }
             for call in calls { #expect(try await call.value == note) }
             await client.close()
-        }
-    }
-
-    @Test("A resize reports the entries that cannot move, and resizing back finds them again")
-    func entriesThatStay() async throws {
-        try await withCluster(of: 1) { nodes in
-            let anchors = try await nodes[0].host("anchors", shards: 1) { Anchors(actorSystem: $0) }
-            for name in names { #expect(try await anchors.add(name)) }
-            #expect(await code { try await anchors.shards.resize(to: 2) } == .shardsInconsistent)
-            try await anchors.shards.resize(to: 1)
-            for name in names { #expect(try await anchors.add(name) == false) }
-        }
-    }
-
-    @Test("Resizing back reports a key that was written while its entry had stayed behind")
-    func keysWrittenInBetween() async throws {
-        try await withCluster(of: 1) { nodes in
-            let anchors = try await nodes[0].host("anchors", shards: 1) { Anchors(actorSystem: $0) }
-            for name in names { _ = try await anchors.add(name) }
-            #expect(await code { try await anchors.shards.resize(to: 2) } == .shardsInconsistent)
-            for name in names { try await anchors.addMovable(name) }
-            let error = await #expect(throws: LockstepError.self) { try await anchors.shards.resize(to: 1) }
-            #expect(error?.message.contains("repeat those writes") == true)
         }
     }
 

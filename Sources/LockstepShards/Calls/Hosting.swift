@@ -126,7 +126,9 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
         (common.allowedAtMemoryLimit, common.execution, common.sends) = (["begin", "beginSurvey"], .inline, true)
         let map: ShardMap.Handle
         do {
-            map = try await host.host(name, placement: .everyone, options: common) { ShardMap(actorSystem: $0) }
+            map = try await host.host(name, placement: .everyone, options: common) {
+                ShardMap(of: Replica.self, actorSystem: $0)
+            }
         } catch let error as LockstepError where error.code == .schemaMismatch {
             throw LockstepError(
                 .schemaMismatch, "\"\(name)\" is a group without shards. Host the sharded actor under another name.",
@@ -146,7 +148,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 if try await map.groupCount() == 0 { try await map.begin(shards: firstCount) }
                 let summary = try await map.summary()
                 try await groups.open(first: summary.groupCount)
-                if !summary.isChecked, summary.halt == nil { _ = try await ShardControl(map).verify() }
+                if !summary.isChecked, summary.halt == nil { _ = try await ShardControl(map, groups).verify() }
                 failures = 0
                 try await map.group.wait(timeout: .seconds(3600)) { $0.groupCount() > summary.groupCount }
             } catch {

@@ -14,6 +14,8 @@ protocol ShardLinks: Sendable {
         -> [ReplyOutcome]
 
     nonisolated(nonsending) func outcomes(of tickets: [Int64], at shard: Int) async throws -> [TicketOutcome]
+
+    func checkMove(of slots: Range<Int>, at shard: Int, within timeout: Duration) async throws -> MoveCheck
 }
 
 /// The groups of a sharded actor in this process. A member hosts each shard at its first use, and a client opens a session with it.
@@ -55,7 +57,7 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
         func control() -> ShardControl {
             var group = map.withLock(\.group)
             group.timeout = timeout
-            return ShardControl(ShardMap.Handle(group))
+            return ShardControl(ShardMap.Handle(group), self)
         }
         do {
             return try await body(control())
@@ -107,6 +109,14 @@ final class ShardGroups<Replica: ReplicatedActor>: ShardLinks {
             for case (let shard, .open(let group, let isUsed)) in entries.sorted(by: { $0.key < $1.key }) {
                 entries[shard] = isUsed ? .open(group, isUsed: false) : nil
             }
+        }
+    }
+
+    func checkMove(of slots: Range<Int>, at shard: Int, within timeout: Duration) async throws -> MoveCheck {
+        try await withGroup(shard) { group in
+            var group = group
+            group.timeout = timeout.nanoseconds
+            return try await group.ask(.checkMove, slots)
         }
     }
 

@@ -68,8 +68,8 @@ public struct Shards<Replica: ReplicatedActor>: Sendable {
     /// - Parameters:
     ///   - count: The new number, from 1 to 1,024.
     ///   - progress: Receives the number of slots that have yet to move, from time to time.
-    /// - Throws: `groupSuspended` if a shard does not answer, `notExecuted` during a resize to another number, or the errors of
-    ///   ``verify()``.
+    /// - Throws: `groupSuspended` if a shard does not answer, `notExecuted` during a resize to another number, `encodingFailed`
+    ///   if an entry cannot move, or the errors of ``verify()``.
     public func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
         try await groups.withControl(within: timeout) { try await $0.resize(to: count, progress: progress) }
     }

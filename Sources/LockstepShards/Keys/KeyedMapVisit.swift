@@ -20,6 +20,10 @@ public struct KeyedMapVisit {
         /// Replaces each map by one with only the chosen entries, until ``Work/showAll``.
         case show
         case showAll
+        /// Keeps each map as it is, so that ``Work/showAll`` can undo later changes.
+        case save
+        /// Encodes and decodes the chosen entries, up to the first entry that could not travel.
+        case check
         case protect
     }
 
@@ -39,6 +43,8 @@ public struct KeyedMapVisit {
     @usableFromInline var isComplete = true
     /// The error of an entry that could not be encoded, and so was neither copied nor removed.
     @usableFromInline var failure: (any Error)?
+    /// The entry at which ``Work/check`` has stopped.
+    var obstacle: MoveCheck.Obstacle?
     /// The additions that could not be decoded.
     var unreadable: [MapEntries] = []
     /// The additions with a key that the map had already. The map keeps its own entry of that key.
@@ -67,6 +73,8 @@ public struct KeyedMapVisit {
         case .copy, .take, .remove: extract(from: &map.entries, named: name)
         case .show: show(in: &map.entries)
         case .showAll: if let all = hidden.removeFirst() as? ReplicatedMap<Key, Value> { map.entries = all }
+        case .save: hidden.append(map.entries)
+        case .check: if isComplete { check(map.entries, named: name) }
         case .protect: map.isGuarded = true
         }
         add(named: name) { try map.add(from: &$0) }
@@ -99,6 +107,40 @@ public struct KeyedMapVisit {
         if writer.count > 0 { note(writer.bytes, named: name) }
     }
 
+    @inlinable
+    mutating func check<Key: ShardKey, Value>(_ map: ReplicatedMap<Key, Value>, named name: String) {
+        var writer = WireWriter()
+        for rank in chosen.map(map.ranks(ofDigests:)).joined() {
+            let (_, key, value) = map.entry(at: rank)
+            writer.removeAll()
+            do {
+                try KeyedMap<Key, Value>.write((key, value), to: &writer)
+                try Self.check(entryBytes: writer.count)
+                try Self.decode(writer.bytes) { reader in
+                    _ = try reader.read(Key.self)
+                    _ = try reader.read(Value.self)
+                }
+            } catch {
+                return noteObstacle(at: "\(key)", in: name, error)
+            }
+            entriesLeft -= 1
+            bytesLeft -= writer.count
+        }
+    }
+
+    /// Lets inlined code, which cannot use symbols of the package, read some bytes.
+    @usableFromInline
+    static func decode(_ bytes: [UInt8], _ readNext: (inout WireReader) throws -> Void) throws {
+        try WireReader.readAll(of: bytes, readNext)
+    }
+
+    @usableFromInline
+    mutating func noteObstacle(at key: String, in map: String, _ error: any Error) {
+        let reason = (error as? LockstepError)?.message ?? "Encoding or decoding it throws \(error). Fix its type."
+        obstacle = MoveCheck.Obstacle(map: map, key: String(key.prefix(200)), reason: reason)
+        isComplete = false
+    }
+
     /// Keeps the chosen entries, by adding those or by removing the others, whichever are fewer.
     @inlinable
     mutating func show<Key, Value>(in map: inout ReplicatedMap<Key, Value>) {
@@ -113,10 +155,23 @@ public struct KeyedMapVisit {
         }
     }
 
+    /// The most bytes of entries that one message between shards carries.
+    private static let bytesMax = 512 << 20
+
+    /// The error for copied entries that one message could not carry together; nil if they fit.
+    var excess: (any Error)? {
+        let bytes = copied.reduce(0) { $0 + $1.bytes.count }
+        guard bytes > Self.bytesMax else { return nil }
+        return LockstepError(
+            .messageTooLarge,
+            "The named entries of one slot take \(bytes) bytes, and only 512 MiB can travel between shards. Name fewer keys."
+        )
+    }
+
     /// Throws for an entry that no message between shards could carry.
     @usableFromInline
     static func check(entryBytes bytes: Int) throws {
-        guard bytes > 512 << 20 else { return }
+        guard bytes > bytesMax else { return }
         throw LockstepError(
             .messageTooLarge, "An entry takes \(bytes) bytes, and only 512 MiB can travel between shards. Split it.")
     }

@@ -41,4 +41,15 @@ extension ReplicatedActor where Sharded: ShardedHandle<Self> {
         let local = LocalKeys(shard: shard, containsAll: shard.hasAllSlots)
         return try shard.scope.widen(to: local.containsAll ? .all : .slots(of: shard)) { try body(local) }
     }
+
+    /// Returns false if the running method's changes will be undone, because the entries that it has borrowed cannot travel back.
+    /// Effects are not undone, so a method asks before it announces its changes.
+    package func canReturnBorrowedEntries() -> Bool {
+        for loan in Sharded.shardOf(self).borrowed {
+            var copy = KeyedMapVisit(.copy, keys: loan.keys)
+            Sharded.visitMaps(self, &copy)
+            if copy.failure != nil || copy.excess != nil { return false }
+        }
+        return true
+    }
 }

@@ -13,11 +13,23 @@ public struct ShardStatus: Sendable, Codable, Hashable {
 /// The operations on all shards of an actor that need no knowledge of its type.
 package struct ShardControl: Sendable {
     let map: ShardMap.Handle
+    private let links: any ShardLinks
 
-    init(_ map: ShardMap.Handle) { self.map = map }
+    init(_ map: ShardMap.Handle, _ links: any ShardLinks) {
+        self.map = map
+        self.links = links
+    }
 
     package init(_ client: Client, _ family: GroupID) async throws {
-        map = try await client.group(ShardMap.self, family)
+        let map = try await client.group(ShardMap.self, family)
+        self.map = map
+        links = ShardGroups<DynamicActor>(map: map, openMap: { map }) { shard in
+            var builder = SchemaBuilder(DynamicActor.self)
+            Shard.describe(to: &builder)
+            let common = builder.schema
+            let schema = ActorSchema(type: try await map.shardType(), methods: common.methods, types: common.types)
+            return try await client.open(family.shard(shard), schema, through: .key(family.shard(shard).name))
+        }
     }
 
     private var timeout: Duration {
@@ -108,12 +120,38 @@ package struct ShardControl: Sendable {
     /// See ``Shards/resize(to:progress:)``.
     package func resize(to count: Int, progress: @Sendable (_ movingSlots: Int) -> Void = { _ in }) async throws {
         guard (1...ShardMap.shardsMax).contains(count) else { throw LockstepError.badShardCount(count) }
-        // Entries that have stayed behind do not prevent a resize, which may be the way back to them.
+        // Entries that version 0.1.0 has left behind do not prevent a resize, which may be the way back to them.
         for report in try await survey().reports {
             if case .some(let damage) = report.damage, case .undecodable = damage {
                 throw error(for: damage, in: report.shard)
             }
         }
+        let before = try await summary()
+        if before.movingSlots == 0, let obstacle = try await firstObstacle(from: before.layout, toShards: count) {
+            throw LockstepError(
+                .encodingFailed, "The resize of \"\(map.group.id)\" was refused, and has changed nothing. \(obstacle)")
+        }
+        try await moveSlots(toShards: count, progress: progress)
+    }
+
+    /// Describes the first entry that a resize would have to move, and that cannot travel; nil if there is no such entry.
+    private func firstObstacle(from layout: SlotLayout, toShards count: Int) async throws -> String? {
+        for move in layout.moves(toShards: count) {
+            for var unchecked in move.slots {
+                while !unchecked.isEmpty {
+                    let check = try await links.checkMove(of: unchecked, at: move.from, within: timeout)
+                    if let entry = check.obstacle {
+                        return "The key \"\(entry.key)\" of \"\(entry.map)\" cannot move. \(entry.reason)"
+                    }
+                    unchecked = check.unchecked
+                }
+            }
+        }
+        return nil
+    }
+
+    /// Orders the moves of a resize, and waits for their end.
+    func moveSlots(toShards count: Int, progress: @Sendable (_ movingSlots: Int) -> Void) async throws {
         try await map.resize(to: count, among: map.group.members.count)
         let start = now()
         var surveyedAt = start
@@ -126,6 +164,17 @@ package struct ShardControl: Sendable {
             surveyedAt = now()
         }
         try check(await survey(consequence: "The slots have moved"))
+        let after = try await summary()
+        let isSuperseded = after.count != count || after.movingSlots > 0
+        guard !isSuperseded, !after.layout.moves(toShards: count).isEmpty else { return }
+        let obstacle = try await firstObstacle(from: after.layout, toShards: count)
+        let cause = obstacle ?? "An entry could not move at that time."
+        throw LockstepError(
+            .encodingFailed,
+            """
+            The resize of "\(map.group.id)" has stopped before all slots had moved. Calls still find every key. \(cause) Run the \
+            resize again to move the remaining slots.
+            """)
     }
 
     /// See ``Shards/repairAcceptingLoss()``.

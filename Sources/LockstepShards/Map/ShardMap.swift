@@ -45,6 +45,15 @@ distributed actor ShardMap {
     private var survey = Survey()
     /// The history of this group in which the shards were last known to agree.
     private var checkedHistory: HistoryID?
+    @Local private var typeName: String
+
+    init(of actor: any ReplicatedActor.Type, actorSystem: LockstepSystem) {
+        self.actorSystem = actorSystem
+        typeName = actor.schema.type
+    }
+
+    /// Returns the name of the sharded actor's type, which a client needs for a session with a shard.
+    @Query distributed func shardType() -> String { typeName }
 
     /// Assigns the slots, unless that was done before.
     distributed func begin(shards count: Int) throws {
@@ -100,17 +109,27 @@ distributed actor ShardMap {
         let pause = min(6000 * Set(moves.map(\.from)).count / max(members, 3), 32_000)
         for (from, to, slots) in moves {
             ordersEver += 1
-            let order = MoveOrder(number: ordersEver, from: from, to: to, slots: slots, pause: pause)
+            let order = MoveOrder(
+                number: ordersEver, from: from, to: to, slots: slots, pause: pause, checksEntries: true)
             orders.append(order)
             survey.moving += slots
             try send(.move(order), to: from)
         }
     }
 
-    distributed func noteMoved(_ number: Int, inEpoch epoch: Int) {
+    distributed func noteMoved(_ number: Int, inEpoch epoch: Int) { endOrder(number, keeping: [], inEpoch: epoch) }
+
+    /// Ends an order whose source keeps some of the slots, because it has met an entry that cannot move.
+    distributed func noteStopped(_ number: Int, keeping kept: [Range<Int>], inEpoch epoch: Int) {
+        endOrder(number, keeping: kept, inEpoch: epoch)
+    }
+
+    private func endOrder(_ number: Int, keeping kept: [Range<Int>], inEpoch epoch: Int) {
         guard epoch == self.epoch, let place = orders.firstIndex(where: { $0.number == number }) else { return }
         let order = orders.remove(at: place)
-        for slots in order.slots { state.layout.assign(slots, to: order.to) }
+        for slots in RangeSet(order.slots).subtracting(RangeSet(kept)).ranges {
+            state.layout.assign(slots, to: order.to)
+        }
     }
 
     // MARK: - Verifying

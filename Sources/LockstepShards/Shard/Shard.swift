@@ -57,6 +57,8 @@ public final class Shard {
     /// The outcomes that their callers have not fetched yet, by ticket. A ticket is at least the time at which its call was accepted.
     var outcomes = ReplicatedSortedMap<Int64, KeptOutcome>()
     @exclusivity(unchecked) var mode = Mode.delivery
+    /// The loans of the errand whose method is running.
+    @exclusivity(unchecked) var borrowed: [Loan] = []
     @usableFromInline let scope = KeyScope()
 
     /// Creates the state of an actor that has all slots.

@@ -26,6 +26,8 @@ package struct ShardTuning: Sendable {
     package var partEntries = 64
     /// The most slots that a shard gives up at once.
     package var partSlots = 256
+    /// Makes one in this many parts meet an entry that cannot move.
+    package var obstaclesOneIn: UInt64?
     package var flaw: ShardFlaw?
 
     package init() {}

@@ -49,6 +49,23 @@ struct MoveOrder: Codable, Sendable {
     var slots: [Range<Int>]
     /// The microseconds that the source waits before it gives up further slots, so that calls find the pollers free.
     let pause: Int
+    /// True if the source stops before a slot with an entry that cannot travel. Nil in the logs of version 0.1.0, whose moves must
+    /// be replayed as they have happened.
+    var checksEntries: Bool?
+}
+
+/// A shard's answer to the question whether the entries of some slots can move.
+struct MoveCheck: Codable, Sendable {
+    /// An entry that cannot travel between shards.
+    struct Obstacle: Codable, Sendable {
+        let map: String
+        let key: String
+        let reason: String
+    }
+
+    /// The slots that are left for the next question.
+    let unchecked: Range<Int>
+    let obstacle: Obstacle?
 }
 
 /// A piece of a move. An empty part only asks whether the target answers.
@@ -128,6 +145,8 @@ enum ShardMethod: String, CaseIterable {
     case outcomes = "lockstep.outcomes(_:)"
     /// Answers a ``SlotQuery``.
     case ask = "lockstep.ask(_:)"
+    /// Returns a ``MoveCheck`` for a range of slots.
+    case checkMove = "lockstep.checkMove(_:)"
 
     private static let numbers = allCases.map { (method: $0, number: ActorSchema.number(of: $0.rawValue)) }
 
@@ -138,7 +157,7 @@ enum ShardMethod: String, CaseIterable {
 
     var number: UInt32 { Self.numbers.first { $0.method == self }?.number ?? 0 }
 
-    var isQuery: Bool { self == .outcomes || self == .ask }
+    var isQuery: Bool { self == .outcomes || self == .ask || self == .checkMove }
 
     /// Returns a call of the method.
     func call(_ argument: some Encodable) throws -> EncodedCall {

@@ -95,16 +95,21 @@ extension ShardUpdate {
 
     /// Runs the method with the borrowed entries in the maps, and takes them out again. This is the commit.
     private func run(_ errand: inout Errand) -> EncodedOutcome {
+        let received = errand.borrowed
+        let saved = received.isEmpty ? nil : visit(KeyedMapVisit(.save))
+        var failure: (any Error)?
+        shard.borrowed = received
+        defer { shard.borrowed = [] }
         // This shard may have the lent entries too, if it owns their slot or takes part in its move.
         let own = errand.borrowed.map { visit(KeyedMapVisit(.take, keys: $0.keys, adding: $0.entries)) }
         let isComplete = own.allSatisfy(\.unreadable.isEmpty)
         shard.mode = .errand
-        var outcome = isComplete ? runCall(errand.call) : Self.notDecoded
+        let outcome = isComplete ? runCall(errand.call) : Self.notDecoded
         shard.mode = .delivery
         for (place, former) in own.enumerated() {
             let keys = errand.borrowed[place].keys
             let changed = visit(KeyedMapVisit(.take, keys: keys))
-            if let error = changed.failure { outcome = Self.notEncoded(error, hasRun: true) }
+            failure = failure ?? changed.failure ?? changed.excess
             if isComplete, changed.failure == nil { errand.borrowed[place].entries = changed.copied }
             if changed.failure != nil || !former.copied.isEmpty {
                 visit(KeyedMapVisit(.remove, keys: keys, adding: former.copied))
@@ -112,7 +117,12 @@ extension ShardUpdate {
             // The lender still has these entries.
             shard.state.unreadable.removeLast(former.unreadable.count)
         }
-        return outcome
+        guard let failure, var saved else { return outcome }
+        // The other entries must not keep their half of the update.
+        saved.work = .showAll
+        visit(saved)
+        errand.borrowed = received
+        return Self.notEncoded(failure, hasRun: true)
     }
 
     private func finish(_ errand: Errand, with outcome: EncodedOutcome, _ released: inout Deque<Int>) throws {
@@ -146,9 +156,10 @@ extension ShardUpdate {
     }
 
     private static func notEncoded(_ error: any Error, hasRun: Bool) -> EncodedOutcome {
-        let consequence = hasRun ? "The method has run, but its change of that entry is lost" : "The method did not run"
+        let consequence =
+            hasRun ? "The method has run, and all its changes of keyed maps were undone" : "The method did not run"
         let message =
-            "An entry cannot be encoded to travel between shards: \(error). \(consequence). Fix its `encode(to:)`."
+            "An entry cannot be encoded to travel between shards: \(error). \(consequence). Make the entry smaller, or fix its `encode(to:)`."
         return EncodedOutcome(.failure(LockstepError(.encodingFailed, message)))
     }
 

@@ -4,6 +4,24 @@ import DequeModule
 extension ShardUpdate {
     /// The size after which a part gets no further entry.
     private static let partBytes = 1 << 15
+    /// The entries and the bytes after which a check leaves the further slots to the next query, so that other calls get their turn.
+    private static let checkEntries = 512
+    private static let checkBytes = 1 << 20
+
+    /// Checks whether the entries of the first of some slots can move.
+    func checkMove(of slots: Range<Int>) -> MoveCheck {
+        var unchecked = slots.clamped(to: Slot.all)
+        var work = KeyedMapVisit(.check)
+        work.entriesLeft = Self.checkEntries
+        work.bytesLeft = Self.checkBytes
+        while !unchecked.isEmpty, work.isComplete, work.entriesLeft > 0, work.bytesLeft > 0 {
+            let chunk = firstChunk(of: unchecked)
+            work.chosen = [Slot.digests(in: chunk)]
+            work = visit(work)
+            unchecked = chunk.upperBound..<unchecked.upperBound
+        }
+        return MoveCheck(unchecked: unchecked, obstacle: work.obstacle)
+    }
 
     func begin(_ order: MoveOrder) throws {
         shard.state.orders.append(order)
@@ -30,13 +48,16 @@ extension ShardUpdate {
             part.slots = leaving
         } else if let slots = order.slots.first {
             part.slots = firstChunk(of: slots)
+            // An entry may have grown since the check before the resize. It cannot change once its slot is given up.
+            if order.checksEntries == true, !canMove(part.slots) {
+                try map.noteStopped(order.number, keeping: order.slots, inEpoch: shard.state.epoch)
+                return try beginNextOrder()
+            }
             part.holds = giveUp(part.slots, to: order.to)
             shard.state.orders[0].slots = Array(RangeSet(order.slots).subtracting(RangeSet(part.slots)).ranges)
         } else {
-            shard.state.orders.removeFirst()
             try map.noteMoved(order.number, inEpoch: shard.state.epoch)
-            if let next = shard.state.orders.first { try send(.part(MovePart()), to: next.to) }
-            return
+            return try beginNextOrder()
         }
         var work = KeyedMapVisit(.take, slots: [part.slots])
         (work.entriesLeft, work.bytesLeft) = (shard.tuning.partEntries, Self.partBytes)
@@ -45,6 +66,16 @@ extension ShardUpdate {
             work.copied, work.isComplete, work.isComplete ? nil : part.slots
         )
         try send(.part(part), to: order.to)
+    }
+
+    private func beginNextOrder() throws {
+        shard.state.orders.removeFirst()
+        if let next = shard.state.orders.first { try send(.part(MovePart()), to: next.to) }
+    }
+
+    private func canMove(_ slots: Range<Int>) -> Bool {
+        if let period = shard.tuning.obstaclesOneIn, system.context.version.isMultiple(of: period) { return false }
+        return visit(KeyedMapVisit(.check, slots: [slots])).obstacle == nil
     }
 
     /// Returns the first slots of a range whose entries fit into one part, and at least one slot.

@@ -41,6 +41,7 @@ struct ShardUpdate {
                 return TicketOutcome(ticket: ticket, outcome: outcome)
             }
             return try WireWriter.bytes(of: known)
+        case .checkMove: return try WireWriter.bytes(of: checkMove(of: WireReader.value(in: argument)))
         case .ask: return try WireWriter.bytes(of: answer(WireReader.value(in: argument)))
         }
         return nil

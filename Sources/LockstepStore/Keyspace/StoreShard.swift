@@ -69,7 +69,8 @@ distributed actor StoreShard: ResultAware {
         var responses = try withKeyspace(mode.reading) { _, local in interpreter.run(requests, mode, local, seed: seed)
         }
         for index in responses.indices where responses[index].notices != nil {
-            if let publisher = requests[index].publisher { sendMessages(of: &responses[index], to: publisher) }
+            guard let publisher = requests[index].publisher, canReturnBorrowedEntries() else { continue }
+            sendMessages(of: &responses[index], to: publisher)
         }
         return responses
     }
@@ -188,8 +189,9 @@ distributed actor StoreShard: ResultAware {
             exchangeState(with: &keys.state)
             defer {
                 exchangeState(with: &keys.state)
-                for change in exchange(&keys.consequences, with: .init()).changes {
-                    send(change, from: local.shardIndex)
+                let changes = exchange(&keys.consequences, with: .init()).changes
+                if !changes.isEmpty, canReturnBorrowedEntries() {
+                    for change in changes { send(change, from: local.shardIndex) }
                 }
             }
             return try body(keys, local)

@@ -92,6 +92,7 @@ struct ShardSetup: Sendable {
         durable = random.oneIn(2) ? DurableSetup(&random) : nil
         replicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
         (tuning.partEntries, tuning.partSlots, tuning.flaw) = (1, 16_384, flaw)
+        if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
     }
 
     var placement: ReplicaPlacement { .replicas(replicas, atLeast: 1) }
