@@ -143,6 +143,47 @@ struct ServerTests {
         }
     }
 
+    @Test("A transaction or a script that meets a limit or a rule of shards changes nothing and publishes nothing")
+    func wholeOrNothing() async throws {
+        try await withStore(nodes: 2, shards: 4) { store in
+            let client = store.clients[0]
+            let subscriber = store.clients[1]
+            try await subscriber("SUBSCRIBE news")
+            try await client("MSET a 1 b 1", "RPUSH {a}list c", "SETRANGE {a}large 10000000 x")
+            let commands = [
+                "FLUSHALL", "DBSIZE", "SCAN 0", "SORT {a}list BY *", "SETRANGE a 200000000 x", "SETBIT a 2000000000 1",
+                "BITOP OR a" + String(repeating: " {a}large", count: 2000),
+                "MGET" + String(repeating: " {a}large", count: 22),
+            ]
+            for command in commands + ["SCRIPT FLUSH", "EVAL redis.call('get','c') 0"] {
+                let reply = try await client("MULTI", "INCR a", "PUBLISH news early", command, "INCR b", "EXEC")
+                #expect(reply.hasPrefix("-EXECABORT"), "\(command.prefix(30))")
+            }
+            let script = "redis.call('incr','a')redis.call('publish','news','early')redis.pcall(unpack(ARGV))"
+            for command in commands {
+                #expect(try await client("EVAL \(script) 2 a b \(command)").hasPrefix("-ERR"), "\(command.prefix(30))")
+            }
+            #expect(try await client("PUBLISH news last", "MGET a b") == "[1, 1]")
+            #expect(try await subscriber.reply() == "[message, news, last]")
+            #expect(try await store.replicasAgree(shards: 4))
+        }
+    }
+
+    @Test("The lag of a consumer group leaves out the entries that were deleted or trimmed")
+    func lag() async throws {
+        try await withStore(nodes: 1) { store in
+            let client = store.clients[0]
+            for (removal, lag) in [
+                ("XDEL s 1", 3), ("XDEL s 1 2 3", 1), ("XTRIM s MAXLEN 2", 2), ("XTRIM s MAXLEN 0", 0),
+            ] {
+                for id in 1...4 { try await client("XADD s \(id) a b") }
+                try await client("XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS s >", removal)
+                #expect(try await client("XINFO GROUPS s").hasSuffix("lag, \(lag)]]"), "\(removal)")
+                try await client("DEL s")
+            }
+        }
+    }
+
     @Test("A scan finds every key although it changes nodes and the keys move, and scripts are known in new shards")
     func resizing() async throws {
         try await withStore { store in
@@ -246,6 +287,9 @@ struct ServerTests {
                         == ["-OOM", "1", "x"])
                 #expect(try await full("MULTI", "DEL a", "SET c 1", "EXEC").hasPrefix("-EXECABORT"))
                 #expect(try await full.eval("return redis.call('set', 'c', 1)").hasPrefix("-OOM"))
+                #expect(
+                    try await full("MULTI", "DEL a", "EVAL redis.call('set','a',2) 1 a", "EXEC").hasPrefix("-EXECABORT")
+                )
                 #expect(try await full("XGROUP CREATE s g $ MKSTREAM").hasPrefix("-OOM"))
                 #expect(try await full("MGET a c d") == "[1, nil, nil]")
                 #expect(try await full("DEL a c d") == "1")

@@ -137,9 +137,15 @@ extension Session {
         request.slot = 0
         while request.slot != nil {
             let route = server.dispatcher.route(for: positions(of: request))
-            let response = try await perform(request, by: route, asUpdate: command.flags.contains(.write))
-            replies.append(response.replies)
-            request.slot = response.nextSlot
+            let writes = command.flags.contains(.write)
+            do {
+                let response = try await perform(request, by: route, asUpdate: writes)
+                replies.append(response.replies)
+                request.slot = response.nextSlot
+            } catch let error as LockstepError where writes && !replies.isEmpty {
+                throw CommandError(
+                    code: "UNKNOWN", "The command has run for only some of the keys. Send it again. \(error.message)")
+            }
         }
         return replies
     }

@@ -2,8 +2,18 @@
 package struct CommandError: Error, Equatable {
     /// The reply without its leading minus: a code in capitals, and a message.
     package let text: String
+    /// True if a valid command has met a limit of the store or a rule of shards. A client cannot always foresee that, so the whole
+    /// transaction or script is undone.
+    private(set) var isLimit = false
 
     package init(code: String = "ERR", _ message: String) { text = "\(code) \(message)" }
+
+    /// Returns an error for which ``isLimit`` is true.
+    static func limit(code: String = "ERR", _ message: String) -> CommandError {
+        var error = CommandError(code: code, message)
+        error.isLimit = true
+        return error
+    }
 
     /// Throws the error, for use after `??`.
     package func thrown<Value>() throws(CommandError) -> Value { throw self }
@@ -15,11 +25,13 @@ package struct CommandError: Error, Equatable {
     static let notPositive = CommandError("value is out of range, must be positive")
     static let noSuchKey = CommandError("no such key")
     static let wrongType = CommandError(code: "WRONGTYPE", "Operation against a key holding the wrong kind of value")
-    static let outOfMemory = CommandError(code: "OOM", "command not allowed when used memory > 'maxmemory'.")
-    static let stringTooLong = CommandError("string exceeds maximum allowed size (proto-max-bulk-len)")
-    static let replyTooLong = CommandError(
+    static let outOfMemory = limit(code: "OOM", "command not allowed when used memory > 'maxmemory'.")
+    static let stringTooLong = limit("string exceeds maximum allowed size (proto-max-bulk-len)")
+    static let replyTooLong = limit(
         "The reply would exceed \(Reply.bytesMax >> 20) MiB. The command has run; ask for the data in parts.")
-    static let tooMuchWork = CommandError(
+    static let replyTooLongToRun = limit(
+        "The reply would exceed \(Reply.bytesMax >> 20) MiB, so nothing was changed. Ask for the data in parts.")
+    static let tooMuchWork = limit(
         "The command, or its transaction, would take about a minute or longer, so the command has not run. Split the work."
     )
 
@@ -28,7 +40,7 @@ package struct CommandError: Error, Equatable {
     }
 
     static func notLocal(_ key: ByteString) -> CommandError {
-        CommandError(
+        limit(
             "The key '\(key.excerpt)' is in another shard. Declare the key, or give it the hash tag of a declared key.")
     }
 }

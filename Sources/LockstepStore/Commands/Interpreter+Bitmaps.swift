@@ -62,9 +62,11 @@ extension Interpreter {
     private func bitOffset(ofWidth width: Int? = nil) throws(CommandError) -> Int {
         let text = try arguments.next()
         let factor = text.first == UInt8(ascii: "#") ? width : nil
-        guard let number = (factor == nil ? text : text.part(1..<text.count)).integer,
-            (0..<StringValue.bytesMax * 8 / (factor ?? 1)).contains(number)
-        else { throw CommandError("bit offset is not an integer or out of range") }
+        let message = "bit offset is not an integer or out of range"
+        guard let number = (factor == nil ? text : text.part(1..<text.count)).integer, number >= 0 else {
+            throw CommandError(message)
+        }
+        guard number < StringValue.bytesMax * 8 / (factor ?? 1) else { throw .limit(message) }
         return number * (factor ?? 1)
     }
 

@@ -47,7 +47,9 @@ extension Interpreter {
         if options.isDescending { elements.reverse() }
         let chosen = elements.dropFirst(max(0, options.offset)).prefix(options.count < 0 ? .max : options.count)
         let projections = options.projections.isEmpty ? ["#"] : options.projections
-        guard chosen.count * projections.count <= max(chosen.count, 10_000_000) else { throw CommandError.replyTooLong }
+        guard chosen.count * projections.count <= max(chosen.count, 10_000_000) else {
+            throw CommandError.replyTooLongToRun
+        }
         let results = try lookUp(projections, for: chosen)
         if let destination = options.destination {
             try keys.replace(destination, by: ListValue(results.map { $0 ?? "" }))
@@ -79,7 +81,7 @@ extension Interpreter {
                 let value = try lookUp(pattern, for: element)
                 byteCount += value?.count ?? 0
                 guard byteCount <= Reply.bytesMax else {
-                    throw CommandError("SORT can use values of at most \(Reply.bytesMax >> 20) MiB together.")
+                    throw CommandError.limit("SORT can use values of at most \(Reply.bytesMax >> 20) MiB together.")
                 }
                 return value
             }

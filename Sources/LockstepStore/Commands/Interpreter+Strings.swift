@@ -275,7 +275,7 @@ extension Interpreter {
     private static func commonRuns(_ one: [UInt8], _ other: [UInt8]) throws -> [(one: Range<Int>, other: Range<Int>)] {
         let width = other.count + 1
         guard (one.count + 1) * width <= StringValue.bytesMax / 4 else {
-            throw CommandError("Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
+            throw CommandError.limit("Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
         }
         // The length for each pair of prefixes.
         var lengths = [UInt16](repeating: 0, count: (one.count + 1) * width)

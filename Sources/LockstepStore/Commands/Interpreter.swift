@@ -33,6 +33,8 @@ final class Interpreter {
     /// True inside a transaction or a script, where no command may wait.
     @exclusivity(unchecked) var isNested = false
     @exclusivity(unchecked) var isInScript = false
+    /// The level of the shard's group. ``StoreShard`` says what each level has changed.
+    @exclusivity(unchecked) var level = 1
     let lua: LuaSandbox
 
     init() throws(StoreError) { lua = try LuaSandbox() }
@@ -79,8 +81,7 @@ final class Interpreter {
         for command in request.commands { try checkPresence(for: command) }
         response.count = 1
         if isAtMemoryLimit, request.commands.contains(where: { command(of: $0)?.flags.contains(.grow) == true }) {
-            let reason = "Transaction discarded because of: \(CommandError.outOfMemory.text)"
-            return reply.error(CommandError(code: "EXECABORT", reason))
+            return discardTransaction(because: .outOfMemory)
         }
         for key in watched {
             guard (0..<Key.databaseCount).contains(key.key.database),
@@ -89,12 +90,30 @@ final class Interpreter {
         }
         isNested = true
         defer { isNested = false }
-        response.ends = try request.commands.map { command in
-            try run(command)
-            return reply.bytes.count
+        let before = (state: keys.state, consequences: keys.consequences, scripts: scripts, response: response)
+        do {
+            response.ends = try request.commands.map { command in
+                try run(command)
+                return reply.bytes.count
+            }
+        } catch let limit as LimitReached {
+            keys.state = before.state
+            keys.consequences = before.consequences
+            scripts = before.scripts
+            response = before.response
+            discardTransaction(because: limit.error)
         }
     }
 
+    private func discardTransaction(because error: CommandError) {
+        reply.truncate(to: 0)
+        reply.error(CommandError(code: "EXECABORT", "Transaction discarded because of: \(error.text)"))
+    }
+
+    /// The error that ends a transaction or a script, and undoes its changes.
+    struct LimitReached: Error { let error: CommandError }
+
+    /// Returns nil for a malformed command, which gets its error when it runs.
     private func command(of words: [ByteString]) -> Command? { try? table.command(of: words) }
 
     /// Stops before a command whose keys or script this shard does not have.
@@ -112,7 +131,8 @@ final class Interpreter {
         }
     }
 
-    /// Runs a command, and writes its reply or its error. Throws only to stop the request, before the command has had any effect.
+    /// Runs a command, and writes its reply or its error. Throws only to undo a transaction or a script, or to stop the request
+    /// before the command has had any effect.
     func run(_ words: [ByteString], check: (Command) throws -> Void = { _ in }) throws {
         let start = reply.bytes.count
         do {
@@ -130,6 +150,9 @@ final class Interpreter {
         } catch {
             reply.truncate(to: start)
             guard let error = error as? CommandError else { throw error }
+            if error.isLimit, isNested, level >= 2 {
+                throw LimitReached(error: error == .replyTooLong ? .replyTooLongToRun : error)
+            }
             reply.error(error)
         }
     }
@@ -166,7 +189,7 @@ final class Interpreter {
     /// Returns the slots that a command for all keys covers in this shard.
     func coveredSlots(atMost count: Int = .max) throws(CommandError) -> Range<Int> {
         guard local.containsAll || !isNested else {
-            throw CommandError("A transaction or a script cannot use all keys of a store that has several shards.")
+            throw .limit("A transaction or a script cannot use all keys of a store that has several shards.")
         }
         let slots = slots(from: request.slot ?? 0).prefix(count)
         response.nextSlot = slots.upperBound < KeyPosition.slotCount ? slots.upperBound : nil
@@ -178,7 +201,7 @@ final class Interpreter {
 
     /// Returns random ranks below `size`: `count` different ranks, or `-count` ranks that may repeat.
     func randomRanks(_ count: Int, below size: Int) throws(CommandError) -> [Int] {
-        guard count >= -10_000_000 else { throw CommandError("value is out of range") }
+        guard count >= -10_000_000 else { throw .limit("value is out of range") }
         guard size > 0, count < size else { return Array(0..<size) }
         guard count >= 0 else { return (0 ..< -count).map { _ in randomNumber(below: size) } }
         // Floyd's algorithm.

@@ -1,7 +1,9 @@
 import LockstepShards
 
 /// One shard of a namespace. It lends its state to a ``Keyspace`` for each call.
-@Replicated
+///
+/// From level 2 on, a transaction or a script that meets a limit is undone, and the lag of a consumer group leaves out removed entries.
+@Replicated(level: 2)
 distributed actor StoreShard: ResultAware {
     // Each database is a property of its own, because snapshots and moves find keyed maps only as properties.
     private var database0 = KeyedMap<ByteString, Entry>()
@@ -66,6 +68,7 @@ distributed actor StoreShard: ResultAware {
 
     private func interpret(_ requests: [Request], _ mode: Interpreter.Mode) throws -> [Response] {
         let seed = mode.reading?.seed ?? context.random.next()
+        interpreter.level = context.level
         var responses = try withKeyspace(mode.reading) { _, local in interpreter.run(requests, mode, local, seed: seed)
         }
         for index in responses.indices where responses[index].notices != nil {

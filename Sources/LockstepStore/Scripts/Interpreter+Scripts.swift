@@ -86,7 +86,7 @@ extension Interpreter {
         do {
             try lua.load(Array(source.bytes[header.length...]), hash: hash)
         } catch let error as LuaSandbox.LimitExceeded {
-            throw CommandError("Compiling the script takes more than \(error.limit).")
+            throw CommandError.limit("Compiling the script takes more than \(error.limit).")
         }
         return header
     }
@@ -112,7 +112,7 @@ extension Interpreter {
         input.integer(reply.usesRESP3 ? 3 : 2)
         input.string(hash)
         guard !input.isTruncated else {
-            throw CommandError("The arguments of a script may have \(Reply.bytesMax >> 20) MiB together.")
+            throw CommandError.limit("The arguments of a script may have \(Reply.bytesMax >> 20) MiB together.")
         }
         let output = try run(on: input.bytes, mayWrite: mayWrite && !header.flags.contains("no-writes"), header)
         guard reply.bytes.count + output.count <= Reply.bytesMax else { throw CommandError.replyTooLong }
@@ -144,8 +144,10 @@ extension Interpreter {
             (keys.state, keys.consequences, response.notices) = before
             switch error {
             case let error as LuaSandbox.LimitExceeded:
-                throw CommandError("The script was stopped at its limit of \(error.limit), and has changed nothing.")
+                throw CommandError.limit(
+                    "The script was stopped at its limit of \(error.limit), and has changed nothing.")
             case let error as KeyElsewhere: throw CommandError.notLocal(error.key)
+            case let limit as LimitReached: throw limit.error
             default: throw error
             }
         }
@@ -196,6 +198,10 @@ extension Interpreter {
         case "FLUSH":
             _ = arguments.accept("SYNC") || arguments.accept("ASYNC")
             guard arguments.isEmpty else { throw CommandError("SCRIPT FLUSH only support SYNC|ASYNC option") }
+            if isNested, !local.containsAll, level >= 2 {
+                throw CommandError.limit(
+                    "A transaction cannot flush the scripts of several shards. Send the command alone.")
+            }
             scripts.removeAll()
             reply.ok()
         default: throw CommandError(code: "NOTBUSY", "No scripts in execution right now.")

@@ -64,6 +64,12 @@ struct Stream: Codable, Sendable {
 
     /// Returns the number of entries that a group has yet to read; nil if that is unknown.
     func lag(of group: ConsumerGroup) -> Int? {
+        let unread = entries[entries.index(above: group.lastID)...].count
+        return addedCount(after: group).map { min($0, unread) }
+    }
+
+    /// Returns the number of entries that were added after a group's position, including removed entries; nil if that is unknown.
+    func addedCount(after group: ConsumerGroup) -> Int? {
         guard addedCount > 0 else { return 0 }
         let read = hasGaps(from: group.lastID) ? nil : group.readCount
         return (read ?? addedCount(through: group.lastID)).map { addedCount - $0 }
