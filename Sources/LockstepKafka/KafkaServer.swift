@@ -41,12 +41,24 @@ public final class KafkaServer: Sendable {
             Task(executorPreference: Broker.loop) { await broker.arrivals.follow(streams.log) },
             Task { await broker.keepAnnouncing(announced) },
         ]
+        node.beforeLeaving(waitFor: self)
     }
 
-    /// Closes the port and all connections.
+    /// Closes the port, answers the writes that have begun, and closes all connections.
+    ///
+    /// The writes have a fifth of the node's `leaveTimeout`. A node that leaves its cluster first lets its server answer them.
     public func close() async {
-        try? await port.close()
+        await prepareToLeave()
         for task in tasks { task.cancel() }
         broker.connections.closeAll()
+    }
+}
+
+extension KafkaServer: LeaveAware {
+    package func prepareToLeave() async {
+        // This fails only if the port is closed already.
+        try? await port.close()
+        broker.connections.stopAll()
+        await broker.node.waitForAnswers { self.broker.connections.isEmpty }
     }
 }

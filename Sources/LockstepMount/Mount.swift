@@ -55,9 +55,20 @@ package final class Mount: Sendable {
             }
         }
         await session.run()
+        await finishRequests()
         reader?.cancel()
         watchdog.cancel()
         session.unmount()
+    }
+
+    /// Waits for the answers to the requests that have begun. Otherwise a write could take effect although its caller gets an error.
+    private func finishRequests() async {
+        // The time is short, because a request that waits for a lock uses all of it.
+        let deadline = ContinuousClock.now + .seconds(2)
+        while !requests.isEmpty, ContinuousClock.now < deadline, !Task.isCancelled {
+            // A sleep fails only if the task is cancelled, which ends the loop.
+            try? await Task.sleep(for: .milliseconds(5))
+        }
     }
 
     /// Checks the directory, and removes a mount whose process has died.

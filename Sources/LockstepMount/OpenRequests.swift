@@ -21,6 +21,8 @@ final class OpenRequests: Sendable {
         state.withLock { $0.all.removeValue(forKey: number) }?.send(answer) ?? false
     }
 
+    var isEmpty: Bool { state.withLock { $0.all.isEmpty } }
+
     func isOpen(_ number: UInt64) -> Bool { state.withLock { $0.all[number] != nil } }
 
     /// Returns true if the calling process has received a signal.

@@ -35,11 +35,22 @@ public final class RedisServer: Sendable {
         }
         self.server = server
         await server.begin(at: address)
+        node.beforeLeaving(waitFor: self)
     }
 
-    /// Closes the port and all connections.
+    /// Closes the port, answers the commands that have begun, and closes all connections.
+    ///
+    /// The commands have a fifth of the node's `leaveTimeout`. A node that leaves its cluster first lets its server answer them.
     public func close() async {
-        try? await port.close()
+        await prepareToLeave()
         await server.end()
+    }
+}
+
+extension RedisServer: LeaveAware {
+    package func prepareToLeave() async {
+        // This fails only if the port is closed already.
+        try? await port.close()
+        await server.finishCommands()
     }
 }

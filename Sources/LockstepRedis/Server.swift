@@ -59,6 +59,13 @@ final class Server {
         }
     }
 
+    /// Begins no further command, and waits until the clients have the replies to the commands that have begun.
+    func finishCommands() async {
+        for session in sessions.values { session.connection.stopReading() }
+        await node.waitForAnswers { await self.sessions.isEmpty }
+        broadcaster.releaseReceipts()
+    }
+
     func end() {
         housekeeping?.cancel()
         for session in sessions.values { session.connection.close() }

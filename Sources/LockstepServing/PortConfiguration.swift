@@ -46,6 +46,9 @@ public struct PortConfiguration: Sendable {
 
     /// The time in which a client must have given the password.
     package static let loginTimeout = TimeAmount.seconds(10)
+    /// The time for which a server that stops keeps a socket after its last answer. Closing a socket with unread input resets the
+    /// connection, and discards the answers that are still on their way.
+    package static let linger = TimeAmount.milliseconds(200)
     private static let refusedMax = 32
 
     /// Returns whether a guess is the password. Any guess is right if there is no password.

@@ -391,6 +391,37 @@ struct FailoverTests {
         }
     }
 
+    @Test("A node that leaves answers each transaction that has run", arguments: [1, 4])
+    func plannedStop(shards: Int) async throws {
+        try await withStore(shards: shards) { store in
+            let blocked = store.clients[0]
+            await blocked.send("BLPOP jobs 0")
+            let writers = try (0..<16).map { number in
+                let client = try RedisClient(store.servers[0])
+                return Task { () -> Int in
+                    var answered = 0
+                    do {
+                        while true {
+                            let reply = try await client(
+                                "MULTI", "INCR c\(number)", "INCR d\(number)", "PUBLISH done 1", "EXEC")
+                            if reply.hasPrefix("[") { answered += 1 }
+                        }
+                    } catch is RedisClient.Closed {
+                        return answered
+                    }
+                }
+            }
+            for number in writers.indices { try await store.clients[1].wait(for: "1", in: "EXISTS c\(number)") }
+            await store.nodes[0].leave()
+            await store.servers[0].close()
+            for (number, writer) in writers.enumerated() {
+                let answered = try await writer.value
+                #expect(try await store.clients[1]("GET c\(number)") == "\(answered)")
+            }
+            await #expect(throws: RedisClient.Closed.self) { try await blocked.reply() }
+        }
+    }
+
     @Test("A write that is held is dropped when its client closes the connection, and runs once when its client waits")
     func heldWrites() async throws {
         try await withDurableStore { cluster, store in

@@ -229,6 +229,27 @@ struct KafkaTests {
         }
     }
 
+    @Test("A server that stops answers each batch that it has stored")
+    func plannedStop() async throws {
+        try await withServers { servers, stream in
+            let fields: [Field] = [.string(nil), .int16(-1), .int32(0)] + Field.partition() + [.bytes(batch())]
+            let frame = Field.frame(API.produce.rawValue, 3, fields)
+            let producers = (0..<16).map { _ in
+                let client = KafkaClient(servers[1])
+                return Task { () -> Int in
+                    var answered = 0
+                    while await client.exchange(frame) != nil { answered += 1 }
+                    return answered
+                }
+            }
+            _ = try await stream.first(200)
+            await servers[1].close()
+            var answered = 0
+            for producer in producers { answered += await producer.value }
+            #expect(try await stream.offsets() == [0..<2 * answered])
+        }
+    }
+
     @Test("With a password, no request but the login is answered before it")
     func passwords() async throws {
         try await withServers(password: "secret") { servers, _ throws in

@@ -1,3 +1,4 @@
+import LockstepServing
 import NIOCore
 import Synchronization
 
@@ -7,18 +8,19 @@ final class Connections: Sendable {
     struct TooMany: Error {}
 
     private let (countMax, bytesMax): (Int, Int)
-    private let state = Mutex((all: [ObjectIdentifier: (channel: any Channel, bytes: Int)](), bytes: 0))
+    private let state = Mutex((all: [ObjectIdentifier: (connection: Connection, bytes: Int)](), bytes: 0))
 
     init(countMax: Int, bytesMax: Int) { (self.countMax, self.bytesMax) = (countMax, bytesMax) }
 
     /// The size of a response with which all connections together stay within the limit. A response is copied several times on its way.
     var responseBytesMax: Int { min(4 << 20, max(64 << 10, bytesMax / (8 * state.withLock { max(1, $0.all.count) }))) }
 
-    fileprivate func add(_ channel: any Channel) throws {
+    fileprivate func add(_ connection: Connection) throws {
+        let channel = connection.channel
         let id = ObjectIdentifier(channel)
         try state.withLock { state in
             guard state.all.count < countMax else { throw TooMany() }
-            state.all[id] = (channel, 0)
+            state.all[id] = (connection, 0)
         }
         channel.closeFuture.whenComplete { _ in
             self.state.withLock { $0.bytes -= $0.all.removeValue(forKey: id)?.bytes ?? 0 }
@@ -32,19 +34,35 @@ final class Connections: Sendable {
             state.all[ObjectIdentifier(channel)]?.bytes = bytes
             state.bytes += bytes - former
             return bytes > former && state.bytes > bytesMax
-                ? state.all.values.max { $0.bytes < $1.bytes }?.channel : nil
+                ? state.all.values.max { $0.bytes < $1.bytes }?.connection.channel : nil
         }
         largest?.close(promise: nil)
     }
 
-    func closeAll() { for (channel, _) in state.withLock({ Array($0.all.values) }) { channel.close(promise: nil) } }
+    private var all: [Connection] { state.withLock { $0.all.values.map(\.connection) } }
+
+    var isEmpty: Bool { state.withLock { $0.all.isEmpty } }
+
+    func closeAll() { for connection in all { connection.channel.close(promise: nil) } }
+
+    /// Closes each connection as soon as it owes its client no answer.
+    func stopAll() { for connection in all { connection.stop() } }
 }
 
 /// The socket of one client. It reads only while the client's task waits for a request, so a client cannot fill the node's memory.
 final class Connection: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
 
+    private enum Phase {
+        case idle
+        case answering
+        /// The server stops, and the present request is the last.
+        case answeringLast
+        case stopped
+    }
+
     private struct State {
+        var phase = Phase.idle
         var input = ByteBuffer()
         var hasEnded = false
         var reader: CheckedContinuation<Void, Never>?
@@ -56,7 +74,7 @@ final class Connection: ChannelInboundHandler, Sendable {
 
     init(_ channel: any Channel, among connections: Connections) throws {
         (self.channel, self.connections) = (channel, connections)
-        try connections.add(channel)
+        try connections.add(self)
         try channel.syncOptions?.setOption(.autoRead, value: false)
         try channel.pipeline.syncOperations.addHandler(self)
     }
@@ -100,6 +118,51 @@ final class Connection: ChannelInboundHandler, Sendable {
         defer { alarm.cancel() }
         try await sent.get()
     }
+
+    // MARK: - Stopping
+
+    /// Makes a stop of the server wait for ``endAnswer()``. Returns false if the server has stopped, and the request must not run.
+    func beginAnswer() -> Bool {
+        state.withLock { state in
+            guard state.phase == .idle else { return false }
+            state.phase = .answering
+            return true
+        }
+    }
+
+    /// Lets a stop of the server close the connection.
+    func endAnswer() {
+        let wasLast = state.withLock { state in
+            let wasLast = state.phase == .answeringLast
+            if state.phase == .answering { state.phase = .idle }
+            if wasLast { state.phase = .stopped }
+            return wasLast
+        }
+        if wasLast { linger() }
+    }
+
+    fileprivate func stop() {
+        let wasIdle = state.withLock { state in
+            let wasIdle = state.phase == .idle
+            if state.phase == .answering { state.phase = .answeringLast }
+            if wasIdle { state.phase = .stopped }
+            return wasIdle
+        }
+        if wasIdle { linger() }
+    }
+
+    /// Tells the client that no response follows, and closes the socket when the last response has had time to arrive.
+    private func linger() {
+        channel.close(mode: .output, promise: nil)
+        channel.eventLoop.scheduleTask(in: PortConfiguration.linger) { self.channel.close(promise: nil) }
+    }
+
+    /// Closes the socket, unless it lingers after a stop.
+    func close() {
+        if state.withLock({ $0.phase != .stopped }) { channel.close(promise: nil) }
+    }
+
+    // MARK: - The socket
 
     private func wake(after change: (inout State) -> Void) {
         state.withLock { state in

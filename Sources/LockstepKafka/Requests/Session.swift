@@ -35,7 +35,7 @@ final class Session {
 
     /// Serves the client until it leaves.
     func run() async {
-        defer { connection.channel.close(promise: nil) }
+        defer { connection.close() }
         let alarm = Broker.loop.eventLoop.scheduleTask(in: PortConfiguration.loginTimeout) {
             [channel = connection.channel] in
             channel.close(promise: nil)
@@ -47,12 +47,15 @@ final class Session {
                 guard !frames.isEmpty else { return }
                 while !frames.isEmpty { try await answerFirst(of: &frames) }
             } catch {
+                // The closed connection is the error that the client gets.
                 return
             }
         }
     }
 
     private func answerFirst(of frames: inout ArraySlice<[UInt8]>) async throws {
+        guard connection.beginAnswer() else { throw Dismissal() }
+        defer { connection.endAnswer() }
         let frame = frames.removeFirst()
         if case .awaitsCredentials(isBare: true) = login {
             guard authenticate(frame) == nil else { throw Dismissal() }
@@ -62,6 +65,8 @@ final class Session {
         guard let api = request.api, request.isSupported else { return try await refuseVersion(of: request) }
         guard broker.isInContact, isAuthenticated || [.apiVersions, .saslHandshake, .saslAuthenticate].contains(api)
         else { throw Dismissal() }
+        // These requests may wait long, and a client repeats them at another broker without harm, so a stop does not wait for them.
+        if api == .fetch || api == .joinGroup || api == .syncGroup { connection.endAnswer() }
         guard api == .produce else { return try await answer(request, api) }
         // The batches of a pipeline share one write to the disks.
         var requests = [request]

@@ -102,6 +102,11 @@ final class Broadcaster {
         return receipt
     }
 
+    /// Lets the clients that wait for a receipt go on, so that they get the replies to the commands that have run.
+    func releaseReceipts() {
+        for receipt in listener.receipts.values where receipt.counts == nil { receipt.counts = [:] }
+    }
+
     func discard(_ receipt: Receipt) { listener.receipts[receipt.publisher.ticket] = nil }
 
     /// Returns for each post the number of clients that receive it.

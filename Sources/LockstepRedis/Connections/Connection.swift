@@ -1,4 +1,5 @@
 import DequeModule
+import LockstepServing
 import LockstepStore
 import NIOCore
 
@@ -27,6 +28,8 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     var heldBytes = 0 { didSet { account() } }
     /// True when the client will send nothing more.
     private(set) var hasEnded = false
+    /// True after ``stopReading()``.
+    @exclusivity(unchecked) private(set) var isStopping = false
     /// Called when ``hasEnded`` becomes true.
     var onEnd: (() -> Void)?
     @exclusivity(unchecked) private(set) var unsentBytes = 0
@@ -52,7 +55,7 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
 
     /// Waits for the next command; nil when there will be none.
     func nextCommand() async -> [ByteString]? {
-        while !isClosed {
+        while !isClosed, !isStopping {
             if unsentBytes < Self.outputBytesMax {
                 if let command = availableCommand() { return command }
                 guard protocolError == nil, !hasEnded else { break }
@@ -76,6 +79,16 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
             protocolError = error
             return nil
         }
+    }
+
+    /// Discards all further commands, because the server stops. A command that is on its way to a shard still gets its reply.
+    func stopReading() {
+        // A client that has ended cannot notice a stop, so its remaining commands run.
+        guard !hasEnded else { return }
+        isStopping = true
+        lastInput = .now()
+        noteEnd()
+        resumeReading()
     }
 
     /// Makes commands the next ones again.
@@ -126,8 +139,19 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
         noteEnd()
         let alarm = RedisLoop.schedule(at: .now() + .seconds(60)) { self.close() }
         while unsentBytes > 0, !isClosed { await progress.wait() }
+        if isStopping { await linger() }
         alarm.cancel()
         close()
+    }
+
+    /// Tells the client that no reply follows, and waits until the client has stopped sending.
+    private func linger() async {
+        channel.close(mode: .output, promise: nil)
+        while !isClosed, channel.isActive, .now() < lastInput + PortConfiguration.linger {
+            let alarm = RedisLoop.schedule(at: lastInput + PortConfiguration.linger) { self.progress.send() }
+            await progress.wait()
+            alarm.cancel()
+        }
     }
 
     /// Closes the socket at once, and drops all that waits.
@@ -154,7 +178,10 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
     // MARK: - The socket
 
     private var wantsInput: Bool {
-        !hasEnded && (needsInput || input.readableBytes < Self.inputBytesMax || unsentBytes >= Self.outputBytesMax)
+        // A client may read no reply until it has sent its whole pipeline.
+        if isStopping { return true }
+        return !hasEnded
+            && (needsInput || input.readableBytes < Self.inputBytesMax || unsentBytes >= Self.outputBytesMax)
     }
 
     private func resumeReading() { if wantsInput { postponedRead.take()?.read() } }
@@ -163,6 +190,10 @@ final class Connection: @preconcurrency ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosed else { return }
+        guard !isStopping else {
+            lastInput = .now()
+            return
+        }
         if input.readableBytes == 0 {
             input = unwrapInboundIn(data)
         } else {

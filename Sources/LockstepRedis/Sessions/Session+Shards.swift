@@ -69,7 +69,7 @@ extension Session {
         if !subscriber.holdsMessages { connection.flush() }
         while let pause = server.pause, .now() < pause.end, asUpdate || pause.holdsReads {
             try await Task.sleep(for: .milliseconds(10))
-            if caller.hasGivenUp { throw CancellationError() }
+            if caller.hasGivenUp || connection.isStopping { throw CancellationError() }
         }
         while true {
             let response = try await send(request, by: route, asUpdate: asUpdate, for: caller)

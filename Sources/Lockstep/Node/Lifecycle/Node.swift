@@ -199,6 +199,9 @@ public final class Node: Sendable {
         try await lifecycle.nodeLocals.value { [self] in try await make(self) }
     }
 
+    /// Lets a worker end its work before this node begins to leave.
+    package func beforeLeaving(waitFor worker: any LeaveAware) { lifecycle.nodeLocals.add(worker) }
+
     package var logger: Logger { lifecycle.incarnation.logger }
 
     /// True once the node has left its cluster for good.

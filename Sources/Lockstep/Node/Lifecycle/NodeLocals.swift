@@ -19,7 +19,7 @@ final class NodeLocals: Sendable {
                 values[type]
                 ?? Task {
                     let value = try await make()
-                    if let worker = value as? any LeaveAware { workers.withLock { $0.append(worker) } }
+                    if let worker = value as? any LeaveAware { add(worker) }
                     return value
                 }
             values[type] = task
@@ -33,6 +33,9 @@ final class NodeLocals: Sendable {
             throw error
         }
     }
+
+    /// Makes ``prepareToLeave()`` wait for a worker.
+    func add(_ worker: any LeaveAware) { workers.withLock { $0.append(worker) } }
 
     /// Returns when the node may leave.
     func prepareToLeave() async {
