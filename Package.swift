@@ -275,6 +275,7 @@ let package = Package(
             dependencies: [
                 "Lockstep", "LockstepCollections", "LockstepServing", "LockstepShards", "LockstepStore",
                 .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
             ],
             swiftSettings: swiftSettings

@@ -97,9 +97,11 @@ package struct CertificateAuthority: Sendable {
         }
         try CredentialFile(files.certificate).write(certificate, isReplacing: true)
         // While the authority changes, the file has both authorities, and must keep them.
-        let trusted = ((try? CredentialFile(files.authority).read()) ?? "").filter { !$0.isWhitespace }
+        let authorities = CredentialFile(files.authority)
+        let text = authorities.exists ? try authorities.read() : ""
+        let trusted = text.filter { !$0.isWhitespace }
         guard !trusted.contains(self.certificate.filter { !$0.isWhitespace }) else { return }
-        try CredentialFile(files.authority).write(self.certificate, isReplacing: true)
+        try authorities.write(self.certificate, isReplacing: true)
     }
 
     private func sign(_ node: NodeIdentity, _ key: String, valid: Range<Int>) throws(CertificateProblem) -> String {

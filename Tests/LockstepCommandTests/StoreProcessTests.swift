@@ -74,6 +74,20 @@ struct StoreProcessTests {
         withExtendedLifetime((command, folder)) {}
     }
 
+    @Test("The store does not fall back to a default if the option of its last start is damaged")
+    func damagedOption() async throws {
+        let folder = try TemporaryFolder()
+        let arguments = ["store", "--data", folder.path, "--bind", host, "--port", "\(port)"]
+        let first = try CommandRun.start(arguments + ["--files-history", "4MiB"])
+        _ = try await first.line(within: patience) { $0.contains("accepts Redis clients") }
+        first.kill()
+        first.waitForExit()
+        #expect(truncate("\(folder.path)/files-history", 0) == 0)
+        let second = try await CommandRun(arguments)
+        #expect(second.status != .code(0) && second.text.contains("Give --files-history again"))
+        withExtendedLifetime(folder) {}
+    }
+
     @Test("Beyond loopback the store does not start without a password")
     func password() async throws {
         let folder = try TemporaryFolder()

@@ -250,6 +250,27 @@ struct KafkaTests {
         }
     }
 
+    @Test("A topic is not created with a setting that is misspelled or would not take effect")
+    func settings() async throws {
+        try await withServers { servers, _ in
+            let cases: [(String, String, ErrorCode)] = [
+                ("retension.ms", "-1", .invalidConfig), ("message.timestamp.type", "LogAppendTime", .invalidConfig),
+                ("max.message.bytes", "1000", .invalidConfig), ("min.insync.replicas", "3", .invalidConfig),
+                ("message.timestamp.type", "CreateTime", .none), ("min.insync.replicas", "2", .none),
+                ("segment.bytes", "1000000", .none),
+            ]
+            for (topic, (name, value, expected)) in cases.enumerated() {
+                let fields: [Field] = [
+                    .int32(1), .string("\(topic)"), .int32(1), .int16(1), .int32(0), .int32(1), .string(name),
+                    .string(value), .int32(0),
+                ]
+                #expect(
+                    try await KafkaClient(servers[0]).code(.createTopics, 0, fields, skipping: 7) == expected, "\(name)"
+                )
+            }
+        }
+    }
+
     @Test("With a password, no request but the login is answered before it")
     func passwords() async throws {
         try await withServers(password: "secret") { servers, _ throws in

@@ -118,6 +118,9 @@ struct StoreCommand: AsyncParsableCommand {
         try ValidationError.check(replicas ?? 1, in: 1...(nodes ?? 64), named: "--replicas")
         try ValidationError.check(filesSize ?? 1, in: 1...FileTree.sizeMax, named: "--files-size")
         try ValidationError.check(filesHistory ?? 1, in: 1...1 << 62, named: "--files-history")
+        guard kafkaPort != nil || kafkaPartitions == 1 else {
+            throw ValidationError("--kafka-partitions has no effect without a port. Add --kafka-port.")
+        }
         guard (tlsCertificate == nil) == (tlsKey == nil) else {
             throw ValidationError("Give both --tls-certificate and --tls-key.")
         }
@@ -151,7 +154,7 @@ struct StoreCommand: AsyncParsableCommand {
         guard file >= 0, case let count = read(file, &bytes, bytes.count), count >= 0 else {
             throw LockstepError(
                 .invalidConfiguration,
-                "The password file \"\(path)\" cannot be read: \(String(cString: strerror(errno))).")
+                "The file \"\(path)\" cannot be read: \(String(cString: strerror(errno))).")
         }
         return String(decoding: bytes[..<count].prefix { $0 != 10 && $0 != 13 }, as: UTF8.self)
     }
@@ -246,10 +249,19 @@ struct StoreCommand: AsyncParsableCommand {
     /// every node, or remove the past of the files.
     private func remembered(_ value: Int?, as option: String) throws -> Int? {
         let path = "\(directory)/\(option)"
-        guard let value else { return (try? Self.firstLine(of: path)).flatMap { Int($0) }.map { max(1, $0) } }
-        let (file, line) = (open(path, O_WRONLY | O_CREAT | O_TRUNC | O_SYNC | O_CLOEXEC, 0o600), "\(value)\n")
+        guard let value else {
+            guard access(path, F_OK) == 0 || errno != ENOENT else { return nil }
+            guard let number = Int(try Self.firstLine(of: path)), number > 0 else {
+                throw ProgramFailure("\"\(path)\" does not have the value of the last start. Give --\(option) again.")
+            }
+            return number
+        }
+        // A crash must leave the former value or the new value.
+        let draft = "\(path).new"
+        let line = "\(value)\n"
+        let file = open(draft, O_WRONLY | O_CREAT | O_TRUNC | O_SYNC | O_CLOEXEC, 0o600)
         defer { if file >= 0 { close(file) } }
-        guard file >= 0, write(file, line, line.utf8.count) > 0 else {
+        guard file >= 0, write(file, line, line.utf8.count) == line.utf8.count, rename(draft, path) == 0 else {
             throw ProgramFailure("\"\(path)\" cannot be written: \(String(cString: strerror(errno))).")
         }
         return value

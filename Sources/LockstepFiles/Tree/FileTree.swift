@@ -503,7 +503,13 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
     /// Removes a small content at once, and leaves a large one to a timer.
     private func discard(_ content: UInt64) {
         blocks.cut(content, at: 0, blocksMax: 2)
-        if blocks.has(content) { _ = try? after(.zero).removeBlocks(of: content) }
+        guard blocks.has(content) else { return }
+        do {
+            try after(.zero).removeBlocks(of: content)
+        } catch {
+            // The group has no room for a timer, and no later update would find these blocks.
+            blocks.cut(content, at: 0)
+        }
     }
 
     distributed func removeBlocks(of content: UInt64) {

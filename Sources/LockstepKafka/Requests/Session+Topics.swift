@@ -62,7 +62,8 @@ extension Session {
         for (name, count, settings) in topics {
             let refusal = try await attempt {
                 try await log.create(
-                    name, partitionCount: count, Retention.standard.applying(settings), isTrial: isTrial)
+                    name, partitionCount: count, Retention.standard.applying(settings, quorum: quorum), isTrial: isTrial
+                )
             }.failure
             request.output.string(name)
             request.output.code(refusal)
@@ -90,6 +91,8 @@ extension Session {
 
     /// The type of resource that is a topic.
     private static let topicResource = 2
+
+    private var quorum: Int { log.group.members.count / 2 + 1 }
 
     private func retention(of name: String) async throws -> Retention {
         guard let stream = try await log.describe([name]).first else { throw StreamError.noSuchStream(name) }
@@ -143,7 +146,7 @@ extension Session {
                 guard !settings.contains(where: \.editsList) else {
                     throw Refusal(.invalidConfig, "Set the whole value instead of a part.")
                 }
-                let changed = try await retention(of: name).applying(settings.map(\.setting))
+                let changed = try await retention(of: name).applying(settings.map(\.setting), quorum: quorum)
                 if !isTrial { try await log.setRetention(of: name, to: changed) }
             }.failure
             request.output.resource(type, name, refusal)
@@ -155,6 +158,44 @@ extension Session {
 private struct TopicSetting {
     let name: String
     let value: String?
+
+    /// The settings that the streams have with one value only.
+    private static let fixed = [
+        "max.message.bytes": "\(RecordBatch.bytesMax)", "message.timestamp.type": "CreateTime",
+        "compression.type": "producer", "unclean.leader.election.enable": "false", "remote.storage.enable": "false",
+        "message.timestamp.difference.max.ms": "\(Int64.max)", "message.timestamp.before.max.ms": "\(Int64.max)",
+        "message.timestamp.after.max.ms": "\(Int64.max)", "max.compaction.lag.ms": "\(Int64.max)",
+    ]
+
+    /// The settings that any value fulfills: they tune Kafka's files, ask for syncs that each write gets anyway, or delay a
+    /// compaction that never runs.
+    private static let fulfilled: Set<String> = [
+        "segment.bytes", "segment.ms", "segment.jitter.ms", "segment.index.bytes", "index.interval.bytes",
+        "preallocate",
+        "file.delete.delay.ms", "flush.messages", "flush.ms", "min.compaction.lag.ms", "min.cleanable.dirty.ratio",
+        "delete.retention.ms",
+    ]
+
+    /// Throws unless the streams already behave as the setting asks.
+    ///
+    /// - Parameter quorum: The number of nodes that make a majority.
+    func checkFulfilled(quorum: Int) throws {
+        if name == "min.insync.replicas" {
+            guard let value else { return }
+            guard let count = Int(value), (1...quorum).contains(count) else {
+                throw Refusal(
+                    .invalidConfig,
+                    "\(name) is \"\(value)\", but writes go on with a majority of the nodes. Set 1 to \(quorum).")
+            }
+        } else if let only = Self.fixed[name] {
+            guard let value, value != only else { return }
+            throw Refusal(
+                .invalidConfig, "\(name) is \"\(value)\", but only \"\(only)\" is supported. Leave the setting out.")
+        } else if !Self.fulfilled.contains(name) {
+            throw Refusal(
+                .invalidConfig, "A topic has no setting \"\(name)\". Correct the name, or leave the setting out.")
+        }
+    }
 
     /// Returns the value as a limit; nil for −1, which means no limit.
     func limit(default usual: Int?) throws -> Int? {
@@ -177,8 +218,8 @@ extension Retention {
         ]
     }
 
-    /// Returns the retention after some settings. The other settings of Kafka tune its own storage, and are ignored.
-    fileprivate func applying(_ settings: [TopicSetting]) throws -> Retention {
+    /// Returns the retention after some settings. Throws for a setting that would not take effect.
+    fileprivate func applying(_ settings: [TopicSetting], quorum: Int) throws -> Retention {
         try settings.reduce(into: self) { retention, setting in
             switch setting.name {
             case "retention.ms":
@@ -193,7 +234,7 @@ extension Retention {
                     throw Refusal(.invalidConfig, "cleanup.policy must be \"delete\", \"compact\" or both.")
                 }
                 retention.cleanupPolicy = parts.contains("compact") ? Set(parts).sorted().joined(separator: ",") : nil
-            default: break
+            default: try setting.checkFulfilled(quorum: quorum)
             }
         }
     }

@@ -175,7 +175,7 @@ final class Session {
 }
 
 extension Result {
-    var value: Success? { try? get() }
+    var value: Success? { if case .success(let value) = self { value } else { nil } }
 
     var failure: Failure? { if case .failure(let error) = self { error } else { nil } }
 }

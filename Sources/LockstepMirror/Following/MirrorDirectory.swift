@@ -1,3 +1,4 @@
+import Glibc
 import Lockstep
 import LockstepLog
 
@@ -82,7 +83,13 @@ final class MirrorDirectory {
 
     /// Returns the owner of a directory, without locking it; nil if the directory has none.
     static func owner(of disk: LocalDisk, mustExist: Bool = false) throws -> LogOwner? {
-        guard mustExist || (try? disk.list()) != nil else { return nil }
+        do {
+            _ = try disk.list()
+        } catch {
+            // A directory that cannot be read may still have an owner.
+            guard !mustExist, case .failed(_, _, errno: ENOENT) = error else { throw error }
+            return nil
+        }
         do {
             return try LogStore.open(disk, .read).manifest.owner
         } catch {

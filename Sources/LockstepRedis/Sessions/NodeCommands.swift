@@ -2,6 +2,7 @@ import Glibc
 import Lockstep
 import LockstepServing
 import LockstepStore
+import Logging
 
 /// The commands that concern a connection or a node, and no key.
 enum NodeCommands {
@@ -81,7 +82,9 @@ extension Session {
             try await server.dispatcher.takeSnapshots(on: server.node)
             reply.ok()
         case "bgsave":
-            Task { [server] in try await server.dispatcher.takeSnapshots(on: server.node) }
+            _ = arguments.accept("SCHEDULE")
+            try arguments.finish()
+            Task { await saveInBackground() }
             reply.status("Background saving started")
         // All answered writes are on the disk at any time.
         case "lastsave": reply.integer(server.dispatcher.runner.isDurable ? time(nil) : 0)
@@ -105,6 +108,14 @@ extension Session {
             let kind =
                 Topic.Kind.allCases.first { command.name == "\($0.prefix)\(adds ? "" : "un")subscribe" } ?? .channel
             await changeSubscriptions(of: kind, named: arguments.rest(), adding: adds)
+        }
+    }
+
+    private func saveInBackground() async {
+        do {
+            try await server.dispatcher.takeSnapshots(on: server.node)
+        } catch {
+            server.node.logger.warning("the snapshot of BGSAVE has failed", metadata: ["reason": "\(error)"])
         }
     }
 

@@ -1,5 +1,6 @@
 import LockstepShards
 import LockstepStore
+import Logging
 import NIOCore
 
 // The commands that run in shards. A session has one request on its way at a time, so its commands take effect in their order, even
@@ -100,7 +101,16 @@ extension Session {
         }
         // The commands have run, so no failure from here on may take their replies.
         if let notices = response.notices, !notices.isEmpty {
-            _ = try? await server.broadcaster.post(notices.map(Broadcasts.Post.notice))
+            do {
+                try await server.broadcaster.post(notices.map(Broadcasts.Post.notice))
+            } catch {
+                // A blocked client repeats its command by itself. A message is here only if the shard's outbox was full.
+                if notices.contains(where: \.isMessage) {
+                    server.node.logger.warning(
+                        "the messages of a transaction or a script may not have reached their subscribers",
+                        metadata: ["reason": "\(error)"])
+                }
+            }
         }
         if let sources = response.scripts {
             var registration = Request([])

@@ -21,7 +21,11 @@ package struct Arguments: Sendable {
     }
 
     /// Returns the next argument in upper case; nil at the end.
-    package mutating func option() -> ByteString? { isEmpty ? nil : (try? next())?.uppercased }
+    package mutating func option() -> ByteString? {
+        guard !isEmpty else { return nil }
+        index += 1
+        return all[index - 1].uppercased
+    }
 
     /// Takes the next argument if it is this option, in any case.
     package mutating func accept(_ option: ByteString) -> Bool {

@@ -90,5 +90,5 @@ package enum Notice: Codable, Sendable {
     /// A client or a script has published a message.
     case message(ByteString, channel: ByteString, isSharded: Bool)
 
-    var isMessage: Bool { if case .message = self { true } else { false } }
+    package var isMessage: Bool { if case .message = self { true } else { false } }
 }

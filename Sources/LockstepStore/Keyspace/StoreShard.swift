@@ -31,6 +31,8 @@ distributed actor StoreShard: ResultAware {
     @PerShard private var scripts = ReplicatedMap<ByteString, StoredScript>()
     /// The key of each change that this shard has sent to a subscription, and that has not arrived yet.
     @PerShard private var deliveries = ReplicatedMap<EffectID, Key>()
+    /// The keys of the changes that have arrived while the shard was stopped, or had no room for a timer. A sweep counts them.
+    @PerShard private var uncountedArrivals: [Key] = []
     @Local private var interpreter: Interpreter
 
     init(actorSystem: LockstepSystem) throws {
@@ -166,10 +168,12 @@ distributed actor StoreShard: ResultAware {
         let keys = ranks.map { agenda[ReplicatedIndex(rank: $0)] }.filter { $0.value <= reading.time.milliseconds }
         let stuck = backlogs.prefix(DueKeys.sampleCount).filter { $0.value.inFlight == 0 }
         return DueKeys(
-            keys: keys.map(\.key) + stuck.map(\.key), next: ranks.upperBound - keys.count, total: agenda.count)
+            keys: keys.map(\.key) + stuck.map(\.key) + Array(uncountedArrivals.prefix(1)),
+            next: ranks.upperBound - keys.count, total: agenda.count)
     }
 
     distributed func sweep(_ due: [Key]) throws {
+        for key in exchange(&uncountedArrivals, with: []) { countArrival(of: key) }
         try withKeyspace(nil) { keys, local in
             for key in due where local.contains(key.keyPosition) {
                 try keys.sweep(key)
@@ -256,13 +260,21 @@ distributed actor StoreShard: ResultAware {
 
     private func finishDelivery(_ id: EffectID) {
         guard let key = deliveries.removeValue(forKey: id) else { return }
-        try? withLocalKeys { local in
-            // A timer finds a key that has moved, or is lent.
-            if local.contains(key.keyPosition) {
-                try noteArrival(of: key)
-            } else {
-                try after(.zero).noteArrival(of: key)
+        countArrival(of: key)
+    }
+
+    private func countArrival(of key: Key) {
+        do {
+            try withLocalKeys { local in
+                // A timer finds a key that has moved, or is lent.
+                if local.contains(key.keyPosition) {
+                    try noteArrival(of: key)
+                } else {
+                    try after(.zero).noteArrival(of: key)
+                }
             }
+        } catch {
+            uncountedArrivals.append(key)
         }
     }
 

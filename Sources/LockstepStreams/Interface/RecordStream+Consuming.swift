@@ -102,7 +102,7 @@ private struct Consumer {
                 let membership = ConsumerGroup.Membership(group: group, member: id, generation: seen.generation)
                 let assignment = try await log.syncAndWait(
                     membership, seen.members.first?.id == id ? assignments(in: seen) : [:])
-                return (membership, partitions(in: assignment))
+                return (membership, try partitions(in: assignment))
             } catch StreamError.unknownMember {
                 id = ""
             } catch StreamError.rebalancing, StreamError.staleGeneration {
@@ -111,10 +111,18 @@ private struct Consumer {
         }
     }
 
-    private func partitions(in assignment: [UInt8]) -> [Int] {
+    private func partitions(in assignment: [UInt8]) throws -> [Int] {
+        guard !assignment.isEmpty else { return [] }
         var reader = ByteReader(assignment.dropFirst(2))
-        let streams = try? reader.array { (name: try $0.string(), partitions: try $0.array { try $0.int32() }) }
-        return streams?.filter { $0.name == stream }.flatMap(\.partitions) ?? []
+        do {
+            let streams = try reader.array { (name: try $0.string(), partitions: try $0.array { try $0.int32() }) }
+            return streams.filter { $0.name == stream }.flatMap(\.partitions)
+        } catch {
+            throw LockstepError(
+                .decodingFailed,
+                "The leader of the consumer group \"\(group)\" has sent an assignment in an unknown format. Give that client a group of its own.",
+                cause: error)
+        }
     }
 
     /// Deals the partitions of each stream to the members that subscribe to that stream.
