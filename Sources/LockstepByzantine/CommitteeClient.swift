@@ -46,6 +46,7 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
                 .notSent,
                 "The committee has no client with the key \(key.publicKey). Add the key to `clients` everywhere.")
         }
+        // For either cause, the caller learns that the request was not sent.
         guard let body = try? WireWriter.bytes(of: request), body.count <= Constitution.bodyBytesMax else {
             throw ByzantineError(
                 .notSent, "The request cannot be encoded in \(Constitution.bodyBytesMax) bytes. Send a smaller request."
@@ -62,6 +63,7 @@ public final class CommitteeClient<Machine: AgreedMachine>: Sendable {
         } onCancel: { [calls, signed] in
             calls.eventLoop.execute { calls.value.cancel(signed) }
         }
+        // The error below covers a reply that cannot be decoded.
         guard let reply, let value: Machine.Reply = try? WireReader.value(in: reply) else {
             throw ByzantineError(
                 .undecodable,

@@ -77,6 +77,7 @@ public struct Evidence: Sendable, Hashable, Codable {
     /// Checks the evidence with the public keys alone, and returns the party that has lied. Returns nil if the evidence proves nothing, or
     /// if the host has no libcrypto.
     public func culprit(in committee: Committee) -> Committee.Party? {
+        // Evidence that cannot be checked accuses no party.
         guard (try? Cryptography.load()) != nil, Validator(Constitution(committee)).proves(self) else { return nil }
         return committee.parties[first.party]
     }

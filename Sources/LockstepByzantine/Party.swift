@@ -113,10 +113,12 @@ public final class Party<Machine: AgreedMachine>: Sendable {
                     of: committee, leaderTimeout: leaderTimeout, node: node, log: log, gateway: gateway, wakes: wakes,
                     waker: waker
                 ).run()
+                // Both calls fail only if the threads have ended already.
                 try? await loop.submit { gateway.value.close() }.get()
                 try? await threads.shutdownGracefully()
             }
         } catch {
+            // The caller needs the first error, and not that of the cleanup.
             try? await threads.shutdownGracefully()
             throw error
         }
@@ -139,6 +141,7 @@ public final class Party<Machine: AgreedMachine>: Sendable {
     private static func observation(of message: Message, in committee: Committee) -> Observation? {
         switch message {
         case .proposal(let signed, let batch):
+            // The machine never runs a request that cannot be decoded, so the observation leaves it out.
             Observation(
                 signer: committee.parties[signed.party].name, statement: signed.statement,
                 requests: batch.compactMap { try? WireReader.value(in: $0.body) as Machine.Request })

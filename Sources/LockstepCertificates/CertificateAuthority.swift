@@ -92,6 +92,7 @@ package struct CertificateAuthority: Sendable {
     package func renewNode(_ node: NodeIdentity, in folder: String, valid: Range<Int>) throws(CertificateProblem) {
         let files = NodeCertificate.Files(in: folder)
         let key = try CredentialFile(files.key).read()
+        // The key is the only input that was not checked before, so the error names its file.
         guard let certificate = try? sign(node, key, valid: valid) else {
             throw CertificateProblem("\(files.key) is not a private key in PEM.")
         }

@@ -22,6 +22,7 @@ package struct CertificateReport: Sendable {
 
     /// Reads the first certificate of a text; nil if there is none.
     init?(pem text: String) {
+        // The callers name the file in an error of their own, which says more than the parser's error.
         guard let document = try? PEMDocument.parseMultiple(pemString: text).first,
             let fields = try? CertificateFields(document.derBytes)
         else { return nil }

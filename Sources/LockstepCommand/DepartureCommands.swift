@@ -46,6 +46,7 @@ struct RemoveCommand: ParsableCommand {
 
     func run() throws {
         let others = try StatusAddress.all(inOne: departure.cluster).filter { $0.node != departure.name }
+        // Any node that answers can take the order, so only the silence of all nodes is an error.
         guard let node = others.first(where: { (try? NodeOrder.listMembers.give(to: $0)) != nil }) else {
             throw ProgramFailure(
                 "No member besides \"\(departure.name)\" answers on this host. Run this on another, or use `lockstep drain`."
@@ -90,6 +91,7 @@ struct Departure: ParsableArguments {
 
     private func hasLeft(_ incarnation: UInt64?, asking node: StatusAddress) -> Bool {
         // A supervisor may have started the next incarnation already.
+        // A node that does not answer is asked again, unless it is the node that has left.
         if let members = try? NodeOrder.listMembers.give(to: node) { return members[name] != incarnation }
         return node.node == name && !StatusAddress.all().contains(node)
     }

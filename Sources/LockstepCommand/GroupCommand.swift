@@ -28,6 +28,7 @@ struct GroupDeleteCommand: ParsableCommand {
 
     func run() throws {
         let nodes = try StatusAddress.all(inOne: cluster)
+        // Any node that answers can take the order, so only the silence of all nodes is an error.
         guard let node = nodes.first(where: { (try? NodeOrder.listMembers.give(to: $0)) != nil }) else {
             throw ProgramFailure("No member answers on this host. Run this on the host of a member.")
         }

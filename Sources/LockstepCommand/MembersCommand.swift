@@ -19,6 +19,7 @@ struct MembersCommand: ParsableCommand {
 
         func run() throws {
             let results = try StatusAddress.all(inOne: cluster).map { node in Result { try NodeStatus(at: node) } }
+            // One answer has the whole view. If no node answers, the first error is thrown.
             let status = try results.compactMap { try? $0.get() }.max { $0.view < $1.view } ?? results[0].get()
             let width = status.members.map(\.name.count).max() ?? 0
             Terminal.writeLine("\(status.cluster), view \(status.view)")

@@ -47,6 +47,7 @@ struct MountCommand: AsyncParsableCommand {
         if let ago = Formats.duration.parse(text), ago < .seconds(1 << 32) {
             return Timestamp.present + (.zero - ago)
         }
+        // A text that fits no format gets the error below.
         let dates = [true, false].lazy.compactMap {
             try? Date.ISO8601FormatStyle(includingFractionalSeconds: $0).parse(text)
         }

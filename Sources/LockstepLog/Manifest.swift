@@ -177,6 +177,7 @@ struct ManifestFiles {
         return names.first { name in
             guard files.contains(name) else { return true }
             var checksum: UInt64 = 0
+            // A failed read, as for a lack of descriptors, does not show that the file was replaced. The next check reads again.
             let count = withUnsafeMutableBytes(of: &checksum) {
                 try? disk.open(name, forWriting: false, isDirect: false).read(into: $0, at: 0)
             }

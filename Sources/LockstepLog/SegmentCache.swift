@@ -13,6 +13,7 @@ struct SegmentContents {
         _ segment: Segment, _ extents: [GroupHistory.Extent], on disk: any Disk,
         keeping isKept: (_ group: UInt64, LogRecord) -> Bool
     ) {
+        // If the segment cannot be opened, the cache stays empty, and the reader meets the error itself.
         guard let start = extents.map(\.bytes.lowerBound).min(), let end = extents.map(\.bytes.upperBound).max(),
             var scanner = try? Segment.Scanner(segment, start..<end, on: disk, into: BlockBuffer())
         else { return }

@@ -19,6 +19,8 @@ package struct Mirror: Sendable {
     }
 
     /// Returns the name of the cluster that a directory belongs to; nil if the directory is missing or empty.
+    ///
+    /// The result is nil for an unreadable directory too, which the mirror reports when it opens that directory.
     package static func cluster(of path: String) -> String? { try? MirrorDirectory.owner(of: LocalDisk(path))?.cluster }
 
     /// Follows the cluster until the task is cancelled, or the mirror is promoted. It waits for the cluster for any time.
@@ -75,9 +77,12 @@ package struct Mirror: Sendable {
         while !isCancelled() {
             usleep(20_000)
             guard access("\(path)/\(Self.requestFile)", F_OK) != 0 || now() > patience else { continue }
+            // The promotion holds the lock until it has ended.
             guard (try? LocalDisk(path).lock()) != nil else { continue }
             guard try MirrorDirectory.owner(of: LocalDisk(path))?.node == MirrorDirectory.ownerName else { return nil }
-            do { return try MirrorDirectory(at: path, cluster: configuration.cluster) } catch LogError.locked {}
+            do { return try MirrorDirectory(at: path, cluster: configuration.cluster) } catch LogError.locked {
+                // Another promotion has taken the lock meanwhile.
+            }
         }
         return nil
     }
@@ -112,13 +117,16 @@ final class MemberFinder {
                     return connection.outcome.withLock { $0 = .success(client) }
                 } catch let error as LockstepError where error.code != .joinTimedOut {
                     return connection.outcome.withLock { $0 = .failure(error) }
-                } catch {}
+                } catch {
+                    // The mirror waits for its cluster for any time, and a cancellation ends the loop.
+                }
             }
         }
     }
 
     deinit { task.cancel() }
 
+    /// The members; none before the client has connected. ``mistake`` has the error of a connection that has failed.
     var members: [View.Member] { connection.outcome.withLock { try? $0?.get() }?.members ?? [] }
 
     /// The reason why the cluster will never accept this client, such as a wrong key.

@@ -77,6 +77,7 @@ package final class Mount: Sendable {
         // The kernel may have cached the attributes, but it asks for the usage each time.
         if statvfs(directory, &usage) != 0, errno == ENOTCONN {
             let command = geteuid() == 0 ? ["umount", "--lazy"] : ["fusermount3", "-uz"]
+            // If the dead mount stays, one of the checks below throws.
             _ = try? ChildProcess("/usr/bin/env", command + ["--", directory]).waitForExit()
         }
         guard stat(directory, &status) == 0 else {
@@ -97,6 +98,7 @@ package final class Mount: Sendable {
     private func keepPastLoaded() async throws {
         while true {
             try await Task.sleep(for: .milliseconds(400))
+            // After a failure, the next read only has to load the state again.
             _ = try? await tree.call { try await $0.usage() }
         }
     }
@@ -213,6 +215,7 @@ package final class Mount: Sendable {
     }
 
     private nonisolated(nonsending) func close(_ handle: UInt64) async {
+        // `persist` outlasts the failures of the cluster. Each write was answered by itself, so closing loses no data.
         if !isPast { try? await persist { try await $0.close(handle) } }
     }
 

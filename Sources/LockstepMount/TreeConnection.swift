@@ -63,6 +63,7 @@ final class TreeConnection: Sendable {
 
     private nonisolated(nonsending) func requestLease() async {
         let start = ContinuousClock.now
+        // Without a lease the mount caches nothing, and asks the cluster each time.
         let epoch = try? await call { try await $0.grantLease(.random(in: .min ... .max)) }
         cache.withLock { $0?.noteLease(of: epoch, requestedAt: start, at: .now) }
     }

@@ -52,6 +52,7 @@ package final class TCPNetwork: StreamNetwork {
             .channelOption(.autoRead, value: false)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    // Closing fails only if the channel is closed already.
                     guard filter?(address, { try? await channel.close() }) ?? true else { throw ChannelError.eof }
                     socket.noteAttempt(on: channel)
                     try channel.closeOnExec()

@@ -25,6 +25,7 @@ package final class TemporaryFolder: Sendable {
     /// Removes a file or a folder, and follows no link.
     private static func remove(_ path: String) {
         guard unlink(path) != 0, errno == EISDIR else { return }
+        // A folder that cannot be listed stays behind, because `deinit` has no caller to tell.
         for name in (try? LocalDisk(path).list()) ?? [] { remove("\(path)/\(name)") }
         rmdir(path)
     }

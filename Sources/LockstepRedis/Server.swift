@@ -51,6 +51,7 @@ final class Server {
         port = address.port
         broadcaster.announce(configuration.announced(address, of: node))
         housekeeping = Task {
+            // A sleep fails only if the task is cancelled, which ends the loop.
             repeat {
                 // A subscriber cannot tell a quiet channel from a node that is cut off.
                 if node.timeSinceLeaseExpired > .seconds(5) { subscribers.disconnectAll() }

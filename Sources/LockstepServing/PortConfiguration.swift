@@ -38,6 +38,7 @@ public struct PortConfiguration: Sendable {
     }
 
     private var isLoopback: Bool {
+        // A name that does not resolve counts as public, and so needs a password.
         let address = (try? SocketAddress.makeAddressResolvingHost(listen.host, port: 0))?.ipAddress
         return address == "::1" || address?.hasPrefix("127.") == true
     }

@@ -19,6 +19,7 @@
             let key = AbsoluteConfigKey(["lockstep", setting.key])
             let origin = "`\(key)` of \(source.providerName)"
             for type: ConfigType in [.string, .int, .stringArray] {
+                // The provider throws for a value of another type. A value that fits no type is reported below.
                 guard let result = try? source.value(forKey: key, type: type) else { continue }
                 guard let value = result.value else { return }
                 guard let text = value.content.text else { continue }

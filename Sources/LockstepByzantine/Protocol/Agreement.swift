@@ -156,6 +156,7 @@ package struct Agreement: Codable, Sendable {
             }
         case .checkpoint(let certificate, let state):
             let sequence = certificate.statement.sequence
+            // A party that cannot load the state stays behind, and signs no answer for the requests that it has missed.
             guard sequence > executed, (try? seat.executor.load(state, at: sequence)) != nil else { return }
             latest = Checkpoint(
                 sequence: sequence, state: state, weight: seat.executor.weight, certificate: certificate)

@@ -63,6 +63,7 @@ extension AgreedMachine {
     func decoding(_ bytes: [UInt8]) throws -> Self { try WireReader.value(in: bytes) }
 
     fileprivate mutating func run(_ request: SignedRequest) -> [UInt8]? {
+        // The client gets `undecodable` for nil. An error's text could differ between parties, so the answer leaves it out.
         guard let decoded: Request = try? WireReader.value(in: request.body),
             let reply = try? WireWriter.bytes(of: apply(decoded, from: PublicKey(bytes: request.client)))
         else { return nil }

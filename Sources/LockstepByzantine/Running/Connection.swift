@@ -71,6 +71,7 @@ final class Connection: ChannelInboundHandler {
             }
             guard let bytes = received.getBytes(at: received.readerIndex + 4, length: count) else { break }
             received.moveReaderIndex(forwardBy: 4 + count)
+            // The sender may be a liar, so a malformed frame only ends its connection.
             guard let frame: Frame = try? WireReader.value(in: bytes) else {
                 received = ByteBuffer()
                 return close()

@@ -47,6 +47,7 @@ final class Dialer {
         ClientBootstrap(group: loop).connectTimeout(.seconds(3)).channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .connect(host: address.host, port: address.port).assumeIsolated().whenComplete { [self] result in
                 isDialing = false
+                // A party may be down. After either failure below, the next attempt takes the next address.
                 guard let channel = try? result.get() else { return }
                 guard !isClosed, channel.isActive,
                     let opened = try? Connection(

@@ -27,6 +27,7 @@ enum Frame: Codable, Sendable {
             + [Frame.message(.checkpoint(certificate, [])).bytes]
     }
 
+    /// The encoding, which cannot fail, because a frame consists of numbers and bytes.
     var bytes: [UInt8] { (try? WireWriter.bytes(of: self)) ?? [] }
 }
 

@@ -37,6 +37,7 @@ struct HashedKey<Base: Hashable & Encodable & Sendable>: TreeKey {
     @usableFromInline
     var bytes: [UInt8] {
         var writer = WireWriter()
+        // A comparison cannot throw. A key that cannot be encoded is reported when its collection is written.
         try? writer.write(base)
         return writer.bytes
     }

@@ -18,6 +18,7 @@ enum FabricTrial: String, CaseIterable {
     }
 
     private static let (messageCount, messageBytes) = (21, 100)
+    /// The usable devices. The findings about RDMA say why another device cannot be used.
     private static var devices: [String] { RDMAPort.all().compactMap { try? RDMAChoice($0).port.device } }
 
     /// True if this build and this host support the fabric.

@@ -14,6 +14,7 @@ extension Finding {
         }
         // These readings and that of `ofNode` fill a node's history of delays.
         for _ in 1..<DelayHistory.length {
+            // `ofNode` reports a node that does not answer.
             for address in addresses { _ = try? NodeProblem.all(at: address) }
             usleep(250_000)
         }
@@ -24,6 +25,7 @@ extension Finding {
         if let progress = JoinProgress(at: address) {
             return [.bad("\(address.node): The node is joining: \(progress)", fix: "Start the missing nodes.")]
         }
+        // The finding below reports the failure.
         guard let problems = try? NodeProblem.all(at: address) else {
             return [
                 .bad(

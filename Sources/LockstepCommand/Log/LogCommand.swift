@@ -25,7 +25,9 @@ struct LogCommand: ParsableCommand {
             do {
                 let value = try read()
                 if isIntact(value) { return value }
-            } catch LogError.damaged {}
+            } catch LogError.damaged {
+                // A running node may have changed the files. The last attempt throws if the damage is real.
+            }
             usleep(50_000)
         }
         return try read()

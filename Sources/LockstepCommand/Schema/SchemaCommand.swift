@@ -43,6 +43,7 @@ struct SchemaCommand: ParsableCommand {
         let answers = try StatusAddress.all(inOne: cluster).map { address in
             Result { try NodeStatus(at: address, hashingState: false) }
         }
+        // A node that is starting or stopping has no schemas to give. If no node answers, the first error is thrown.
         let nodes = answers.compactMap { try? $0.get() }
         if nodes.isEmpty {
             guard let failure = answers.first else { throw NoNodes(cluster: cluster) }

@@ -59,6 +59,7 @@ struct LocalStore {
     /// Lets the nodes that have no data wait for a node whose directory was restored or promoted.
     private func prepareBesideRestoredNode() throws {
         let disks = (0..<count).map { LocalDisk(Self.directory(ofNode: $0, in: command.directory)) }
+        // A damaged directory is not overwritten: `prepare` refuses a directory with files, and its node reports the damage.
         let manifests = disks.map { try? LogStore.open($0, .read).manifest }
         guard let restored = manifests.compactMap(\.self).first(where: \.isRestored) else { return }
         for index in disks.indices where manifests[index] == nil {

@@ -167,6 +167,7 @@ struct StoreCommand: AsyncParsableCommand {
 
     /// Returns the node to which a data directory belongs; nil if the directory is new.
     static func owner(of directory: String) -> LogOwner? {
+        // The node opens the directory again when it joins, and then reports any damage.
         (try? LogStore.open(LocalDisk(directory), .read))?.manifest.owner
     }
 

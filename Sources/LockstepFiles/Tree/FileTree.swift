@@ -483,6 +483,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         guard let time = inode.orphanedAt else { return usedBytes += inode.charge }
         orphans[NumberPair(time, inode.id)] = inode.charge
         orphanBytes += inode.charge
+        // If the group has no room for a timer, the orphan stays listed, and the next orphan tries again.
         if !isSweepDue { isSweepDue = (try? after(.seconds(1)).sweep()) != nil }
     }
 
@@ -491,6 +492,7 @@ package distributed actor FileTree: ClientAware, GaugeReporting {
         let now = UInt64(clamping: context.now.nanoseconds)
         let due = orphans.prefix(Self.removalsMax).map(\.key).filter { $0.first + Self.orphanNanoseconds <= now }
         for key in due { removeOrphan(key) }
+        // If the group has no room for a timer, the next orphan sets one.
         isSweepDue =
             !orphans.isEmpty && (try? after(due.count == Self.removalsMax ? .zero : .seconds(1)).sweep()) != nil
     }

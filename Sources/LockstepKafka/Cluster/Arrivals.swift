@@ -12,6 +12,7 @@ final class Arrivals: Sendable {
 
     /// Runs until the task is cancelled.
     func follow(_ log: StreamLog.Handle) async {
+        // A sleep fails only if the task is cancelled, which ends the loop.
         repeat {
             // The sequence ends when the node is excluded. A fetch that misses a record meanwhile finds it at its deadline.
             var changes = log.group.changes.makeAsyncIterator()

@@ -85,6 +85,7 @@ final class Broker: Sendable {
         let (entry, list) = (
             BrokerList.Entry(id: Self.hash(node.configuration.name), address: address), list.within(.seconds(1))
         )
+        // The next round repeats a call that has failed. A sleep fails only if the task is cancelled, which ends the loop.
         repeat {
             if !isInContact {
                 connections.closeAll()

@@ -70,6 +70,7 @@ final class Session {
         guard api == .produce else { return try await answer(request, api) }
         // The batches of a pipeline share one write to the disks.
         var requests = [request]
+        // A malformed request stays in `frames`, and fails when its turn comes.
         while let next = frames.first.flatMap({ try? Request($0) }), next.api == .produce, next.isSupported {
             requests.append(next)
             frames.removeFirst()

@@ -23,6 +23,7 @@ package struct HistorySigner: Sendable {
     /// cannot go on from it.
     package mutating func resume(_ reader: inout HistoryReader, of stored: GroupHistory, adoptsUnsigned: Bool) throws {
         guard stored.end.index > 0, let last = reader.history.snapshots.last else { return }
+        // A note that no trusted key has signed proves nothing, so its ranges do not count.
         unattested = stored.signedHead.flatMap { try? open($0.note, at: $0.position) }?.unattested ?? []
         if reader.history.signedHead == nil, reader.history.isDamaged, last.note != nil {
             // The signed head lay behind the damage, so no note covers the entries before the damage.
@@ -68,6 +69,7 @@ package struct HistorySigner: Sendable {
     package func sign(_ snapshot: Snapshot, in reader: HistoryReader) throws -> Notes? {
         guard let checkpoint = try checkpoint(at: snapshot.position.index, in: reader) else { return nil }
         let base = reader.history.snapshots.last { $0.layers == snapshot.layers.dropLast() }
+        // Without a valid note of the lower layers, all layers are hashed again.
         let below = base.flatMap { try? open($0.note, at: $0.position).snapshot }
         return try notes(
             checkpoint, snapshot: reader.hash(of: below == nil ? snapshot.layers : [snapshot.top], after: below))

@@ -21,9 +21,11 @@ final class Scrubber: Sendable {
         guard isDue else { return damaged }
         state.withLock { $0.dueAt = nil }
         let (store, groups, start) = (directory.store, Array(directory.groups.keys), now())
+        // If no thread can start, the pass is due again after a pause.
         let thread = try? BlockingThread(name: "lockstep-scrub") { [self] in
             for group in groups {
                 do { try Self.read(store.reader(of: group)) } catch {
+                    // Another error says nothing about the data, and the next pass reads the group again.
                     if let error = error as? LogError, case .damaged = error {
                         state.withLock { $0.damaged[group] = error }
                     }

@@ -25,6 +25,7 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
 
     func send(_ messages: [Outgoing]) {
         guard !messages.isEmpty else { return }
+        // The connection ends, so that no later message arrives without these messages.
         guard let bytes = try? WireWriter.bytes(of: messages) else { return close() }
         unsent.append(bytes[...])
         flush()

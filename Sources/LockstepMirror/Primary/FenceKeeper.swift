@@ -52,6 +52,7 @@ final class FenceKeeper: Sendable {
             return state.record != former
         }
         guard isChanged else { return }
+        // The encoding cannot fail, because a record consists of numbers and strings.
         try node.change { $0.mirroring = try? WireWriter.bytes(of: self.record) }
         refresh()
     }

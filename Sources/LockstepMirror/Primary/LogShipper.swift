@@ -168,7 +168,9 @@ final class LogShipper {
                 add(record)
                 if bytes >= Self.readBytes { throw Interruption.enoughRead }
             }
-        } catch Interruption.enoughRead {}
+        } catch Interruption.enoughRead {
+            // The next call goes on at the cursor.
+        }
         cursor.readsDisk = cursor.index < end
         return records
     }

@@ -28,6 +28,7 @@ extension HTTPRequest {
     }
 
     private static func isLoopback(_ host: String) -> Bool {
+        // The parser fails for a host name, which is no mistake.
         guard let address = try? SocketAddress(ipAddress: host, port: 0).ipAddress else { return host == "localhost" }
         return address == "::1" || address.hasPrefix("127.") || address.hasPrefix("::ffff:127.")
     }

@@ -11,6 +11,7 @@ extension Node {
         var publisher = MetricsPublisher()
         while !Task.isCancelled, case let report = await report(), !report.isLeaving {
             publisher.publish(report.polledMetrics)
+            // A sleep fails only if the task is cancelled, which ends the loop.
             try? await sleep(for: max(interval, .milliseconds(200)))
         }
         publisher.publish([])

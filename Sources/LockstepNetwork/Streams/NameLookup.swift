@@ -22,6 +22,7 @@ final class NameLookup: Resolver, Sendable {
     ///
     /// - Parameter resolve: The blocking lookup; tests make it slow.
     init(_ address: NodeAddress, on loop: any EventLoop, resolve: @escaping Resolve = NameLookup.askSystem) {
+        // The parser fails for a host name, which is no mistake.
         if let literal = try? SocketAddress(ipAddress: address.host, port: address.port) {
             addresses = loop.makeSucceededFuture([literal])
             return

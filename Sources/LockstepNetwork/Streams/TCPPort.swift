@@ -28,6 +28,7 @@ final class TCPPort: StreamPort {
                 try Self.admit($0, security, strangers, take)
             }
         } catch let error where !(error is CancellationError) {
+            // The parser fails for a host name, which is no mistake.
             let isName = (try? SocketAddress(ipAddress: address.host, port: 0)) == nil
             // The resolver's errors have no errno.
             if isName, [nil, EADDRNOTAVAIL].contains((error as? IOError)?.errnoCode) {

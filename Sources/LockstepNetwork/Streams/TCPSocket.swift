@@ -208,6 +208,7 @@ final class TCPSocket: StreamSocket {
             return state.successor
         }
         guard let successor else { return }
+        // Only a closed channel has lost its handler, and then no input is left to pass on.
         try? channel.pipeline.syncOperations.handler(type: MessageHandler.self).passOn()
         successor(channel)
         let rest = takeOutbox()

@@ -19,6 +19,7 @@ final class DirectSocket: Sendable {
 
     /// Nil if the connection has no socket, or no descriptors are free.
     init?(of channel: any Channel) {
+        // Without a direct socket, the connection goes through its channel.
         let copy = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             fcntl($0, F_DUPFD_CLOEXEC, 0)
         }

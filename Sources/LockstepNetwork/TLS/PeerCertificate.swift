@@ -12,6 +12,7 @@
 
         init(_ certificate: NIOSSLCertificate) {
             self.certificate = certificate
+            // A certificate that cannot be parsed names no node, so its peer is refused.
             fields = try? CertificateFields(certificate.toDERBytes())
             identities = (fields?.uris ?? []).compactMap(NodeIdentity.init(uri:))
         }

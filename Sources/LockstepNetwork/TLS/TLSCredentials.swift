@@ -60,6 +60,7 @@
 
         private static func certificates(_ file: PEMFile) throws(LockstepError) -> [NIOSSLCertificate] {
             let bytes = try file.read()
+            // The library's error names neither the file nor a fix.
             guard let certificates = try? NIOSSLCertificate.fromPEMBytes(bytes), !certificates.isEmpty else {
                 throw file.problem("is not a certificate in PEM: copy it again.")
             }
@@ -69,6 +70,7 @@
         private static func key(_ file: PEMFile) throws(LockstepError) -> NIOSSLPrivateKey {
             let bytes = try file.read()
             // The callback gives an empty passphrase, so that the user is not prompted for one.
+            // The error below replaces the library's error, which does not name the file.
             let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) { (give: NIOSSLPassphraseSetter<[UInt8]>) in
                 give([])
             }

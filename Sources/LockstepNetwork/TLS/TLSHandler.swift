@@ -64,6 +64,7 @@
 
     extension ChannelPipeline {
         /// The TLS session of the connection; nil if it is plain. Call it on the connection's thread.
+        /// The lookup fails only if the pipeline has no such handler.
         var tlsSession: TLSSession? { try? syncOperations.handler(type: TLSHandler.self).session }
     }
 #endif

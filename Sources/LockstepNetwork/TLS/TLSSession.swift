@@ -48,6 +48,7 @@
         var isOpen: Bool { state.withLock { !$0.channel.isClosed } }
 
         var peerCertificate: PeerCertificate? {
+            // The lookup fails only if the session has lost its handler. The peer then has no identity.
             state.withLock { try? $0.channel.pipeline.syncOperations.nioSSL_peerCertificate() }
                 .map(PeerCertificate.init)
         }

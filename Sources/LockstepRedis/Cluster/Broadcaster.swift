@@ -120,6 +120,7 @@ final class Broadcaster {
         }
     }
 
+    /// Sends posts whose loss is repaired: blocked clients repeat their commands, and a node that rejoins posts its address again.
     func postInBackground(_ posts: [Broadcasts.Post]) { Task { try await post(posts) } }
 }
 

@@ -58,6 +58,7 @@ final class Dispatcher {
         guard !exchange(&isRefreshing, with: true) else { return }
         Task {
             await learnLayout()
+            // The sleep cannot fail, because this task is never cancelled.
             try? await Task.sleep(for: .milliseconds(50))
             isRefreshing = false
         }

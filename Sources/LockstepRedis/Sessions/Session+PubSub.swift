@@ -6,6 +6,7 @@ extension Session {
         var (commands, bytes) = ([words], words.byteCount)
         while !connection.isMuted, let next = connection.availableCommand() {
             bytes += next.byteCount
+            // A malformed command is put back, and gets its error in its turn.
             guard bytes < 1 << 17, (try? table.command(of: next)) === command else {
                 connection.putBack(CollectionOfOne(next))
                 break

@@ -189,6 +189,7 @@ extension Session {
         case "GETKEYS":
             let words = Array(arguments.rest())
             guard let command = table.command(named: words[0]) else { throw CommandError("Invalid command specified") }
+            // The reply has Valkey's text for this error.
             guard (try? command.checkArity(of: words)) != nil else {
                 throw CommandError("Invalid number of arguments specified for command")
             }

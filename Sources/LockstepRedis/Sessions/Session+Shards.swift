@@ -40,6 +40,7 @@ extension Session {
         guard case .shard(let shard) = route, !connection.isMuted else { return (commands, flags) }
         while commands.count < Self.pipelineCommands, let next = connection.availableCommand() {
             bytes += next.byteCount
+            // A malformed command is put back, and gets its error in its turn.
             guard bytes < Self.pipelineBytes, let command = try? table.command(of: next), command.joinsPipelines,
                 case .shard(shard) = server.dispatcher.route(for: command.positions(in: next))
             else {
@@ -115,6 +116,7 @@ extension Session {
         if let sources = response.scripts {
             var registration = Request([])
             registration.scripts = sources
+            // If shard 0 misses the scripts, `EVALSHA` gets `NOSCRIPT`, and the client sends the source again.
             _ = try? await server.dispatcher.send(
                 registration, by: .shard(0), asUpdate: true, for: Caller(connection: nil))
         }
@@ -123,6 +125,7 @@ extension Session {
 
     func positions(of request: Request) -> [KeyPosition] {
         if let slot = request.slot { return [KeyPosition(firstIn: slot)] }
+        // A malformed command gets its error when it runs.
         return request.commands.flatMap { (try? table.command(of: $0))?.positions(in: $0) ?? [] }
             + (request.watched ?? []).map(\.key.keyPosition)
     }

@@ -107,6 +107,7 @@ package final class Command: Sendable {
     /// Returns the positions that decide in which shard the command runs.
     package func positions(in arguments: [ByteString]) -> [KeyPosition] {
         guard name == "scan" else { return keys(in: arguments).map(\.keyPosition) }
+        // A malformed command gets its error when it runs.
         return [KeyPosition(rawValue: (try? ScanCursor.digest(of: arguments[1])) ?? 0)]
     }
 }

@@ -229,6 +229,7 @@ extension Interpreter {
             let leastIdle = try number("min-idle-time")
             var (ids, time, deliveries, lastID) = ([StreamID](), keys.now, -1, StreamID.min)
             var (forces, justIDs) = (false, false)
+            // The first word that is no identifier begins the options, and an unknown option is refused.
             while !arguments.isEmpty, let id = try? StreamID(arguments.all[arguments.index]) {
                 ids.append(id)
                 _ = try arguments.next()

@@ -111,6 +111,7 @@ private struct LocationSearch {
     var details: [ByteString] { ["WITHDIST", "WITHHASH", "WITHCOORD"].filter(flags.contains) }
 
     @Sendable static func keys(in words: [ByteString]) -> [ByteString] {
+        // A malformed command gets its error when it runs.
         [words[1], (try? Self(words))?.destination].compactMap(\.self)
     }
 

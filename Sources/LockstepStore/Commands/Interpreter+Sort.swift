@@ -23,6 +23,7 @@ struct SortOptions {
 
     /// Returns the source and the destination of a command.
     @Sendable static func keys(in words: [ByteString]) -> [ByteString] {
+        // A malformed command gets its error when it runs.
         [words[1], (try? SortOptions(words, mayStore: true))?.destination].compactMap(\.self)
     }
 }

@@ -131,6 +131,7 @@ struct StreamRead {
         (keys, ids) = (try arguments.next(arguments.count / 2), arguments.rest())
     }
 
+    /// Returns no keys for a malformed command, which gets its error when it runs.
     @Sendable static func keys(in words: [ByteString]) -> [ByteString] { Array((try? StreamRead(words))?.keys ?? []) }
 }
 

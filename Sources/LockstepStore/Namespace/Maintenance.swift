@@ -32,9 +32,11 @@ struct Maintenance {
             }
             for index in shards.indices where isSlowPeriod || shards[index].rank != nil {
                 guard shards[index].handle.group.members.first?.name == node.configuration.name else { continue }
+                // A later period repeats the work that fails here. A read never sees an expired key meanwhile.
                 if isSlowPeriod { try? await checkSettings(of: shards[index].handle, against: shards[0].handle) }
                 shards[index].rank = try? await sweep(shards[index])
             }
+            // The sleep fails only at a cancellation, and the node never cancels this task.
             try? await Task.sleep(for: Self.period)
         }
     }

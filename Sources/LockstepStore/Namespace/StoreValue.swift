@@ -20,6 +20,7 @@ public protocol StoreValue: Sendable {
 extension StoreValue where Self: Codable {
     /// Decodes JSON.
     public init?(storedBytes: [UInt8]) {
+        // For nil, the reader gets an error that names the key.
         guard let value = try? JSONDecoder().decode(Self.self, from: Data(storedBytes)) else { return nil }
         self = value
     }

@@ -34,6 +34,7 @@ public struct Watch: AsyncSequence, Sendable {
             try await namespace.change(.subscribe(subscription, lifetime: lifetime))
             renewing = Task {
                 var (hasLapsed, pause) = (false, Self.lifetime / 6)
+                // A sleep fails only if the task is cancelled, which ends the loop.
                 while (try? await Task.sleep(for: pause)) != nil {
                     do {
                         if hasLapsed {
@@ -50,6 +51,7 @@ public struct Watch: AsyncSequence, Sendable {
                         (hasLapsed, pause) = (hasLapsed || error is Settings.SubscriptionEnded, .milliseconds(200))
                     }
                 }
+                // If this call fails, the subscription ends with its lifetime.
                 Task { try await namespace.change(.unsubscribe(name: name)) }
             }
         }

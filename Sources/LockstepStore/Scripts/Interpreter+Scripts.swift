@@ -162,6 +162,7 @@ extension Interpreter {
             reply.error(CommandError("Please specify at least one argument for this call"))
         case .command(let words, let usesRESP3):
             reply.usesRESP3 = usesRESP3
+            // A script gets Valkey's own texts for these errors.
             guard let command = table.command(named: words[0]), (try? command.checkArity(of: words)) != nil else {
                 let isKnown = table.command(named: words[0]) != nil
                 reply.error(

@@ -40,6 +40,7 @@ extension RecordStream {
                 try await read(records(from: .offsets(offsets), partitions: partitions), as: membership, handle)
             }
         } catch {
+            // If leaving fails, the group removes the member after its session timeout.
             await Task { [consumer] in try? await consumer.log.within(.seconds(5)).leave(group, member: consumer.id) }
                 .value
             throw error
@@ -73,6 +74,7 @@ extension RecordStream {
         heartbeats.cancel()
         await heartbeats.value
         // In a task of its own, because this task may be cancelled.
+        // If this commit fails, the next consumer handles the last records again, as it does after a crash.
         await Task { _ = try? await progress.report() }.value
         if let failure { throw failure }
     }
@@ -129,6 +131,7 @@ private struct Consumer {
     private func assignments(in group: ConsumerGroup) async throws -> [String: [UInt8]] {
         let subscriptions = group.members.map { member in
             var reader = ByteReader((member.subscription(for: group.strategy) ?? []).dropFirst(2))
+            // A member whose subscription cannot be read gets no partitions, and the other members get them all.
             return (try? reader.array { try $0.string() }) ?? []
         }
         let streams = try await log.describe(Set(subscriptions.joined()).sorted())
@@ -171,6 +174,7 @@ private final class Progress: Sendable {
     }
 
     func reportEverySecond() async {
+        // A failed report sets `isInDoubt`, so the reading task reports again and gets the error. A cancellation ends the loop.
         while (try? await Task.sleep(for: .seconds(1))) != nil { _ = try? await report() }
     }
 

@@ -98,6 +98,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
         for key in batchKeys { batches[key] = nil }
         for key in positionKeys {
             positions[key] = nil
+            // The group exists, and the limits on groups and streams leave room for its timer, so the change cannot fail.
             try? change(key.group) { $0.positionCount -= 1 }
         }
         if max(batchKeys.count, positionKeys.count) == Self.removalsMax { try after(.zero).discard(number) }
@@ -513,6 +514,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
                 !next.isEmpty
             {
                 for delivery in next {
+                    // If the outbox is full, the offset stays, and the next answer or append sends the record.
                     guard let made = try? call(consumer.callback, with: delivery) else {
                         consumer.places[id.index] = 0
                         break feeding
@@ -534,6 +536,7 @@ package distributed actor StreamLog: ClientAware, ResultAware, GaugeReporting {
             place = 0
             return [StreamDelivery(.gap(Gap(partition: id.index, offsets: offset..<partition.start, reason: .removed)))]
         }
+        // The header was parsed before the batch was stored, so parsing it again cannot fail.
         return batches(of: id, from: offset).first.flatMap { try? RecordBatch($0.value.bytes) }?.deliveries(
             from: offset, at: &place, limit: limit, of: id.index) ?? []
     }

@@ -135,6 +135,7 @@ package struct RecordBatch {
         guard latestTime >= time else { return nil }
         guard isExact, !isCompressed else { return (max(offset, firstOffset), firstTime) }
         var (found, place) = (nil as (offset: Int, time: Int)?, 0)
+        // The records of a batch without compression were checked before the batch was stored.
         try? visitRecords(from: offset, at: &place) { own, ownTime, _ in
             if ownTime >= time { found = (own, ownTime) }
             return found == nil

@@ -221,6 +221,7 @@ public final class TestCluster: Sendable {
     }
 
     fileprivate func end() async {
+        // The test is over, and an error of the cleanup must not hide the test's own result.
         try? await crash(running.map(\.configuration.name))
         network.end()
         state.withLock { $0 = State() }

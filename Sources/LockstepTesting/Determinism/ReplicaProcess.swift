@@ -47,6 +47,7 @@ struct ReplicaProcess {
 
     /// Returns the status of the process's replica; nil if the process has yet to host it.
     func status() async throws -> GroupStatus? {
+        // A process that is starting does not answer yet. A process that has ended is reported below.
         guard let node = try? NodeStatus(at: address, hashingState: true) else {
             if child.status == nil { return nil }
             let output = child.newLines().prefix(20).joined(separator: "\n")
