@@ -8,7 +8,7 @@ extension ChildProcess {
     public static func wait(for processes: [ChildProcess], upTo limit: Duration) {
         var watched = processes.filter { !$0.isAtEnd }
             .map { pollfd(fd: $0.output, events: Int16(POLLIN), revents: 0) }
-        _ = poll(&watched, nfds_t(watched.count), Int32(max(0, limit / .milliseconds(1))))
+        _ = poll(&watched, nfds_t(watched.count), Int32(min(max(0, limit / .milliseconds(1)), Double(Int32.max))))
     }
 
     /// Waits for a matching line, and drops earlier lines.

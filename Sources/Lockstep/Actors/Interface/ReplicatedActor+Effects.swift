@@ -13,7 +13,7 @@ extension ReplicatedActor {
     /// The timer is due `delay` after this update's ``UpdateContext/now``, and runs once, soon after that. Only an
     /// update may set a timer.
     public func after(_ delay: Duration) -> Deferred {
-        Deferred(Outlet(actorSystem, due: actorSystem.context.now.later(by: delay)))
+        Deferred(Outlet(actorSystem, due: actorSystem.context.now + max(delay, .zero)))
     }
 
     /// Cancels a timer; returns false if it has run, or was already cancelled.
@@ -61,13 +61,5 @@ extension ReplicatedActor {
         var delivery = Delivery(encoding: method, arguments)
         deliver(&delivery)
         return EncodedOutcome(ofDeferred: delivery.answer ?? .success([]))
-    }
-}
-
-extension Timestamp {
-    /// Returns the time `delay` later, clamped between this time and the largest timestamp.
-    fileprivate func later(by delay: Duration) -> Timestamp {
-        let (sum, isTooFar) = nanoseconds.addingReportingOverflow(max(delay.nanoseconds, 0))
-        return Timestamp(nanoseconds: isTooFar ? .max : sum)
     }
 }

@@ -65,7 +65,7 @@ package final class NodeLog: Sendable {
 
     private init(_ store: LogStore, _ configuration: NodeConfiguration, _ rules: Rules, _ logger: Logger) {
         let bytes = store.manifest.groups.values.reduce(0) { $0 + ($1.snapshots.first.map($1.bytes(from:)) ?? 0) }
-        loadTimeout = configuration.joinTimeout + .seconds(bytes >> 20)
+        loadTimeout = configuration.joinTimeout.clamped + .seconds(bytes >> 20)
         (self.store, self.configuration, self.rules, self.logger) = (store, configuration, rules, logger)
         fence = configuration.mirror.map { _ in Fence() }
         acceptedLosses = Mutex(Set(store.manifest.groups.filter(\.value.stored.acceptsLoss).keys))

@@ -19,9 +19,9 @@ public struct Timestamp: Sendable, Hashable, Codable, Comparable, CustomStringCo
         .nanoseconds(later.nanoseconds) - .nanoseconds(earlier.nanoseconds)
     }
 
-    /// A later point in time, or an earlier one.
+    /// Returns a later or an earlier point in time. The result stops at the bounds of a timestamp, in the years 1677 and 2262.
     public static func + (time: Timestamp, duration: Duration) -> Timestamp {
-        Timestamp(nanoseconds: time.nanoseconds &+ duration.nanoseconds)
+        Timestamp(nanoseconds: Int64(clamping: Int128(time.nanoseconds) + duration.attoseconds / 1_000_000_000))
     }
 
     /// True if the first comes before the second.

@@ -26,7 +26,7 @@ package func now() -> Int64 { lockstep_monotonic_ns() }
 package func sleep(for duration: Duration) async throws {
     guard let process = simulatedSurroundings else {
         // Swift's clock traps on a time that it cannot represent.
-        return try await Task.sleep(for: min(duration, .seconds(1 << 32)))
+        return try await Task.sleep(for: min(max(duration, .zero), .seconds(1 << 32)))
     }
     try await process.sleep(for: duration)
 }
@@ -35,13 +35,11 @@ package func sleep(for duration: Duration) async throws {
 package func randomNumber() -> UInt64 { simulatedSurroundings?.nextRandom() ?? .random(in: .min ... .max) }
 
 extension Duration {
-    /// The duration in whole nanoseconds; `Int64.max` if that overflows.
-    package var nanoseconds: Int64 {
-        let (seconds, attoseconds) = components
-        let (whole, isTooLong) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
-        let (sum, isJustTooLong) = whole.addingReportingOverflow(attoseconds / 1_000_000_000)
-        return isTooLong || isJustTooLong ? .max : sum
-    }
+    /// The duration in whole nanoseconds, or the nearest number that `Int64` can hold.
+    package var nanoseconds: Int64 { Int64(clamping: attoseconds / 1_000_000_000) }
+
+    /// The duration, limited to 292 years in both directions, so that a sum or a multiple of it cannot overflow.
+    package var clamped: Duration { .nanoseconds(nanoseconds) }
 
     /// The time on the monotonic clock at which a wait of this length that begins now ends.
     package var deadline: Int64 { now().deadline(after: nanoseconds) }
@@ -50,7 +48,8 @@ extension Duration {
 extension Int64 {
     /// Returns this time plus `nanoseconds`; `Int64.max - 1` if that overflows.
     package func deadline(after nanoseconds: Int64) -> Int64 {
-        let (sum, overflow) = addingReportingOverflow(nanoseconds)
+        // Callers subtract the present time from a deadline, which must not overflow either.
+        let (sum, overflow) = addingReportingOverflow(Swift.max(nanoseconds, .min / 2))
         return overflow ? .max - 1 : sum
     }
 }
