@@ -204,6 +204,7 @@ let package = Package(
             name: "LockstepCoordination",
             dependencies: [
                 "Lockstep", "LockstepCollections", .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings
         ),

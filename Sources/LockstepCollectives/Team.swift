@@ -144,8 +144,7 @@ public final class Team: Sendable {
                     .timedOut,
                     "The team \"\(name)\" cannot form, because a member has called neither `team` nor `collectives()`. `lockstep status` names it."
                 )
-            } catch let error as LockstepError where [.excluded, .notExecuted].contains(error.code) && now() < deadline
-            {
+            } catch let error as LockstepError where error.isUnavailable && !error.mayHaveRun && now() < deadline {
                 try await sleep(for: .milliseconds(20))
             }
         }
@@ -244,7 +243,7 @@ public final class Team: Sendable {
                 if let receipt, collectives.isClient { return try await complete(receipt) }
                 failingSince = nil
                 if receipt != nil { continue }
-            } catch let error as LockstepError where [.noAnswer, .notExecuted].contains(error.code) {
+            } catch let error as LockstepError where error.isTransient && !error.isMemberOut {
                 guard now() - (failingSince ?? 0) < options.timeout.nanoseconds else { throw error }
             }
             // A long gap means that this process or the cluster has stood still. The other participants may have too, so it does not count.

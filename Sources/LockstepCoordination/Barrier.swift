@@ -1,3 +1,5 @@
+import Lockstep
+
 /// A place where a number of tasks wait for each other, again and again.
 ///
 /// ```swift
@@ -13,7 +15,7 @@
 public struct Barrier: Sendable {
     /// The effect on the waiting parties when one of them dies, is cancelled or gives up.
     public enum Departure: Sendable, Hashable {
-        /// The waiting parties get ``CoordinationError/Code/broken``, and the next generation begins. Use this when
+        /// The waiting parties get `LockstepError.Code.broken`, and the next generation begins. Use this when
         /// parties depend on each other.
         case breaks
         /// The others keep waiting, and another party may take the free place.
@@ -27,7 +29,7 @@ public struct Barrier: Sendable {
 
     init(_ coordination: Coordination, _ name: String, _ parties: Int, _ departure: Departure) throws {
         guard parties > 0 else {
-            throw CoordinationError(.invalid, "A barrier must have 1 party or more, and \"\(name)\" has \(parties).")
+            throw LockstepError(.invalid, "A barrier must have 1 party or more, and \"\(name)\" has \(parties).")
         }
         key = "barrier/\(name)"
         (self.coordination, self.parties, self.departure) = (coordination, parties, departure)
@@ -37,13 +39,13 @@ public struct Barrier: Sendable {
     /// grows.
     ///
     /// - Parameter timeout: How long to wait; nil for ever.
-    /// - Throws: ``CoordinationError/Code/timedOut``, ``CoordinationError/Code/broken``,
-    ///   ``CoordinationError/Code/differs`` if the barrier is in use with another number of parties; a `LockstepError`;
+    /// - Throws: `LockstepError.Code.timedOut`, `LockstepError.Code.broken`,
+    ///   `LockstepError.Code.differs` if the barrier is in use with other settings; another `LockstepError`;
     ///   or `CancellationError`.
     @discardableResult
     public func wait(timeout: Duration? = nil) async throws -> UInt64 {
         let (coordinator, key) = (coordination.coordinator, key)
-        return try await coordination.turn(at: key, within: timeout) { ticket in
+        return try await coordination.turn(at: key, within: timeout, recovery: .reclaim) { ticket in
             try await coordinator.arrive(key, parties: parties, breaks: departure == .breaks, ticket: ticket)
         } withdraw: { ticket in
             try await coordinator.depart(key, ticket: ticket)
@@ -54,7 +56,7 @@ public struct Barrier: Sendable {
 extension Coordination {
     /// Returns the named barrier for tasks on any members. All callers must pass the same settings.
     ///
-    /// - Throws: ``CoordinationError/Code/invalid`` for less than one party.
+    /// - Throws: `LockstepError.Code.invalid` for less than one party.
     public func barrier(_ name: String, parties: Int, departure: Barrier.Departure = .breaks) throws -> Barrier {
         try Barrier(self, name, parties, departure)
     }

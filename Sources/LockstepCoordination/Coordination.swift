@@ -25,8 +25,7 @@ public final class Coordination: Sendable {
         /// own value, so a release may change the value one member at a time.
         public var grace: Duration?
         /// The options of this node for the two groups behind all that is shared. With `.dedicatedThread`, heavy use does not hold up
-        /// the node's other groups. `usesCanary` has no effect: these groups run no code of yours, and must not lose an update with a
-        /// canary.
+        /// the node's other groups. `usesCanary` and `allowedAtMemoryLimit` are refused, because these groups run no code of yours.
         ///
         /// With `durability` set to `.everyMember`, maps, registers, counters, latches and queues outlive a restart of all nodes, and
         /// fencing tokens go on growing. The former members count as silent: ``grace`` after the recovery their locks are free, and
@@ -75,17 +74,23 @@ public final class Coordination: Sendable {
         self.forgottenAfter = forgottenAfter
         let scopes = Scopes(patience: patience) { coordinator.group.timeSinceLeaseExpired }
         self.scopes = scopes
-        requests = PendingRequests(coordinator.reading(consistency), on: executor) { scopes.cancelAll() }
+        requests = PendingRequests(coordinator.reading(consistency), on: executor) { scopes.noteExclusion() }
     }
 
     convenience init(_ node: Node, _ options: Options) async throws {
-        let grace = options.grace ?? node.configuration.failureTimeout * 5
+        let grace = options.grace?.clamped ?? node.configuration.failureTimeout * 5
         guard grace >= .milliseconds(10) else {
-            throw CoordinationError(.invalid, "`grace` is \(grace); it must be 10 milliseconds or more.")
+            throw LockstepError(.invalid, "`grace` is \(grace); it must be 10 milliseconds or more.")
+        }
+        guard !options.group.usesCanary, options.group.allowedAtMemoryLimit.isEmpty else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "`usesCanary` or `allowedAtMemoryLimit` is set for coordination, which runs no code of yours. Leave both out."
+            )
         }
         var group = options.group
         // A member that lost its replica could not give back its locks.
-        (group.usesCanary, group.needsReplica) = (false, true)
+        group.needsReplica = true
         let placement = options.replicas.map { ReplicaPlacement.replicas($0, atLeast: 1) } ?? .everyone
         try await self.init(on: node, grace: grace, patience: grace * 4 / 5, placement: placement, group)
     }
@@ -123,7 +128,7 @@ public final class Coordination: Sendable {
     /// The coordinator's updates that end a hold or a wait, or empty a queue.
     private static let allowedAtMemoryLimit: Set = [
         "leave", "depart", "end", "quit", "count", "unattend", "forget", "take", "finish", "fail", "handBack",
-        "forgetResult", "discard", "declare",
+        "forgetResult", "discard", "declare", "reclaim",
     ]
     private static let turns: GroupID = "coordination.turns"
     private static let values: GroupID = "coordination.values"
@@ -140,36 +145,94 @@ public final class Coordination: Sendable {
 
     // MARK: - Turns
 
-    /// Sends a request, and waits for its turn if that has not come.
+    /// The way in which a request goes on after its node was excluded or out of touch.
+    enum Recovery {
+        /// The request is withdrawn, and made again under a new ticket.
+        case askAgain
+        /// The request must not count twice, so the coordinator is asked for its state first.
+        case reclaim
+    }
+
+    /// Sends a request, and waits for its turn if that has not come. The wait goes on when the node joins again.
     ///
     /// - Parameters:
     ///   - send: Sends the request; returns a token if it is granted at once.
     ///   - withdraw: Takes the request back, whatever has become of it.
     func turn(
-        at key: String, within timeout: Duration?, _ send: @escaping @Sendable (Ticket) async throws -> UInt64?,
+        at key: String, within timeout: Duration?, recovery: Recovery = .askAgain,
+        _ send: @escaping @Sendable (Ticket) async throws -> UInt64?,
         withdraw: @escaping @Sendable (Ticket) async throws -> Void
-    ) async throws -> (ticket: Ticket, token: UInt64) {
-        let request: @Sendable (Ticket) async throws -> UInt64? = { [self] ticket in
-            try await declareGrace()
-            return try await send(ticket)
+    ) async throws -> Grant {
+        let group = coordinator.group
+        let limit = timeout.map { (timeout: $0, deadline: $0.deadline) }
+        let askedAt = group.presentTime
+        var interrupted: Ticket?
+        while true {
+            let exclusionCount = scopes.exclusionCount
+            let (ticket, turn) = requests.open(key, as: interrupted)
+            let reclaims = interrupted != nil
+            var failure: (any Error)?
+            do {
+                let token = try await attempt(ticket, turn, within: limit) { [self] ticket in
+                    try await declareGrace()
+                    guard reclaims else { return try await send(ticket) }
+                    switch try await coordinator.reclaim(ticket, at: key, askedAt: askedAt) {
+                    case .granted(let token): return token
+                    case .waiting: return nil
+                    case .gone: return try await send(ticket)
+                    }
+                }
+                // A grant to a former incarnation is about to be taken back.
+                let isOutdated = scopes.exclusionCount != exclusionCount && group.mayRejoin
+                if !isOutdated { return Grant(ticket: ticket, token: token, exclusionCount: exclusionCount) }
+            } catch {
+                if timeout == .zero || !group.isInterruption(error) { failure = error }
+            }
+            do {
+                if let failure { throw failure }
+                try await sleep(for: Group<Coordinator>.interruptionPause)
+                switch recovery {
+                case .reclaim: interrupted = ticket
+                case .askAgain:
+                    // The requests of an excluded incarnation cannot be withdrawn, and end after its grace.
+                    let rest = Duration.nanoseconds((limit?.deadline ?? .max) - now())
+                    _ = try await within(rest) { await self.insist { try await withdraw(ticket) } }
+                }
+                if let limit, now() >= limit.deadline { throw LockstepError.timedOut(key, after: limit.timeout) }
+            } catch {
+                // The withdrawal takes its place in the order before the caller asks for anything else.
+                Task.immediate { await insist { try await withdraw(ticket) } }
+                // A cancelled call reports an unknown outcome, which the withdrawal settles.
+                throw Task.isCancelled ? CancellationError() : group.settled(error)
+            }
         }
-        let (ticket, turn) = requests.open(key)
+    }
+
+    /// The timeout of a wait, and the time on the monotonic clock at which it ends.
+    private typealias Limit = (timeout: Duration, deadline: Int64)
+
+    /// Sends a request once, and returns its token when the turn has come.
+    private func attempt(
+        _ ticket: Ticket, _ turn: Turn, within limit: Limit?,
+        _ request: @escaping @Sendable (Ticket) async throws -> UInt64?
+    ) async throws -> UInt64 {
         // A timeout of zero waits for the answer to the request, so that it can take a free turn.
-        let asking = (timeout ?? .zero) == .zero ? nil : Task.immediate { [self] in await ask(ticket, turn, request) }
+        let awaitsAnswer = limit == nil || limit?.timeout == .zero
+        let asking = awaitsAnswer ? nil : Task.immediate { [self] in await ask(ticket, turn, request) }
         do {
-            if asking == nil {
-                if let token = try await request(ticket), requests.close(ticket) { return (ticket, token) }
+            if awaitsAnswer {
+                if let token = try await request(ticket), requests.close(ticket) { return token }
                 requests.noteQueued(ticket)
             }
-            return (ticket, try await token(of: turn, within: timeout))
+            let token = try await token(of: turn, within: limit)
+            // The turn of an interrupted request can come while it is being reclaimed, and it must not be sent again then.
+            asking?.cancel()
+            return token
         } catch {
             requests.close(ticket)
             asking?.cancel()
             await asking?.value
-            // The withdrawal takes its place in the order before the caller asks for anything else.
-            Task.immediate { await insist { try await withdraw(ticket) } }
-            // A cancelled call reports an unknown outcome, which the withdrawal settles.
-            throw Task.isCancelled ? CancellationError() : error
+            throw error
         }
     }
 
@@ -192,11 +255,11 @@ public final class Coordination: Sendable {
         declaredBy.withLock { $0 = incarnation }
     }
 
-    private func token(of turn: Turn, within timeout: Duration?) async throws -> UInt64 {
-        guard let timeout else { return try await turn.token() }
+    private func token(of turn: Turn, within limit: Limit?) async throws -> UInt64 {
+        guard let limit else { return try await turn.token() }
         let alarm = Task {
-            try await sleep(for: timeout)
-            turn.end(.failure(CoordinationError.timedOut(turn.key, after: timeout)))
+            try await sleep(for: .nanoseconds(max(0, limit.deadline - now())))
+            turn.end(.failure(LockstepError.timedOut(turn.key, after: limit.timeout)))
         }
         defer { alarm.cancel() }
         return try await turn.token()
@@ -209,10 +272,7 @@ public final class Coordination: Sendable {
             do {
                 try await body()
                 return true
-            } catch let error as LockstepError where Self.ends.contains(error.code) || coordinator.group.hasLeft {
-                return false
-            } catch let error as LockstepError where error.code == .notReplica && forgottenAfter == nil {
-                // A member without a replica holds nothing.
+            } catch let error as LockstepError where !isWorthRepeating(after: error) {
                 return false
             } catch {
                 if let forgottenAfter, coordinator.group.timeSinceLeaseExpired >= forgottenAfter {
@@ -220,20 +280,24 @@ public final class Coordination: Sendable {
                     coordinator.group.abandonSession()
                     return false
                 }
+                // This runs in a task that nothing cancels, so the pause cannot fail.
                 try? await sleep(for: .milliseconds(100))
             }
         }
     }
 
-    private static let ends: Set<LockstepError.Code> = [
-        .excluded, .notMember, .sessionExpired, .clientClosed, .messageTooLarge,
-    ]
+    private func isWorthRepeating(after error: LockstepError) -> Bool {
+        let isClient = forgottenAfter != nil
+        if isClient { return error.isTransient || error.maySucceedElsewhere }
+        // A member that is excluded, or has no replica, holds nothing.
+        return error.isTransient && !error.isMemberOut && error.code != .notReplica && !coordinator.group.hasLeft
+    }
 
     /// Releases a hold, even if the task is cancelled. Returns false if the hold was already lost, because this process
     /// is out of the cluster or was cut off for too long. The request then continues in the background.
     @discardableResult
     func giveBack(_ body: @escaping @Sendable () async throws -> Void) async -> Bool {
-        // One attempt is usually enough, and needs no task of its own.
+        // One attempt is usually enough, and needs no task of its own. After any error, `insist` decides.
         if scopes.isInTouch, (try? await body()) != nil { return true }
         return await Task.immediate { [self] in
             let (outcomes, outcome) = AsyncStream.makeStream(of: Bool.self)
@@ -248,18 +312,31 @@ public final class Coordination: Sendable {
     }
 }
 
-extension Coordination: LeaveAware {
-    package func prepareToLeave() async { await scopes.end() }
+/// The coordination of a node, and the options with which it has begun.
+private struct StartedCoordination: LeaveAware {
+    let coordination: Coordination
+    let options: Coordination.Options
+
+    func prepareToLeave() async { await coordination.scopes.end() }
 }
 
 extension Node {
     /// Returns the coordination primitives that members share by name. Every member calls this once, when it starts.
     ///
-    /// - Parameter options: The options, which apply only at the first call on this node.
-    public func coordination(
-        _ options: Coordination.Options = Coordination.Options()
-    ) async throws -> Coordination {
-        try await nodeLocal { try await Coordination($0, options) }
+    /// - Parameter options: The options; nil for those of the first call on this node, or for the defaults in that first call.
+    /// - Throws: `LockstepError` with `invalidConfiguration` if coordination has begun on this node with other options.
+    public func coordination(_ options: Coordination.Options? = nil) async throws -> Coordination {
+        let started = try await nodeLocal { node in
+            let options = options ?? Coordination.Options()
+            return StartedCoordination(coordination: try await Coordination(node, options), options: options)
+        }
+        guard options == nil || options == started.options else {
+            throw LockstepError(
+                .invalidConfiguration,
+                "Coordination has begun on this node with other options. Pass the options in the first call of `coordination`, before any call of `lock`."
+            )
+        }
+        return started.coordination
     }
 
     /// The lock of a name: see ``Coordination/lock(_:)``.

@@ -14,7 +14,7 @@ public struct CountdownLatch: Sendable {
 
     init(_ coordination: Coordination, _ name: String, count: Int) throws {
         guard count > 0 else {
-            throw CoordinationError(.invalid, "The count of the latch \"\(name)\" is \(count); it must be 1 or more.")
+            throw LockstepError(.invalid, "The count of the latch \"\(name)\" is \(count); it must be 1 or more.")
         }
         (self.coordination, key, self.count) = (coordination, name, count)
     }
@@ -25,7 +25,7 @@ public struct CountdownLatch: Sendable {
     @discardableResult
     public func countDown(by steps: Int = 1) async throws -> Int {
         guard steps > 0 else {
-            throw CoordinationError(.invalid, "A latch cannot count down by \(steps); the step must be 1 or more.")
+            throw LockstepError(.invalid, "A latch cannot count down by \(steps); the step must be 1 or more.")
         }
         return max(0, count - (try await coordination.coordinator.count(key, by: steps)))
     }
@@ -33,7 +33,7 @@ public struct CountdownLatch: Sendable {
     /// Waits until the latch is open.
     ///
     /// - Parameter timeout: How long to wait; nil for ever.
-    /// - Throws: ``CoordinationError/Code/timedOut``; a `LockstepError`; or `CancellationError`.
+    /// - Throws: `LockstepError.Code.timedOut`; another `LockstepError`; or `CancellationError`.
     public func wait(timeout: Duration? = nil) async throws {
         let (coordinator, key) = (coordination.coordinator, key)
         _ = try await coordination.turn(at: key, within: timeout) { ticket in
@@ -50,7 +50,7 @@ public struct CountdownLatch: Sendable {
 extension Coordination {
     /// The latch of a name.
     ///
-    /// - Throws: ``CoordinationError/Code/invalid`` for a count below one.
+    /// - Throws: `LockstepError.Code.invalid` for a count below one.
     public func countdownLatch(_ name: String, count: Int) throws -> CountdownLatch {
         try CountdownLatch(self, name, count: count)
     }

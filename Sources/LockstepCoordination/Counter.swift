@@ -12,7 +12,7 @@ public struct Counter: Sendable {
 
     /// Adds or subtracts atomically, and returns the sum right after this change.
     ///
-    /// - Throws: ``CoordinationError/Code/invalid`` if the sum does not fit; or a `LockstepError`. If the outcome is
+    /// - Throws: `LockstepError.Code.invalid` if the sum does not fit; or another `LockstepError`. If the outcome is
     ///   unknown, adding again may add twice.
     @discardableResult
     public func add(_ amount: Int = 1) async throws -> Int { try await store.add(amount, to: name) }

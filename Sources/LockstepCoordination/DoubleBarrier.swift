@@ -1,3 +1,5 @@
+import Lockstep
+
 /// A piece of work that a number of tasks begin together and end together.
 ///
 /// ```swift
@@ -10,7 +12,7 @@ public struct DoubleBarrier: Sendable {
 
     init(_ coordination: Coordination, _ name: String, _ parties: Int) throws {
         guard parties > 0 else {
-            throw CoordinationError(.invalid, "A barrier must have 1 party or more, and \"\(name)\" has \(parties).")
+            throw LockstepError(.invalid, "A barrier must have 1 party or more, and \"\(name)\" has \(parties).")
         }
         (self.coordination, key, self.parties) = (coordination, "doubleBarrier/\(name)", parties)
     }
@@ -21,23 +23,24 @@ public struct DoubleBarrier: Sendable {
     /// longer awaited. The closure is cancelled like that of ``Lock/withLock(timeout:_:)``.
     ///
     /// - Parameter timeout: How long to wait for the others to come; nil for ever.
-    /// - Throws: As ``Barrier/wait(timeout:)``; ``CoordinationError/Code/full`` if all parties are inside already; or
+    /// - Throws: As ``Barrier/wait(timeout:)``; `LockstepError.Code.full` if all parties are inside already; or
     ///   the closure's error.
     public func run<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         let (coordinator, key) = (coordination.coordinator, key)
         let quit: @Sendable (Ticket) async throws -> Void = { try await coordinator.quit(key, ticket: $0) }
-        let (began, _) = try await coordination.turn(
-            at: key, within: timeout,
+        let began = try await coordination.turn(
+            at: key, within: timeout, recovery: .reclaim,
             { try await coordinator.begin(key, parties: parties, ticket: $0) }, withdraw: quit)
         do {
             let value = try await coordination.scopes.run(began, of: key, body)
             _ = try await coordination.turn(
-                at: key, within: nil, { try await coordinator.end(key, began: began, ticket: $0) }, withdraw: quit)
+                at: key, within: nil, { try await coordinator.end(key, began: began.ticket, ticket: $0) },
+                withdraw: quit)
             return value
         } catch {
-            await coordination.giveBack { try await quit(began) }
+            await coordination.giveBack { try await quit(began.ticket) }
             throw error
         }
     }
@@ -46,7 +49,7 @@ public struct DoubleBarrier: Sendable {
 extension Coordination {
     /// Returns the named double barrier. All callers must pass the same number of parties.
     ///
-    /// - Throws: ``CoordinationError/Code/invalid`` for less than one party.
+    /// - Throws: `LockstepError.Code.invalid` for less than one party.
     public func doubleBarrier(_ name: String, parties: Int) throws -> DoubleBarrier {
         try DoubleBarrier(self, name, parties)
     }

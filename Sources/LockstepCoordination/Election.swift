@@ -1,10 +1,11 @@
 import Lockstep
+import Logging
 
 /// An election for an office that one candidate of the cluster, the leader, holds at a time.
 ///
 /// ```swift
 /// let election = coordination.election("scheduler")
-/// try await election.whileLeader(as: "a") { term in try await schedule(term) }
+/// try await election.lead { term in try await schedule(term) }
 /// ```
 public struct Election: Sendable {
     static let prefix = "election/"
@@ -16,7 +17,37 @@ public struct Election: Sendable {
         gate = SharedGate(coordination: coordination, key: Self.prefix + name, capacity: 1)
     }
 
-    /// Waits to be elected, in the order of the candidates, and runs a closure as leader.
+    /// Stays a candidate, and runs a closure in each term that this process wins, until the closure ends.
+    ///
+    /// When the office is lost, the closure is cancelled, and the process stands again, also after its node was excluded. The same
+    /// happens if the closure throws a `LockstepError` that `isTransient`, because a leader that is cut off sees its own calls fail first.
+    ///
+    /// - Parameters:
+    ///   - candidate: The name under which other processes see this leader; by default, the name of the node or the client.
+    ///   - body: Receives the term, which fences off former leaders.
+    /// - Throws: Any other error of the closure; `CancellationError`; or `LockstepError` when the node is out of the cluster for good,
+    ///   or the client's session has ended.
+    public func lead<Value: Sendable>(
+        as candidate: String? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value
+    ) async throws -> Value {
+        let group = coordinator.group
+        var lastCode: LockstepError.Code?
+        while true {
+            do {
+                return try await whileLeader(as: candidate ?? group.processName, body)
+            } catch let error as LockstepError where error.isTransient {
+                guard !gate.coordination.scopes.hasEnded, !group.hasLeft else { throw LockstepError.hasLeft }
+                if error.code != lastCode {
+                    group.logger?.notice(
+                        "a candidate stands again", metadata: ["office": "\(gate.key)", "reason": "\(error)"])
+                }
+                lastCode = error.code
+                try await sleep(for: .milliseconds(100))
+            }
+        }
+    }
+
+    /// Waits to be elected, in the order of the candidates, and runs a closure as leader for one term.
     ///
     /// The closure is cancelled when the office is lost, no later than another candidate may hold it. When the closure
     /// ends, the office is free. See ``Lock/withLock(timeout:_:)``.
@@ -44,8 +75,8 @@ public struct Election: Sendable {
 
     /// The leaders from now on, beginning with the present one; nil while there is none.
     ///
-    /// The sequence has every leader whose term began after it was requested, unless the reader is very slow: then it
-    /// skips to the present leader.
+    /// The sequence has every leader whose term began after it was requested, unless the reader is very slow or its node
+    /// joins again: then it skips to the present leader.
     public var leaders: Leaders { Leaders(office: gate.key, coordinator: coordinator) }
 
     /// The leaders of an office, one after the other.
@@ -72,7 +103,7 @@ public struct Election: Sendable {
 
             /// Waits for the next leader.
             ///
-            /// - Throws: `LockstepError` when this node is out of the cluster, or `CancellationError`.
+            /// - Throws: `LockstepError` when this node is out of the cluster for good, or `CancellationError`.
             public mutating func next() async throws -> Leader?? {
                 guard let known else { return try await look() }
                 while true {
@@ -86,7 +117,11 @@ public struct Election: Sendable {
 
             /// Returns the present leader, even if it was returned before.
             private mutating func look() async throws -> Leader?? {
-                let present = try await coordinator.office(office)
+                // If the query fails, the next call must ask again instead of passing over the gap.
+                known = nil
+                let present = try await coordinator.group.outlivingInterruptions { [coordinator, office] in
+                    try await coordinator.office(office)
+                }
                 known = present.version
                 return .some(present.leader)
             }

@@ -5,16 +5,18 @@
 public struct Hold: Sendable {
     /// The token that fences the holder's changes outside the cluster.
     public let token: FencingToken
-    let ticket: Ticket
+    let grant: Grant
     private let gate: SharedGate
 
-    init(_ gate: SharedGate, _ ticket: Ticket, token: UInt64) {
-        (self.gate, self.ticket, self.token) = (gate, ticket, FencingToken(value: token))
+    init(_ gate: SharedGate, _ grant: Grant) {
+        self.gate = gate
+        self.grant = grant
+        token = FencingToken(value: grant.token)
     }
 
     /// Releases the hold, and returns when the next waiter may have it. A second call does nothing.
     ///
     /// The hold is released even if the task is cancelled. If the cluster does not answer, this returns when the others
     /// may have taken it back by themselves (``Coordination/Options/grace``).
-    public func release() async { await gate.leave(ticket) }
+    public func release() async { await gate.leave(grant.ticket) }
 }

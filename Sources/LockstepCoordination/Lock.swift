@@ -22,11 +22,11 @@ public struct Lock: Sendable {
     /// have passed to another holder; it should end soon then.
     ///
     /// - Parameters:
-    ///   - timeout: How long to wait for the turn: zero takes the lock only if it is free, and nil waits for ever. In these two cases
-    ///     the update that asks ends after the node's `callTimeout`.
+    ///   - timeout: How long to wait for the turn: zero takes the lock only if it is free, and nil waits for ever. With zero,
+    ///     the update that asks ends after the node's `callTimeout`. Any other wait goes on when the node joins again.
     ///   - body: Receives the token of this turn.
-    /// - Throws: ``CoordinationError``: ``CoordinationError/Code/timedOut``, ``CoordinationError/Code/reentrant``, or
-    ///   ``CoordinationError/Code/lost`` if the closure was cancelled because the lock was lost; a `LockstepError`;
+    /// - Throws: `LockstepError.Code.timedOut`, `LockstepError.Code.reentrant`, or
+    ///   `LockstepError.Code.lost` if the closure was cancelled because the lock was lost; another `LockstepError`;
     ///   `CancellationError`; or the closure's error.
     public func withLock<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (FencingToken) async throws -> Value

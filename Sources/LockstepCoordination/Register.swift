@@ -2,7 +2,7 @@
 public struct Versioned<Value: Sendable>: Sendable {
     /// The stored value.
     public let value: Value
-    /// The value's version, greater than that of every earlier value.
+    /// The value's version, greater than that of every earlier value. Across a restore, versions grow as a ``FencingToken`` does.
     public let version: UInt64
 }
 

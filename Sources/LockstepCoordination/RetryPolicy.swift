@@ -19,11 +19,11 @@ public struct RetryPolicy: Codable, Sendable, Hashable {
 
     func check() throws {
         guard attemptsMax >= 1, pause >= .zero, pauseMax >= .zero else {
-            throw CoordinationError(
+            throw LockstepError(
                 .invalid, "The retry policy is \(self); it needs at least 1 attempt and no negative pause.")
         }
     }
 
     /// The pause after an attempt that has failed, counted from 1.
-    func pause(after attempt: Int) -> Duration { min(pause * (1 << min(attempt - 1, 30)), pauseMax) }
+    func pause(after attempt: Int) -> Duration { min(pause.clamped * (1 << min(attempt - 1, 30)), pauseMax) }
 }

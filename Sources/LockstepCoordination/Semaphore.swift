@@ -1,3 +1,5 @@
+import Lockstep
+
 /// A counting semaphore whose permits all members share.
 ///
 /// ```swift
@@ -10,14 +12,14 @@ public struct Semaphore: Sendable {
 
     init(_ coordination: Coordination, _ name: String, permits: Int) throws {
         guard permits > 0 else {
-            throw CoordinationError(.invalid, "A semaphore must have 1 permit or more, and \"\(name)\" has \(permits).")
+            throw LockstepError(.invalid, "A semaphore must have 1 permit or more, and \"\(name)\" has \(permits).")
         }
         gate = SharedGate(coordination: coordination, key: "semaphore/\(name)", capacity: permits)
     }
 
     /// Waits for permits and runs a closure that needs them. See ``Lock/withLock(timeout:_:)``.
     ///
-    /// - Throws: Also ``CoordinationError/Code/differs`` if the semaphore is in use with another number of permits.
+    /// - Throws: Also `LockstepError.Code.differs` if the semaphore is in use with another number of permits.
     public func withPermits<Value: Sendable>(
         _ count: Int = 1, timeout: Duration? = nil, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
@@ -33,7 +35,7 @@ public struct Semaphore: Sendable {
 
     private func check(_ count: Int) throws {
         guard (1...gate.capacity).contains(count) else {
-            throw CoordinationError(
+            throw LockstepError(
                 .invalid,
                 "The request for \"\(gate.key)\" is for \(count) permits; it must be for 1 to \(gate.capacity)."
             )
@@ -44,7 +46,7 @@ public struct Semaphore: Sendable {
 extension Coordination {
     /// Returns the named semaphore. All concurrent users must pass the same number of permits.
     ///
-    /// - Throws: ``CoordinationError/Code/invalid`` for less than one permit.
+    /// - Throws: `LockstepError.Code.invalid` for less than one permit.
     public func semaphore(_ name: String, permits: Int) throws -> Semaphore {
         try Semaphore(self, name, permits: permits)
     }

@@ -52,7 +52,7 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
 
     /// An event that a watcher receives.
     public enum Event: Sendable {
-        /// All entries: at first, and again when so many changes have come at once that some were missed.
+        /// All entries: at first, and again when changes were missed, because the reader was slow or its node has joined again.
         case all([String: Versioned<Value>])
         /// A key has another value.
         case set(String, Versioned<Value>)
@@ -84,27 +84,33 @@ public struct SharedMap<Value: Codable & Sendable>: Sendable {
 
             /// Waits for the next change. It is never nil.
             ///
-            /// - Throws: `LockstepError` when this node is out of the cluster, or `CancellationError`.
+            /// - Throws: `LockstepError` when this node is out of the cluster for good, or `CancellationError`.
             public mutating func next() async throws -> Event? {
                 guard let known else { return try await look() }
                 while true {
                     switch try await changes.next() {
-                    case .change(.put(watch.shelf, let key, let bytes), let version)? where version > known:
+                    case .change(.put(watch.shelf, let key, let bytes, let own), let version)? where version > known:
                         guard key.hasPrefix(watch.prefix) else { continue }
                         guard let bytes else { return .removed(key) }
-                        return .set(key, Versioned(value: try decoded(bytes), version: version))
+                        return .set(key, Versioned(value: try decoded(bytes), version: own ?? version))
                     case .lagged?:
                         return try await look()
                     default:
+                        // The change concerns another map or a topic, or the last listing had it already.
                         continue
                     }
                 }
             }
 
             private mutating func look() async throws -> Event {
-                let listing = try await watch.store.entries(of: watch.shelf, prefix: watch.prefix)
+                // If the query fails, the next call must ask again instead of passing over the gap.
+                known = nil
+                let listing = try await watch.store.group.outlivingInterruptions { [watch] in
+                    try await watch.store.entries(of: watch.shelf, prefix: watch.prefix)
+                }
+                let entries = try SharedMap.decode(listing)
                 known = listing.version
-                return .all(try SharedMap.decode(listing))
+                return .all(entries)
             }
         }
     }

@@ -19,6 +19,14 @@ public struct Topic<Message: Codable & Sendable>: Sendable {
     /// The messages from now on: from when this property is read, not from when iteration begins.
     public var messages: Messages { Messages(name: name, changes: store.group.changes) }
 
+    /// An event that a subscriber receives.
+    public enum Event: Sendable {
+        /// A message was published.
+        case message(Message)
+        /// Messages may be missing here, because the subscriber was too slow or its node has joined again.
+        case missed
+    }
+
     /// The messages of a topic, one after the other.
     public struct Messages: AsyncSequence, Sendable {
         let name: String
@@ -36,19 +44,16 @@ public struct Topic<Message: Codable & Sendable>: Sendable {
 
             /// Waits for the next message. It is never nil.
             ///
-            /// - Throws: ``CoordinationError/Code/lost`` if this reader was so slow that messages are missing, after which
-            ///   it can go on; `LockstepError` when this node is out of the cluster; or `CancellationError`.
-            public mutating func next() async throws -> Message? {
+            /// - Throws: `LockstepError` when this node is out of the cluster for good, or `CancellationError`.
+            public mutating func next() async throws -> Event? {
                 while true {
                     switch try await changes.next() {
                     case .change(.said(name, let bytes), _)?:
-                        return try decoded(bytes) as Message
-                    case .lagged(let version)?:
-                        throw CoordinationError(
-                            .lost,
-                            "A reader of \"\(name)\" was too slow: messages up to version \(version) are missing."
-                        )
+                        return .message(try decoded(bytes))
+                    case .lagged?:
+                        return .missed
                     default:
+                        // The change concerns another topic or a map.
                         continue
                     }
                 }
@@ -56,6 +61,8 @@ public struct Topic<Message: Codable & Sendable>: Sendable {
         }
     }
 }
+
+extension Topic.Event: Equatable where Message: Equatable {}
 
 extension Coordination {
     /// The topic of a name, whose messages are of one type on all members.

@@ -1,4 +1,5 @@
 import Lockstep
+import Synchronization
 
 /// A queue that hands each item to one consumer, on any member.
 ///
@@ -43,10 +44,10 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     /// let invoice: Invoice = try await jobs.perform(order)
     /// ```
     ///
-    /// If this throws, the item stays, unless it is dead.
+    /// If this throws, the item stays, unless it is dead or was removed. The error then says that it `mayHaveRun`.
     ///
     /// - Parameter timeout: How long to wait; nil for ever.
-    /// - Throws: ``CoordinationError/Code/failed`` if the item has failed too often; ``CoordinationError/Code/timedOut``; or a
+    /// - Throws: `LockstepError.Code.failed` if the item has failed too often, or was removed; `LockstepError.Code.timedOut`; or a
     ///   `LockstepError`.
     public func perform<Value: Codable & Sendable>(
         _ item: Item, returning type: Value.Type = Value.self, timeout: Duration? = nil
@@ -56,16 +57,36 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         let forget: @Sendable (Ticket) async throws -> Void = {
             try await coordinator.forgetResult(of: key, ticket: $0)
         }
-        let (ticket, _) = try await coordination.turn(
-            at: key, within: timeout,
-            { ticket in
-                _ = try await coordinator.offer(bytes, to: key, after: .zero, retries, awaitedBy: ticket)
-                return nil
-            }, withdraw: forget)
+        let deadline = timeout?.deadline ?? .max
+        let mayBeAdded = Atomic(false)
+        let ticket: Ticket
+        do {
+            ticket = try await coordination.turn(
+                at: key, within: timeout, recovery: .reclaim,
+                { ticket in
+                    do {
+                        _ = try await coordinator.offer(bytes, to: key, after: .zero, retries, awaitedBy: ticket)
+                    } catch let error as LockstepError where error.mayHaveRun {
+                        mayBeAdded.store(true, ordering: .relaxed)
+                        throw error
+                    }
+                    mayBeAdded.store(true, ordering: .relaxed)
+                    return nil
+                }, withdraw: forget
+            ).ticket
+        } catch var error as LockstepError {
+            error.followsAnEffect = mayBeAdded.load(ordering: .relaxed)
+            throw error
+        }
         let outcome: Result<ItemQueue.Outcome?, any Error>
         do {
             outcome = .success(
-                try await coordinator.reading(coordination.consistency).outcome(of: key, ticket: ticket))
+                try await coordinator.group.outlivingInterruptions(until: deadline) {
+                    try await coordinator.reading(coordination.consistency).outcome(of: key, ticket: ticket)
+                })
+        } catch var error as LockstepError {
+            error.followsAnEffect = true
+            outcome = .failure(error)
         } catch {
             outcome = .failure(error)
         }
@@ -74,9 +95,13 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     }
 
     private func value<Value: Decodable>(of outcome: ItemQueue.Outcome?) throws -> Value {
-        guard let outcome else { throw CoordinationError.lost(key) }
+        guard let outcome else { throw LockstepError.lost(key) }
+        if outcome.wasRemoved == true {
+            throw LockstepError(
+                .failed, "An item of \"\(key)\" was removed before it was done. Add it again if it is still needed.")
+        }
         if let failure = outcome.failure {
-            throw CoordinationError(
+            throw LockstepError(
                 .failed,
                 """
                 An item of "\(key)" has failed \(retries.attemptsMax) times, and is dead until `retry(_:)` is called \
@@ -84,8 +109,8 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
                 """)
         }
         guard let result = outcome.result else {
-            throw CoordinationError(
-                .invalid,
+            throw LockstepError(
+                .failed,
                 """
                 The consumer of "\(key)" returned no `Codable` result, which `perform` needs. Return one from the \
                 closure of `withNext`.
@@ -101,8 +126,8 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     /// The closure is cancelled as that of ``Lock/withLock(timeout:_:)``.
     ///
     /// - Parameter timeout: How long to wait for an item; nil for ever.
-    /// - Throws: ``CoordinationError/Code/timedOut``; ``CoordinationError/Code/lost`` if others may have been given the
-    ///   item meanwhile, or will be; a `LockstepError`; or the closure's error.
+    /// - Throws: `LockstepError.Code.timedOut`; `LockstepError.Code.lost` if others may have been given the
+    ///   item meanwhile, or will be; another `LockstepError`; or the closure's error.
     public func withNext<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (Item) async throws -> Value
     ) async throws -> Value {
@@ -119,7 +144,7 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
             guard isAwaited else { return (value, nil) }
             let result = try encoded(value)
             guard result.count <= Self.resultBytesMax else {
-                throw CoordinationError(
+                throw LockstepError(
                     .invalid,
                     """
                     A result of "\(key)" takes \(result.count) bytes; the limit is \(Self.resultBytesMax). Return a \
@@ -137,20 +162,24 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
     ) async throws -> Value {
         let (coordinator, key) = (coordinator, key)
         let giveBack: @Sendable (Ticket) async throws -> Void = { try await coordinator.handBack(of: key, ticket: $0) }
-        let (ticket, _) = try await coordination.turn(
+        let grant = try await coordination.turn(
             at: key, within: timeout, { try await coordinator.take(from: key, ticket: $0) }, withdraw: giveBack)
+        let ticket = grant.ticket
+        var hasBegun = false
         do {
             let found = try await coordinator.reading(coordination.consistency).item(of: key, ticket: ticket)
-            guard let found else { throw CoordinationError.lost(key) }
-            let (value, result) = try await coordination.scopes.run(ticket, of: key) {
+            guard let found else { throw LockstepError.lost(key) }
+            hasBegun = true
+            let (value, result) = try await coordination.scopes.run(grant, of: key) {
                 try await body(try decoded(found.bytes), found.caller != nil)
             }
             let isDone = await coordination.giveBack { try await coordinator.finish(key, ticket: ticket, with: result) }
-            guard isDone else { throw CoordinationError.lost(key) }
+            guard isDone else { throw LockstepError.lost(key) }
             return value
         } catch {
             let isItsFault =
-                !(error is CancellationError || Task.isCancelled || (error as? CoordinationError)?.code == .lost)
+                hasBegun
+                && !(error is CancellationError || Task.isCancelled || (error as? LockstepError)?.code == .lost)
             let reason = String("\(error)".prefix(Self.failureLengthMax))
             await coordination.giveBack {
                 guard isItsFault else { return try await giveBack(ticket) }
@@ -181,10 +210,13 @@ public struct WorkQueue<Item: Codable & Sendable>: Sendable {
         }
     }
 
-    /// Lets a dead item be tried again, as if it was new.
-    public func retry(_ id: UInt64) async throws { try await coordinator.revive(id, of: key) }
+    /// Lets a dead item be tried again, as if it was new. Returns false if there is no such dead item.
+    @discardableResult
+    public func retry(_ id: UInt64) async throws -> Bool { try await coordinator.retry(id, of: key) }
 
     /// Removes an item that no consumer has. Returns false if there is no such item.
+    ///
+    /// A task that waits for the item in ``perform(_:returning:timeout:)`` gets `LockstepError.Code.failed`.
     @discardableResult
     public func remove(_ id: UInt64) async throws -> Bool { try await coordinator.discard(id, of: key) }
 }

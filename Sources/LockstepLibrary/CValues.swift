@@ -2,7 +2,6 @@ import CLockstepLibrary
 import Glibc
 import Lockstep
 import LockstepCollectives
-import LockstepCoordination
 import LockstepPipelines
 
 // The conversions between C and Swift. The other files of this module only pass pointers on to these.
@@ -221,7 +220,6 @@ final class CResult: @unchecked Sendable {
     static func describe(_ error: any Error) -> (code: String, message: String) {
         switch error {
         case let error as LockstepError: (error.code.description, error.message)
-        case let error as CoordinationError: (error.code.description, error.message)
         case let error as CollectiveError: (error.code.rawValue, error.message)
         case let error as PipelineError: (error.code.rawValue, error.message)
         case is CancellationError: ("cancelled", "The operation was cancelled.")

@@ -61,7 +61,7 @@ private final class OpenHold: Resource {
         let reply = PendingReply(onCancel: .ends)
         Task.detached { [released, name] in
             do { reply.succeed(try await released.value(as: Void.self)) } catch {
-                reply.fail(CoordinationError.lost(name))
+                reply.fail(LockstepError.lost(name))
             }
         }
         try await reply.value(as: Void.self)

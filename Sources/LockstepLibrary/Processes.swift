@@ -48,10 +48,10 @@ final class ClientProcess: Process {
         do {
             let opened = try await within(rest ?? .seconds(Int32.max)) { try await self.open().value }
             if let opened { return try await work(opened, rest ?? timeout) }
-        } catch let error as CoordinationError where error.code == .timedOut {
+        } catch let error as LockstepError where error.code == .timedOut {
             // That error names only the rest of the time.
         }
-        throw CoordinationError.timedOut(key, after: timeout ?? .zero)
+        throw LockstepError.timedOut(key, after: timeout ?? .zero)
     }
 
     private func open() -> Task<Coordination, any Error> {

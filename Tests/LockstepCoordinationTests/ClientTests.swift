@@ -113,16 +113,16 @@ struct ClientTests {
             #expect(try await leaders.next() == .some(.none))
             var messages = client.topic("news", of: String.self).messages.makeAsyncIterator()
             var watch = client.map("settings", of: Int.self).watch().makeAsyncIterator()
-            guard case .all(let empty)? = try await watch.next() else { throw CoordinationError.lost("settings") }
+            guard case .all(let empty)? = try await watch.next() else { throw LockstepError.lost("settings") }
             #expect(empty.isEmpty)
 
             let hold = try await members[0].election("office").campaign(as: "ann")
             let leader = try #require(try await leaders.next())
             #expect(leader?.name == "ann" && leader?.term == hold.token)
             try await members[1].topic("news", of: String.self).publish("hello")
-            #expect(try await messages.next() == "hello")
+            #expect(try await messages.next() == .message("hello"))
             let version = try await clients[1].coordination.map("settings", of: Int.self).set(5, for: "speed")
-            guard case .set("speed", let value)? = try await watch.next() else { throw CoordinationError.lost("speed") }
+            guard case .set("speed", let value)? = try await watch.next() else { throw LockstepError.lost("speed") }
             #expect(value.value == 5 && value.version == version)
             await hold.release()
         }
@@ -138,10 +138,10 @@ struct ClientTests {
             let file = [UInt8](repeating: 7, count: 200_000)
             for number in 0..<4 { _ = try await own.set(file, for: "\(number)") }
             var watch = theirs.watch().makeAsyncIterator()
-            guard case .all(let all)? = try await watch.next() else { throw CoordinationError.lost("files") }
+            guard case .all(let all)? = try await watch.next() else { throw LockstepError.lost("files") }
             #expect(all.count == 4 && all.values.allSatisfy { $0.value == file })
             _ = try await theirs.set(file, for: "4")
-            guard case .set("4", let value)? = try await watch.next() else { throw CoordinationError.lost("files") }
+            guard case .set("4", let value)? = try await watch.next() else { throw LockstepError.lost("files") }
             #expect(value.value == file)
         }
     }

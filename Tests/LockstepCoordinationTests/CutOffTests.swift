@@ -11,10 +11,10 @@ struct CutOffTests {
     func isGivenUpBeforeOthersHaveIt() async throws {
         try await withCoordinations(of: 1) { _, nodes in
             let scopes = Scopes(patience: .milliseconds(50)) { [node = nodes[0]] in node.timeSinceLeaseExpired }
-            let ticket = Ticket(client: 1, number: 1)
+            let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: 0)
             let running = Task {
                 await code {
-                    try await scopes.run(ticket, of: "x") { try await Task.sleep(for: .seconds(3600)) }
+                    try await scopes.run(grant, of: "x") { try await Task.sleep(for: .seconds(3600)) }
                 }
             }
             // A node's lease expires when the node leaves.
@@ -29,12 +29,22 @@ struct CutOffTests {
     func expiredHoldThrowsLost() async throws {
         let time = Shared(Duration.zero)
         let scopes = Scopes(patience: .seconds(3600)) { time.withLock { $0 } }
-        let ticket = Ticket(client: 1, number: 1)
-        #expect(try await scopes.run(ticket, of: "x") { 5 } == 5)
+        let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: 0)
+        #expect(try await scopes.run(grant, of: "x") { 5 } == 5)
         let failure = await code {
-            try await scopes.run(ticket, of: "x") { time.withLock { $0 = .seconds(3600) } }
+            try await scopes.run(grant, of: "x") { time.withLock { $0 = .seconds(3600) } }
         }
         #expect(failure == .lost)
+    }
+
+    /// The lease of the next incarnation is fresh, so it cannot reveal the loss.
+    @Test("A closure whose lock was granted before an exclusion is cancelled, even if it begins afterwards")
+    func grantOfAFormerIncarnation() async throws {
+        let scopes = Scopes(patience: .seconds(3600)) { .zero }
+        let grant = Grant(ticket: Ticket(client: 1, number: 1), token: 1, exclusionCount: scopes.exclusionCount)
+        scopes.noteExclusion()
+        #expect(
+            await code { try await scopes.run(grant, of: "x") { try await Task.sleep(for: .seconds(3600)) } } == .lost)
     }
 
     /// Returns a view from which these former replicas are gone.

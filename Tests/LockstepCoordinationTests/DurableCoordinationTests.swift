@@ -57,6 +57,29 @@ struct DurableCoordinationTests {
         #expect(zip(tokens, tokens.dropFirst()).allSatisfy { $0 < $1 })
     }
 
+    @Test("Versions, generations and the numbers of items grow across a restore, and a stale version replaces nothing")
+    func numbersAfterARestore() async throws {
+        let cluster = RestartedNode()
+        defer { cluster.remove() }
+        func takeNumbers(_ shared: Coordination) async throws -> [UInt64] {
+            [
+                try await shared.register("plan", of: Int.self).set(1),
+                try await shared.barrier("step", parties: 1).wait(),
+                try await shared.queue("jobs", of: Int.self).add(1),
+            ]
+        }
+        _ = try await cluster.run(takeNumbers)
+        try cluster.copy("a", to: "backup")
+        let before = try await cluster.run(takeNumbers)
+        try cluster.copy("backup", to: "a")
+        try await cluster.run { shared in
+            let after = try await takeNumbers(shared)
+            #expect(zip(before, after).allSatisfy { $0 < $1 })
+            #expect(try await shared.register("plan", of: Int.self).set(2, replacing: before[0]) == nil)
+            #expect(try await shared.queue("jobs", of: Int.self).remove(before[2]) == false)
+        }
+    }
+
     /// The election publishes to all clients. The waiting client misses that, and in one case its grant too.
     @Test("A client that misses changes during a restart keeps its place, or gets its lock", arguments: [false, true])
     func waiterMissesChanges(isGranted: Bool) async throws {
@@ -73,7 +96,7 @@ struct DurableCoordinationTests {
         // The client does not reach a node that shares no memory.
         try await cluster.run(fabric: .tcp(.plaintext)) { shared in
             try await shared.election("chair").whileLeader(as: "a") { _ in }
-            if isGranted { try await shared.coordinator.leave("lock/door", ticket: holder.ticket) }
+            if isGranted { try await shared.coordinator.leave("lock/door", ticket: holder.grant.ticket) }
         }
         try await cluster.run { shared in
             await holder.release()

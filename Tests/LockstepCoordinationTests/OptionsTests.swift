@@ -42,6 +42,45 @@ struct OptionsTests {
         }
     }
 
+    @Test("Options that cannot take effect are refused")
+    func ineffectiveOptions() async throws {
+        try await withCluster(of: 1) { nodes in
+            var options = Coordination.Options()
+            options.group.usesCanary = true
+            #expect(await code { _ = try await nodes[0].coordination(options) } == .invalidConfiguration)
+            _ = try await nodes[0].lock("door")
+            options = Coordination.Options()
+            options.grace = .seconds(7)
+            #expect(await code { _ = try await nodes[0].coordination(options) } == .invalidConfiguration)
+        }
+    }
+
+    @Test("A barrier refuses a party with another rule for departures")
+    func differentDepartures() async throws {
+        try await withCoordinations(of: 1) { shared, _ in
+            let first = Task { try await shared[0].barrier("step", parties: 2).wait() }
+            defer { first.cancel() }
+            try await shared[0].coordinator.group.wait { $0.arrivals(at: "barrier/step") == 1 }
+            #expect(
+                await code { try await shared[0].barrier("step", parties: 2, departure: .isForgotten).wait() }
+                    == .differs)
+        }
+    }
+
+    @Test("Removing a job ends the wait for its result")
+    func removedJob() async throws {
+        try await withCoordinations(of: 1) { shared, _ in
+            let jobs = shared[0].queue("jobs", of: Int.self)
+            async let outcome = code { _ = try await jobs.perform(1, returning: Int.self) }
+            try await shared[0].coordinator.group.wait { $0.itemCount(of: "jobs") == 1 }
+            let id = try await jobs.items()[0].id
+            #expect(try await jobs.retry(id) == false)
+            #expect(try await jobs.remove(id))
+            #expect(await outcome == .failed)
+            try await nothingIsLeft(shared)
+        }
+    }
+
     @Test("Locks and maps work on dedicated threads")
     func runsOnDedicatedThreads() async throws {
         var options = Coordination.Options()
@@ -60,7 +99,7 @@ struct OptionsTests {
         try await withCoordinations(of: 1) { shared, _ in
             let jobs = shared[0].queue("jobs", of: Int.self, retries: RetryPolicy(attemptsMax: 1))
             async let outcome = code { _ = try await jobs.perform(40_000, returning: [UInt8].self) }
-            let error = await #expect(throws: CoordinationError.self) {
+            let error = await #expect(throws: LockstepError.self) {
                 try await jobs.withNext { [UInt8](repeating: 1, count: $0) }
             }
             try #require(error?.code == .invalid)

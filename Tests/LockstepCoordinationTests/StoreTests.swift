@@ -100,7 +100,7 @@ struct StoreTests {
             for messages in readers {
                 var reader = messages.makeAsyncIterator()
                 var all: [String] = []
-                while all.count < 30, let message = try await reader.next() { all.append(message) }
+                while all.count < 30, case .message(let message) = try await reader.next() { all.append(message) }
                 heard.insert(all)
             }
             #expect(heard.count == 1)
@@ -193,7 +193,7 @@ struct WorkQueueTests {
             #expect(await failure == .failed)
             async let nothing = code { _ = try await queues[0].perform(9, returning: String.self) }
             try await queues[1].withNext { _ in }
-            #expect(await nothing == .invalid)
+            #expect(await nothing == .failed)
             try await nothingIsLeft(coordinations)
         }
     }

@@ -41,15 +41,15 @@ func coordinations(
 }
 
 /// The code of the error that something throws.
-func code(of body: () async throws -> Void) async -> CoordinationError.Code? {
+func code(of body: () async throws -> Void) async -> LockstepError.Code? {
     do {
         try await body()
         return nil
-    } catch let error as CoordinationError {
+    } catch let error as LockstepError {
         #expect(error.message.count > 20)
         return error.code
     } catch {
-        Issue.record("not a CoordinationError: \(error)")
+        Issue.record("not a LockstepError: \(error)")
         return nil
     }
 }

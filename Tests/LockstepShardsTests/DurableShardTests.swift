@@ -27,6 +27,25 @@ struct DurableShardTests {
         }
     }
 
+    @Test("The changes of every shard go on when their node joins again", arguments: [1, 3])
+    func changesOutliveARejoining(count: Int) async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let all = try await hostAccounts(on: cluster.names.map { try cluster[$0] }, shards: count, options: durable)
+            try await all[2].fill()
+            var readers: [Task<Bool, any Error>] = []
+            for index in 0..<count {
+                let changes = try await all[2].shards.shard(index).group.changes
+                readers.append(Task { try await changes.contains { if case .lagged = $0 { true } else { false } } })
+            }
+            try await cluster.partition(["c"])
+            for await view in try cluster["a"].views where view.members.count == 2 { break }
+            try await cluster.heal()
+            for reader in readers { #expect(try await reader.value) }
+            try await all[2].shards.resize(to: count + 1)
+            #expect(try await all[2].sum(of: names) == 20_000)
+        }
+    }
+
     @Test("A shard that was deleted during a survey is noticed by the next survey, and a repair lets it begin empty")
     func deletedShard() async throws {
         try await withTestCluster(of: 1, durable: true) { cluster in

@@ -329,4 +329,35 @@ struct StreamTests {
             #expect(try await ledger["c"].group.wait(timeout: .seconds(60)) { $0.all(after: 2802) } == twice)
         }
     }
+
+    @Test("A reader and a consumer get the records that were appended while their node was excluded")
+    func readersOutliveARejoining() async throws {
+        try await withTestCluster(of: 3, durable: true) { cluster in
+            let hosts = try await hostStreams(on: cluster.names.map { try cluster[$0] }, durability: .everyMember)
+            let written: RecordStream<Int> = try await hosts[0].stream("a", partitions: 1)
+            let read: RecordStream<Int> = try await hosts[2].stream("a", partitions: 1)
+            let (values, sink) = AsyncThrowingStream.makeStream(of: String.self)
+            let reading = Task {
+                defer { sink.finish() }
+                for try await case .record(let record) in try await read.records(from: .earliest) {
+                    sink.yield("read \(record.value)")
+                }
+            }
+            let consuming = Task<Void, any Error> {
+                defer { sink.finish() }
+                try await read.consume(in: "g") { event in
+                    if case .record(let record) = event { sink.yield("consumed \(record.value)") }
+                }
+            }
+            defer { for task in [reading, consuming] { task.cancel() } }
+            var (seen, iterator) = (Set<String>(), values.makeAsyncIterator())
+            _ = try await written.append(1)
+            while seen.count < 2, let value = try await iterator.next() { seen.insert(value) }
+            try await cluster.partition(["c"])
+            _ = try await written.append(2)
+            try await cluster.heal()
+            while seen.count < 4, let value = try await iterator.next() { seen.insert(value) }
+            #expect(seen == ["read 1", "read 2", "consumed 1", "consumed 2"])
+        }
+    }
 }

@@ -34,10 +34,12 @@ final class PendingRequests: Sendable {
     }
 
     /// Opens a request, before it is sent.
-    func open(_ key: String) -> (ticket: Ticket, turn: Turn) {
+    ///
+    /// - Parameter former: The ticket of an interrupted request to go on with; nil for a new ticket.
+    func open(_ key: String, as former: Ticket? = nil) -> (ticket: Ticket, turn: Turn) {
         let turn = Turn(key)
         let ticket = state.withLock { state in
-            let ticket = state.nextTicket(of: client)
+            let ticket = former ?? state.nextTicket(of: client)
             state.turns[ticket.number] = turn
             state.unanswered.insert(ticket.number)
             return ticket
@@ -50,7 +52,7 @@ final class PendingRequests: Sendable {
     func beginReading() {
         let changes = state.withLock { state -> Changes<Coordinator>? in
             defer { state.isReading = true }
-            return state.isReading ? nil : coordinator.group.changes
+            return state.isReading ? nil : coordinator.group.changes.inThisIncarnation
         }
         guard let changes else { return }
         // The task must not retain the requests: a client that is no longer referenced ends its session.
@@ -73,7 +75,7 @@ final class PendingRequests: Sendable {
     private func take(_ news: Publication<Coordinator.Change>) {
         switch news {
         case .change(.admitted(let tickets, let token), _): end(tickets) { _ in .success(token) }
-        case .change(.broken(let tickets), _): end(tickets) { .failure(CoordinationError.broken($0.key)) }
+        case .change(.broken(let tickets), _): end(tickets) { .failure(LockstepError.broken($0.key)) }
         case .change(.leads, _): break
         case .lagged: beginChecking { $0.inDoubt = Set($0.turns.keys) }
         }
@@ -81,13 +83,15 @@ final class PendingRequests: Sendable {
 
     /// Fails all requests, because this incarnation is out of the cluster or the client has no session.
     private func endReading(because error: any Error) {
+        // This comes first, so that it cannot cancel a scope that the next reader has admitted.
+        whenOut()
         state.withLock { $0.isReading = false }
         endAll(because: error)
-        whenOut()
     }
 
     private func end(_ tickets: [Ticket], _ outcome: (Turn) -> Result<UInt64, any Error>) {
         for ticket in tickets where ticket.client == client {
+            // A request that has timed out or was cancelled is closed already, and its withdrawal gives the grant back.
             guard let turn = state.withLock({ $0.remove(ticket.number) }) else { continue }
             turn.end(outcome(turn))
         }
@@ -120,21 +124,16 @@ final class PendingRequests: Sendable {
     }
 
     private func check(_ ticket: Ticket, at key: String) async {
+        // A query that fails for any reason is asked again below.
         switch try? await coordinator.state(of: ticket, at: key) {
         case .waiting: break
         case .granted(let token): end([ticket]) { _ in .success(token) }
-        case .gone: end([ticket]) { _ in .failure(Self.hasMissed(key)) }
+        case .gone: end([ticket]) { _ in .failure(LockstepError.missed(key)) }
         case nil:
-            // If no answer can come any more, the reader of the changes ends all requests.
+            // If no answer can come any more, the reader of the changes ends all requests. Nothing cancels this task or its pause.
             try? await sleep(for: .milliseconds(100))
             state.withLock { if $0.turns[ticket.number] != nil { $0.inDoubt.insert(ticket.number) } }
         }
-    }
-
-    private static func hasMissed(_ key: String) -> CoordinationError {
-        CoordinationError(
-            .lost,
-            "The wait for \"\(key)\" has ended, and this process has missed the change that says how. Ask again.")
     }
 }
 

@@ -14,40 +14,54 @@ final class Scopes: Sendable {
         /// The number of running bodies, including cancelled ones.
         var runningCount = 0
         var hasEnded = false
+        var exclusionCount = 0
     }
 
     init(patience: Duration, timeSinceLeaseExpired: @escaping @Sendable () -> Duration) {
         (self.patience, self.timeSinceLeaseExpired) = (patience, timeSinceLeaseExpired)
     }
 
-    /// Runs a closure for as long as this process holds a ticket.
+    /// The number of times that this process was found to be out of the cluster. A grant is valid only until the next time.
+    var exclusionCount: Int { state.withLock { $0.exclusionCount } }
+
+    /// True once the node has begun to leave.
+    var hasEnded: Bool { state.withLock { $0.hasEnded } }
+
+    /// Cancels all scopes, and the scopes of earlier grants that have not begun yet.
+    func noteExclusion() {
+        state.withLock { $0.exclusionCount += 1 }
+        cancelAll()
+    }
+
+    /// Runs a closure for as long as this process holds a grant.
     ///
-    /// - Throws: The error of `body`, or ``CoordinationError/Code/lost`` if the hold may have passed to another
+    /// - Throws: The error of `body`, or `LockstepError.Code.lost` if the hold may have passed to another
     ///   process. In that case `body` was cancelled, unless it had ended.
     func run<Value: Sendable>(
-        _ ticket: Ticket, of key: String, _ body: @escaping @Sendable () async throws -> Value
+        _ grant: Grant, of key: String, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         // The task begins on this thread at once, and can be cancelled without its caller.
         let task = Task.immediate { try await body() }
-        begin(ticket, task.cancel)
+        begin(grant, task.cancel)
         let outcome = await withTaskCancellationHandler {
             await task.result
         } onCancel: {
             task.cancel()
         }
-        guard end(ticket) else { throw CoordinationError.lost(key) }
+        guard end(grant.ticket) else { throw LockstepError.lost(key) }
         return try outcome.get()
     }
 
-    private func begin(_ ticket: Ticket, _ cancel: @escaping @Sendable () -> Void) {
-        let (mustWatch, hasEnded) = state.withLock { state in
-            state.cancellations[ticket.number] = cancel
+    private func begin(_ grant: Grant, _ cancel: @escaping @Sendable () -> Void) {
+        let (mustWatch, isValid) = state.withLock { state in
+            let isValid = !state.hasEnded && state.exclusionCount == grant.exclusionCount
+            if isValid { state.cancellations[grant.ticket.number] = cancel }
             state.runningCount += 1
             defer { state.isWatching = true }
-            return (!state.isWatching, state.hasEnded)
+            return (!state.isWatching, isValid)
         }
         if mustWatch { Task { try await watch() } }
-        if hasEnded { cancelAll() }
+        if !isValid { cancel() }
     }
 
     /// Ends a scope; false if its hold may be lost. Checks `isLost` too, since a stopped process cannot watch.
@@ -85,6 +99,7 @@ final class Scopes: Sendable {
         let pause = Duration.milliseconds(2)
         var waited = Duration.zero
         while waited < patience, state.withLock({ $0.runningCount > 0 }) {
+            // Only a cancellation ends the pause early, and the node should then leave sooner.
             try? await sleep(for: pause)
             waited += pause
         }

@@ -1,3 +1,5 @@
+import Lockstep
+
 /// This process's handle to a ``Gate``: a lock, a semaphore or an election.
 struct SharedGate: Sendable {
     /// The gates that the current task holds, which it and its children must not enter again.
@@ -17,12 +19,12 @@ struct SharedGate: Sendable {
     /// Waits for a turn.
     func enter(weight: Int, label: String? = nil, within timeout: Duration?) async throws -> Hold {
         let (coordinator, key) = (coordination.coordinator, key)
-        let (ticket, token) = try await coordination.turn(at: key, within: timeout) { ticket in
+        let grant = try await coordination.turn(at: key, within: timeout) { ticket in
             try await coordinator.enter(key, capacity: capacity, weight: weight, label: label, ticket: ticket)
         } withdraw: { ticket in
             try await coordinator.leave(key, ticket: ticket)
         }
-        return Hold(self, ticket, token: token)
+        return Hold(self, grant)
     }
 
     func leave(_ ticket: Ticket) async {
@@ -38,12 +40,12 @@ struct SharedGate: Sendable {
         _ body: @escaping @Sendable (FencingToken) async throws -> Value
     ) async throws -> Value {
         let identity = identity
-        if isExclusive, Self.held.contains(identity) { throw CoordinationError.reentrant(key) }
+        if isExclusive, Self.held.contains(identity) { throw LockstepError.reentrant(key) }
         let hold = try await enter(weight: weight, label: label, within: timeout)
         let outcome: Result<Value, any Error>
         do {
             let value = try await Self.$held.withValue(Self.held + [identity]) {
-                try await coordination.scopes.run(hold.ticket, of: key) { try await body(hold.token) }
+                try await coordination.scopes.run(hold.grant, of: key) { try await body(hold.token) }
             }
             outcome = .success(value)
         } catch {

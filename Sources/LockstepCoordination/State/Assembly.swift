@@ -31,6 +31,9 @@ struct Assembly: Codable, Sendable, Equatable {
         return takeLeaving()
     }
 
+    /// Gives a party that is inside a new owner.
+    mutating func reassign(_ party: Party) { inside.reassign(party) }
+
     /// Removes parties that have gone, so that the others no longer wait for them.
     mutating func remove(where isGone: (Party) -> Bool) -> [Party] {
         inside.removeAll(where: isGone)

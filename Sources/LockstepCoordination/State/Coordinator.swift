@@ -3,7 +3,11 @@ import Lockstep
 import LockstepCollections
 
 /// The replicated state of everything that tasks of a cluster hold or wait for, by its key.
-@Replicated
+///
+/// A withdrawal or a release of an unknown ticket does nothing. It may be sent twice, or after the grace of its owner has ended.
+///
+/// The rules that came with level 2 depend on `context.level`, so that a log of level 1 replays to the same state.
+@Replicated(level: 2)
 distributed actor Coordinator: ViewAware, ClientAware {
     enum Change: Codable, Sendable, Equatable {
         /// These requests are granted, with a fencing token.
@@ -29,6 +33,12 @@ distributed actor Coordinator: ViewAware, ClientAware {
     // Latches and queues outlive the tasks that use them, so only these can become large.
     private var latches = ReplicatedMap<String, Latch>()
     private var queues = ReplicatedMap<String, ItemQueue>()
+    private var endings = Endings()
+    /// The number of timers of paused items.
+    private var pauseCount = 0
+
+    /// The limit of ``pauseCount``. The rest of a group's 1,048,576 timers stays free for the graces of silent members.
+    private static let pausesMax = 1_000_000
 
     // MARK: - Gates
 
@@ -40,7 +50,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
             party: Party(ticket: ticket, owner: context.owner), weight: weight, label: label
         )
         let found = gates[key]?.capacity ?? capacity
-        guard found == capacity else { throw CoordinationError.differs(key, found, capacity) }
+        guard found == capacity else { throw LockstepError.differs(key, found, capacity) }
         gates[key, default: Gate(capacity: capacity)].add(claim)
         return admit(key, except: ticket) ? token : nil
     }
@@ -50,10 +60,15 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     private func raiseTokenBaseIfNeeded() {
         guard tokenBase == 0 || tokenHistory != context.history else { return }
-        let time = UInt64(max(context.now.nanoseconds, 0)) / 1000
-        // A log that records no history has given out its tokens from the time itself, and must replay to the same.
-        let base = context.history == nil ? time : time - min(time, context.version)
-        (tokenBase, tokenHistory) = (max(tokenBase, base), context.history)
+        tokenBase = max(tokenBase, context.timeBase)
+        tokenHistory = context.history
+    }
+
+    /// Returns the number of an item or a generation that the current update creates. Like a token, it grows across a restore.
+    private func nextNumber() -> UInt64 {
+        guard context.level >= 2 else { return context.version }
+        raiseTokenBaseIfNeeded()
+        return token
     }
 
     /// Withdraws a ticket's claim, whether held or waiting.
@@ -98,7 +113,27 @@ distributed actor Coordinator: ViewAware, ClientAware {
         if let state = queues[key]?.state(of: ticket, at: version) { return state }
         if let state = assemblies[key]?.state(of: ticket, at: version) { return state }
         let parties = (gatherings[key]?.arrived ?? []) + (latches[key]?.waiting.map(\.party) ?? [])
-        return parties.contains { $0.ticket == ticket } ? .waiting : .gone
+        if parties.contains(where: { $0.ticket == ticket }) { return .waiting }
+        switch endings.kind(of: ticket) {
+        case .released(let generation): return .granted(token: generation)
+        case .done: return .granted(token: version)
+        case .entered, nil: return .gone
+        }
+    }
+
+    /// Takes over a wait at a barrier, or for a result, that was interrupted. Returns `gone` if the request is to be sent again.
+    ///
+    /// - Parameter askedAt: A time before the request was first sent.
+    distributed func reclaim(_ ticket: Ticket, at key: String, askedAt: Timestamp) throws -> TicketState {
+        let party = Party(ticket: ticket, owner: context.owner)
+        gatherings[key]?.reassign(party)
+        assemblies[key]?.reassign(party)
+        let found = state(of: ticket, at: key)
+        guard found == .gone else { return found }
+        // The other parties of a double barrier have gone on without this party.
+        guard endings.kind(of: ticket) != .entered else { throw LockstepError.lost(key) }
+        guard endings.isComplete(since: askedAt) else { throw LockstepError.missed(key) }
+        return .gone
     }
 
     // MARK: - Offices
@@ -122,13 +157,19 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// Adds a party to a barrier. Returns the generation if it is the last party, otherwise nil.
     distributed func arrive(_ key: String, parties: Int, breaks: Bool, ticket: Ticket) throws -> UInt64? {
         let found = gatherings[key] ?? Gathering(parties: parties, breaks: breaks)
-        guard found.parties == parties else { throw CoordinationError.differs(key, found.parties, parties) }
+        guard found.parties == parties else { throw LockstepError.differs(key, found.parties, parties) }
+        guard found.breaks == breaks || context.level < 2 else {
+            throw LockstepError(
+                .differs, "\"\(key)\" is in use with another `departure`. Use one setting for one name on all members.")
+        }
         gatherings[key] = found
         gatherings[key]?.add(Party(ticket: ticket, owner: context.owner))
         guard let complete = gatherings[key], complete.isComplete else { return nil }
         gatherings[key] = nil
-        tell(complete.arrived.filter { $0.ticket != ticket })
-        return context.version
+        let generation = nextNumber()
+        if context.level >= 2 { endings.add(.released(generation: generation), for: complete.arrived, at: context.now) }
+        tell(complete.arrived.filter { $0.ticket != ticket }, token: generation)
+        return generation
     }
 
     /// Withdraws a waiting party from a barrier.
@@ -150,21 +191,24 @@ distributed actor Coordinator: ViewAware, ClientAware {
     /// Adds a party to a double barrier. Returns the generation if it is the last party, otherwise nil.
     distributed func begin(_ key: String, parties: Int, ticket: Ticket) throws -> UInt64? {
         let found = assemblies[key] ?? Assembly(parties: parties)
-        guard found.parties == parties else { throw CoordinationError.differs(key, found.parties, parties) }
+        guard found.parties == parties else { throw LockstepError.differs(key, found.parties, parties) }
         guard !found.isOpen else {
-            throw CoordinationError(
+            throw LockstepError(
                 .full,
                 "The double barrier \"\(key)\" is full: \(parties) parties have entered. Try again when they have left."
             )
         }
         assemblies[key] = found
         let all = assemblies[key]?.enter(Party(ticket: ticket, owner: context.owner)) ?? []
+        if context.level >= 2, !all.isEmpty { endings.add(.entered, for: all, at: context.now) }
         tell(all.filter { $0.ticket != ticket })
         return all.isEmpty ? nil : context.version
     }
 
     /// Marks a party of a double barrier as done. Returns nil if it must wait for others.
     distributed func end(_ key: String, began: Ticket, ticket: Ticket) -> UInt64? {
+        // The caller was away while its round ended, and the next round may need it in order to begin.
+        if context.level >= 2, assemblies[key]?.isOpen == false { return context.version }
         let party = Party(ticket: ticket, owner: context.owner)
         let all = assemblies[key]?.leave(began, as: party) ?? [party]
         tell(all.filter { $0.ticket != ticket })
@@ -229,10 +273,10 @@ distributed actor Coordinator: ViewAware, ClientAware {
     distributed func offer(
         _ bytes: [UInt8], to key: String, after delay: Duration, _ retries: RetryPolicy, awaitedBy ticket: Ticket?
     ) throws -> UInt64 {
-        var item = ItemQueue.Item(number: context.version, bytes: bytes, retries: retries)
+        var item = ItemQueue.Item(number: nextNumber(), bytes: bytes, retries: retries)
         item.caller = ticket.map { Party(ticket: $0, owner: context.owner) }
         if delay > .zero {
-            try after(delay).resume(item.number, of: key)
+            try scheduleResume(of: item.number, in: key, after: delay)
             queues[key, default: ItemQueue()].pause(item)
         } else {
             queues[key, default: ItemQueue()].offer(item)
@@ -241,8 +285,24 @@ distributed actor Coordinator: ViewAware, ClientAware {
         return item.number
     }
 
-    /// Requeues a paused item that is due.
+    private func scheduleResume(of item: UInt64, in key: String, after delay: Duration) throws {
+        guard pauseCount < Self.pausesMax else {
+            throw LockstepError(
+                .overloaded,
+                "The queues have \(pauseCount) delayed items, which is the limit. Add the item to \"\(key)\" when some are due."
+            )
+        }
+        try after(delay).resume(item, of: key)
+        if context.level >= 2 { pauseCount += 1 }
+    }
+
+    /// Requeues a paused item that is due, unless it was removed meanwhile.
     distributed func resume(_ item: UInt64, of key: String) {
+        pauseCount = Swift.max(0, pauseCount - 1)
+        requeue(item, of: key)
+    }
+
+    private func requeue(_ item: UInt64, of key: String) {
         queues[key]?.resume(item)
         _ = handOut(key)
     }
@@ -265,8 +325,26 @@ distributed actor Coordinator: ViewAware, ClientAware {
     }
 
     distributed func finish(_ key: String, ticket: Ticket, with result: [UInt8]?) {
-        tell([queues[key]?.finish(ticket, with: result)].compactMap(\.self))
+        tellOutcome(to: queues[key]?.finish(ticket, with: result), of: key)
         forgetQueueIfUnused(key)
+    }
+
+    private func tellOutcome(to caller: Party?, of key: String) {
+        guard let caller else { return }
+        tell([caller])
+        setAsideOutcomes(of: key)
+    }
+
+    /// Moves the outcomes for former incarnations to ``endings``. Their nodes may come back for them, or never.
+    private func setAsideOutcomes(of key: String) {
+        guard context.level >= 2 else { return }
+        // A member declares its grace before its first request, and the view without that member removes the entry.
+        let declared = graces
+        let outcomes = queues[key]?.takeOutcomes { party in
+            guard case .member(let incarnation) = party.owner else { return false }
+            return declared[incarnation] == nil
+        }
+        for outcome in outcomes ?? [] { endings.add(.done(outcome), for: [outcome.caller], at: context.now) }
     }
 
     /// Notes that a consumer has failed.
@@ -274,8 +352,8 @@ distributed actor Coordinator: ViewAware, ClientAware {
         switch queues[key]?.fail(ticket, because: reason) {
         case .paused(let item, let pause):
             // If there is no room for another timer, the item is retried at once.
-            if (try? after(pause).resume(item, of: key)) == nil { resume(item, of: key) }
-        case .dead(let caller): tell([caller].compactMap(\.self))
+            if (try? scheduleResume(of: item, in: key, after: pause)) == nil { requeue(item, of: key) }
+        case .dead(let caller): tellOutcome(to: caller, of: key)
         case nil: break
         }
     }
@@ -288,12 +366,17 @@ distributed actor Coordinator: ViewAware, ClientAware {
     private func handBack(of key: String, isFailure: Bool, where isGone: (Party) -> Bool) {
         guard let (isFound, told) = queues[key]?.remove(isFailure: isFailure, where: isGone) else { return }
         tell(told)
+        if isFailure { setAsideOutcomes(of: key) }
         if isFound { _ = handOut(key) }
         forgetQueueIfUnused(key)
     }
 
     @Query
-    distributed func outcome(of key: String, ticket: Ticket) -> ItemQueue.Outcome? { queues[key]?.outcome(of: ticket) }
+    distributed func outcome(of key: String, ticket: Ticket) -> ItemQueue.Outcome? {
+        if let outcome = queues[key]?.outcome(of: ticket) { return outcome }
+        guard case .done(let outcome) = endings.kind(of: ticket) else { return nil }
+        return outcome
+    }
 
     /// Ends the wait for a result.
     distributed func forgetResult(of key: String, ticket: Ticket) {
@@ -301,6 +384,14 @@ distributed actor Coordinator: ViewAware, ClientAware {
         forgetQueueIfUnused(key)
     }
 
+    /// Lets a dead item be tried again. Returns false if there is no such item.
+    distributed func retry(_ item: UInt64, of key: String) -> Bool {
+        guard queues[key]?.dead.contains(where: { $0.number == item }) == true else { return false }
+        revive(item, of: key)
+        return true
+    }
+
+    /// Requeues a dead item. It is an update of its own, because logs of level 1 call it.
     distributed func revive(_ item: UInt64, of key: String) {
         queues[key]?.revive(item)
         _ = handOut(key)
@@ -308,6 +399,7 @@ distributed actor Coordinator: ViewAware, ClientAware {
 
     distributed func discard(_ item: UInt64, of key: String) -> Bool {
         defer { forgetQueueIfUnused(key) }
+        if context.level >= 2 { tellOutcome(to: queues[key]?.endWait(forRemoved: item), of: key) }
         return queues[key]?.discard(item) ?? false
     }
 
@@ -342,7 +434,8 @@ distributed actor Coordinator: ViewAware, ClientAware {
         do {
             try after(silent.map { graces[$0] ?? grace }.reduce(.zero, max)).release(silent)
         } catch {
-            preconditionFailure("a coordinator leaves one timer for a view, and has room for a million: \(error)")
+            preconditionFailure(
+                "a coordinator leaves one timer for a view, and `pausesMax` keeps room for it: \(error)")
         }
     }
 
@@ -350,9 +443,12 @@ distributed actor Coordinator: ViewAware, ClientAware {
     func sessionEnded(_ session: SessionKey) { takeBack(from: [.client(session)]) }
 
     /// Removes all holds and waiting requests of members that fell silent.
-    distributed func release(_ members: [UInt64]) { takeBack(from: members.map { .member($0) }) }
+    distributed func release(_ members: [UInt64]) {
+        takeBack(from: members.map { .member($0) }, keepsCallers: context.level >= 2)
+    }
 
-    private func takeBack(from owners: [Owner]) {
+    /// - Parameter keepsCallers: True if the owners may come back for the results of the items that they have added.
+    private func takeBack(from owners: [Owner], keepsCallers: Bool = false) {
         let isGone: (Party) -> Bool = { owners.contains($0.owner) }
         for key in gates.keys.sorted() where gates[key]?.remove(where: isGone) == true { _ = admit(key) }
         for key in gatherings.keys.sorted() { departGathering(key, where: isGone) }
@@ -360,7 +456,10 @@ distributed actor Coordinator: ViewAware, ClientAware {
         for (key, latch) in latches where latch.waiting.contains(where: { isGone($0.party) }) {
             leaveLatch(key, where: isGone)
         }
-        for key in queues.keys.sorted() { handBack(of: key, isFailure: true, where: isGone) }
+        for key in queues.keys.sorted() {
+            if !keepsCallers { queues[key]?.forgetCallers(where: isGone) }
+            handBack(of: key, isFailure: true, where: isGone)
+        }
     }
 }
 

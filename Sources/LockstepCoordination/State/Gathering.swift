@@ -12,6 +12,9 @@ struct Gathering: Codable, Sendable, Equatable {
 
     mutating func add(_ party: Party) { arrived.append(party) }
 
+    /// Gives a waiting party a new owner.
+    mutating func reassign(_ party: Party) { arrived.reassign(party) }
+
     /// Removes parties that have gone, and returns the parties whose wait fails as a result.
     mutating func remove(where isGone: (Party) -> Bool) -> [Party] {
         let before = arrived.count

@@ -27,6 +27,8 @@ struct ItemQueue: Codable, Sendable, Equatable {
         let result: [UInt8]?
         /// The reason why the item is dead; nil if it was done.
         let failure: String?
+        /// True if the item was removed before it was done. It is optional, because earlier snapshots lack it.
+        var wasRemoved: Bool?
     }
 
     /// The consequence of a failure.
@@ -122,7 +124,6 @@ struct ItemQueue: Codable, Sendable, Equatable {
     mutating func remove(isFailure: Bool, where isGone: (Party) -> Bool) -> (isFound: Bool, told: [Party]) {
         let before = waiting.count
         waiting.removeAll(where: isGone)
-        forgetCallers(where: isGone)
         let back = takeHanded { isGone($0.party) }
         var (living, told): ([Item], [Party]) = ([], [])
         for var item in back {
@@ -141,6 +142,9 @@ struct ItemQueue: Codable, Sendable, Equatable {
     /// The outcome for the party with a ticket, nil as long as there is none.
     func outcome(of ticket: Ticket) -> Outcome? { outcomes.first { $0.caller.ticket == ticket } }
 
+    /// Removes and returns the outcomes for some parties.
+    mutating func takeOutcomes(where isGone: (Party) -> Bool) -> [Outcome] { outcomes.take { isGone($0.caller) } }
+
     /// Forgets parties that wait for results. Their items stay.
     mutating func forgetCallers(where isGone: (Party) -> Bool) {
         func isForgotten(_ item: Item) -> Bool { item.caller.map(isGone) == true }
@@ -154,6 +158,14 @@ struct ItemQueue: Codable, Sendable, Equatable {
     mutating func revive(_ number: UInt64) {
         let found = dead.take { $0.number == number }
         takeBack(found.map { Item(number: $0.number, bytes: $0.bytes, retries: $0.retries) })
+    }
+
+    /// Ends the wait for the result of a waiting or paused item that is about to be removed. Returns the party that has waited.
+    mutating func endWait(forRemoved number: UInt64) -> Party? {
+        let item = paused[number] ?? items[place(of: number)...].first
+        guard let item, item.number == number, let caller = item.caller else { return nil }
+        outcomes.append(Outcome(caller: caller, result: nil, failure: nil, wasRemoved: true))
+        return caller
     }
 
     /// Removes an item that is not handed out; false if there is none.

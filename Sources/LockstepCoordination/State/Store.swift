@@ -3,15 +3,15 @@ import Lockstep
 import LockstepCollections
 
 /// The replicated values of a cluster: counters, and entries with versions.
-@Replicated
+@Replicated(level: 2)
 distributed actor Store {
     enum Change: Codable, Sendable, Equatable {
-        /// An entry has another value, or none.
-        case put(shelf: String, key: String, [UInt8]?)
+        /// An entry has another value, or none. A release of level 1 sends no version, because it uses that of the update.
+        case put(shelf: String, key: String, [UInt8]?, version: UInt64?)
         case said(topic: String, [UInt8])
     }
 
-    /// A value, and the version of the update that put it there.
+    /// A value, and its version.
     struct Entry: Codable, Sendable, Equatable {
         let bytes: [UInt8]
         let version: UInt64
@@ -30,12 +30,16 @@ distributed actor Store {
 
     private var counters = ReplicatedMap<String, Int>()
     private var shelves = ReplicatedMap<String, ReplicatedMap<String, Entry>>()
+    /// An entry's version is this base plus the version of its update, so that it also grows across a restore.
+    private var versionBase: UInt64 = 0
+    /// The history that has set ``versionBase``.
+    private var baseHistory: HistoryID?
 
     /// Adds to a counter, and returns its new value.
     distributed func add(_ amount: Int, to counter: String) throws -> Int {
         let (sum, isTooLarge) = counters[counter, default: 0].addingReportingOverflow(amount)
         guard !isTooLarge else {
-            throw CoordinationError(
+            throw LockstepError(
                 .invalid,
                 """
                 The counter "\(counter)" is \(counters[counter, default: 0]); adding \(amount) would overflow 64 bits.
@@ -53,10 +57,20 @@ distributed actor Store {
     distributed func put(_ bytes: [UInt8]?, at key: String, on shelf: String, replacing version: UInt64?) -> UInt64? {
         let present = shelves[shelf]?[key]?.version ?? 0
         guard version == nil || version == present else { return nil }
-        shelves[shelf, default: [:]][key] = bytes.map { Entry(bytes: $0, version: context.version) }
+        let next = nextVersion()
+        shelves[shelf, default: [:]][key] = bytes.map { Entry(bytes: $0, version: next) }
         if shelves[shelf]?.isEmpty == true { shelves[shelf] = nil }
-        publish(.put(shelf: shelf, key: key, bytes))
-        return context.version
+        publish(.put(shelf: shelf, key: key, bytes, version: next))
+        return next
+    }
+
+    private func nextVersion() -> UInt64 {
+        // The conditional writes in a log of level 1 name versions without a base, and must replay to the same results.
+        if context.level >= 2, versionBase == 0 || baseHistory != context.history {
+            versionBase = max(versionBase, context.timeBase)
+            baseHistory = context.history
+        }
+        return versionBase + context.version
     }
 
     /// Removes a value as `put` does. It is an update of its own, so that a member at its memory limit can allow it.

@@ -35,6 +35,11 @@ struct Party: Codable, Sendable, Hashable {
 }
 
 extension [Party] {
+    /// Gives the party with the same ticket a new owner.
+    mutating func reassign(_ party: Party) {
+        if let place = firstIndex(where: { $0.ticket == party.ticket }) { self[place] = party }
+    }
+
     /// The sessions of the clients among these parties. A client receives only the changes that concern it.
     var clients: Set<SessionKey> {
         Set(compactMap { party in if case .client(let session) = party.owner { session } else { nil } })

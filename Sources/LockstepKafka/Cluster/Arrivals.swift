@@ -14,7 +14,7 @@ final class Arrivals: Sendable {
     func follow(_ log: StreamLog.Handle) async {
         // A sleep fails only if the task is cancelled, which ends the loop.
         repeat {
-            // The sequence ends when the node is excluded. A fetch that misses a record meanwhile finds it at its deadline.
+            // The sequence ends when the group fails on this node. A fetch that misses a record meanwhile finds it at its deadline.
             var changes = log.group.changes.makeAsyncIterator()
             while let publication = try? await changes.next() {
                 let signals: [Signal] = state.withLock { state in

@@ -58,9 +58,7 @@ final class Broker: Sendable {
         while true {
             do {
                 return _ = try await streams.log.describe([])
-            } catch let error as LockstepError
-                where [.noAnswer, .notExecuted, .excluded, .groupNotActive, .groupSuspended].contains(error.code)
-            {
+            } catch let error as LockstepError where error.isTransient {
                 try await Task.sleep(for: .milliseconds(100))
             }
         }

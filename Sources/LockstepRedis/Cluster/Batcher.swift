@@ -23,7 +23,7 @@ struct Caller: Sendable {
                 return try await call()
             } catch let error as LockstepError {
                 guard .now() < start + Self.holdMax,
-                    error.isTemporaryRefusal || isRepeatable && [.outcomeUnknown, .noAnswer].contains(error.code)
+                    error.isTemporaryRefusal || isRepeatable && error.isUnavailable
                 else { throw error }
                 try await Task.sleep(for: .milliseconds(10))
                 if connection?.hasGivenUp(since: start, wasRefused: true) == true { throw CancellationError() }
@@ -37,9 +37,7 @@ struct Caller: Sendable {
 
 extension LockstepError {
     /// True if the call has not run, and may succeed when the cluster has a quorum again.
-    var isTemporaryRefusal: Bool {
-        [.notExecuted, .excluded, .groupNotActive, .groupSuspended, .notReplica].contains(code)
-    }
+    var isTemporaryRefusal: Bool { isUnavailable && !mayHaveRun }
 }
 
 /// Runs a call in a task that is cancelled if one of its callers gives up. A cancelled call that has not been sent never runs.

@@ -150,11 +150,14 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                 try await groups.open(first: summary.groupCount)
                 if !summary.isChecked, summary.halt == nil { _ = try await ShardControl(map, groups).verify() }
                 failures = 0
-                try await map.group.wait(timeout: .seconds(3600)) { $0.groupCount() > summary.groupCount }
+                // After a rejoining the map may be new or restored, so the steps above have to run again.
+                _ = try await map.group.waitInThisIncarnation(timeout: .seconds(3600)) {
+                    $0.groupCount() > summary.groupCount ? true : nil
+                }
             } catch {
                 let code = (error as? LockstepError)?.code
                 guard !map.group.hasLeft, code != .notMember, code != .groupDeleted, code != .stateLost else { return }
-                if ![.timedOut, .excluded, .notExecuted, .outcomeUnknown, .groupNotActive].contains(code) {
+                if (error as? LockstepError)?.isTransient != true {
                     map.group.logger?.error(
                         "this node cannot follow a sharded actor",
                         metadata: ["group": "\(map.group.id)", "reason": "\(error)"])

@@ -290,9 +290,7 @@ final class ShardRouter: Sendable {
             let outcomes: [(Int64, ReplyOutcome)]
             do {
                 outcomes = try await fetch(tickets, from: shard)
-            } catch let error as LockstepError
-                where [.shardsInconsistent, .clientClosed, .notMember, .groupDeleted, .stateLost].contains(error.code)
-            {
+            } catch let error as LockstepError where !error.isTransient && error.code != .groupNotHosted {
                 outcomes = tickets.map { ($0, ReplyOutcome(error: LockstepError.unknown(after: error))) }
             } catch {
                 // The shard keeps the outcomes, and the callers have deadlines.

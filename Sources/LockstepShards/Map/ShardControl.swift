@@ -155,7 +155,9 @@ package struct ShardControl: Sendable {
         try await map.resize(to: count, among: map.group.members.count)
         let start = now()
         var surveyedAt = start
-        while case let summary = try await summary(), summary.movingSlots > 0, summary.count == count {
+        while true {
+            let summary = try await map.group.outlivingInterruptions { try await self.summary() }
+            guard summary.movingSlots > 0, summary.count == count else { break }
             progress(summary.movingSlots)
             try await pause(since: start)
             // One order may take long, so a survey tells whether the shards are still there.

@@ -11,7 +11,7 @@ import LockstepShards
 /// }
 /// ```
 ///
-/// The sequence ends with an error when this node is out of the cluster, or this client cannot reach the cluster any more.
+/// The sequence ends with an error when this node is out of the cluster for good, or this client cannot reach the cluster any more.
 /// The watch itself ends when the sequence and its iterators are released.
 public struct Watch: AsyncSequence, Sendable {
     /// An element of a watch.

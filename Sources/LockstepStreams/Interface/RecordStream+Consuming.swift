@@ -15,6 +15,9 @@ extension RecordStream {
     /// after `handle` has returned. The position is committed once a second, before a rebalance, and when this method ends. If a
     /// member dies, another member therefore gets the events of its last second again, after ten seconds.
     ///
+    /// If this node is excluded or loses its majority, the consumer waits until the node is back, and goes on from the committed
+    /// position. It does so too if `handle` passes on the `LockstepError` of such an interruption.
+    ///
     /// - Parameters:
     ///   - group: The name of the consumer group.
     ///   - start: The place at which the group begins in a partition in which it has no position.
@@ -28,16 +31,18 @@ extension RecordStream {
         var consumer = Consumer(log: log, group: group, stream: name)
         do {
             while true {
-                let (membership, partitions) = try await consumer.join()
-                let committed = try await positions(of: group)
-                let first = try await records(from: start, partitions: partitions).offsets
-                // A Kafka client can commit any number. Such a position counts as none, as it does for Kafka's clients.
-                let kept = try await self.offsets()
-                let valid = committed.filter {
-                    first[$0.key] != nil && (0...kept[$0.key].upperBound).contains($0.value)
+                try await log.group.outlivingInterruptions {
+                    let (membership, partitions) = try await consumer.join()
+                    let committed = try await positions(of: group)
+                    let first = try await records(from: start, partitions: partitions).offsets
+                    // A Kafka client can commit any number. Such a position counts as none, as it does for Kafka's clients.
+                    let kept = try await self.offsets()
+                    let valid = committed.filter {
+                        first[$0.key] != nil && (0...kept[$0.key].upperBound).contains($0.value)
+                    }
+                    let offsets = first.merging(valid) { $1 }
+                    try await read(records(from: .offsets(offsets), partitions: partitions), as: membership, handle)
                 }
-                let offsets = first.merging(valid) { $1 }
-                try await read(records(from: .offsets(offsets), partitions: partitions), as: membership, handle)
             }
         } catch {
             // If leaving fails, the group removes the member after its session timeout.

@@ -70,7 +70,8 @@ public struct Records<Value: Codable & Sendable>: AsyncSequence, Sendable {
             let fetches = offsets.map {
                 Fetch(PartitionName(records.name, $0.key), from: $0.value, bytesMax: 256 << 10)
             }.shuffled()
-            let results = try await records.log.fetch(fetches, bytesMax: 1 << 20)
+            let log = records.log
+            let results = try await log.group.outlivingInterruptions { try await log.fetch(fetches, bytesMax: 1 << 20) }
             for (fetch, result) in zip(fetches, results) {
                 let partition = fetch.partition.index
                 guard result.stream == records.number else { throw StreamError.noSuchStream(records.name) }

@@ -26,8 +26,6 @@ final class FleetShares: FleetActivity {
     private static let keysOfRound: UInt64 = 3
     /// The limit on waiting for other parties, which may be in the next round.
     private static let patience = Duration.milliseconds(300)
-    /// The transient errors expected by clients that meet at a barrier or are stopped.
-    private static let passing: Set<CoordinationError.Code> = [.lost, .broken, .full]
 
     init(_ coordination: Coordination, of node: Node) {
         self.coordination = coordination
@@ -79,9 +77,9 @@ final class FleetShares: FleetActivity {
             return .out
         } catch let error as LockstepError where error.code == .outcomeUnknown {
             return .passing
-        } catch let error as CoordinationError where error.code == .timedOut {
+        } catch let error as LockstepError where error.code == .timedOut {
             return .timedOut
-        } catch let error as CoordinationError where Self.passing.contains(error.code) {
+        } catch let error as LockstepError where error.isTransient && !error.isUnavailable {
             return .passing
         }
     }
@@ -155,7 +153,7 @@ final class FleetShares: FleetActivity {
         try await client.tell(FleetCall(part: .barrier, action: .arrive, name: round)) {
             do {
                 return FleetAnswer(output: try await barrier.wait(timeout: Self.patience))
-            } catch let error as CoordinationError where error.code == .broken {
+            } catch let error as LockstepError where error.code == .broken {
                 // This error proves that the party was not released.
                 return FleetAnswer()
             }
@@ -294,13 +292,10 @@ final class FleetShares: FleetActivity {
         var messages = news.messages.makeAsyncIterator()
         while true {
             let number = client.begin(FleetCall(part: .topic, action: .hear, name: 0))
-            do {
-                while let message = try await messages.next() {
-                    client.end(number, FleetAnswer(output: message))
-                    if message == lastMessage.load(ordering: .relaxed) { return }
-                }
-            } catch let error as CoordinationError where error.code == .lost {
-                // Messages from here on have no gaps again.
+            // After a gap, another call begins.
+            while case .message(let message) = try await messages.next() {
+                client.end(number, FleetAnswer(output: message))
+                if message == lastMessage.load(ordering: .relaxed) { return }
             }
         }
     }

@@ -48,7 +48,9 @@ final class CoordinationParty: @unchecked Sendable {
         let topic = coordination.topic("1", of: UInt64.self)
         await readAgain { [self] in
             let reader = workload.news.makeReader()
-            for try await message in topic.messages {
+            for try await event in topic.messages {
+                // After a gap, another reader begins.
+                guard case .message(let message) = event else { throw LockstepError.lost("topic") }
                 workload.world.trace.note(at: workload.now, "\(name) reads message \(message)")
                 workload.check { try workload.news.note(message, by: reader, at: name) }
             }

@@ -1,5 +1,7 @@
-/// The changes that a group's updates publish, as this node's replica executes them. The sequence ends with an error
-/// when the node is out of the cluster.
+/// The changes that a group's updates publish, as this node's replica executes them.
+///
+/// If the node is excluded and joins again, the sequence goes on with ``Publication/lagged(version:)``. It ends with an error when
+/// the node is out of the cluster for good.
 ///
 /// ```swift
 /// for try await news in inventory.group.changes {
@@ -12,22 +14,41 @@
 public struct Changes<Replica: ReplicatedActor>: AsyncSequence, Sendable {
     let feed: ChangeFeed
     let start: ChangeFeed.Position
+    /// The group that the sequence follows into the node's next incarnation; nil if the sequence ends with its feed.
+    var group: Group<Replica>?
+
+    /// The same sequence, which ends with an error as soon as the node is excluded.
+    package var inThisIncarnation: Changes { Changes(feed: feed, start: start, group: nil) }
 
     /// Returns an iterator that starts at the beginning of the sequence.
-    public func makeAsyncIterator() -> Iterator { Iterator(feed: feed, position: start, known: start.version) }
+    public func makeAsyncIterator() -> Iterator {
+        Iterator(feed: feed, position: start, known: start.version, group: group)
+    }
 
     /// An iterator over the published changes, in order.
     public struct Iterator: AsyncIteratorProtocol, Sendable {
-        fileprivate let feed: ChangeFeed
+        fileprivate var feed: ChangeFeed
         fileprivate var position: ChangeFeed.Position
-        fileprivate let known: UInt64
+        fileprivate var known: UInt64
+        fileprivate let group: Group<Replica>?
 
         /// Waits for the next change. Never returns nil.
         ///
         /// - Throws: ``LockstepError`` when nothing more is delivered here, or `CancellationError`.
         public nonisolated(nonsending) mutating func next() async throws -> Publication<Replica.Change>? {
             while true {
-                switch try feed.next(&position, after: known) {
+                let finding: ChangeFeed.Finding
+                do {
+                    finding = try feed.next(&position, after: known)
+                } catch let error as LockstepError where error.code == .excluded {
+                    guard let group else { throw error }
+                    feed = try await group.feed(after: feed, endedBy: error)
+                    // The group may have begun a new history, in which the former versions mean nothing.
+                    known = 0
+                    position = .version(feed.lostVersion)
+                    return .lagged(version: position.version)
+                }
+                switch finding {
                 case .change(let change, let version):
                     guard let change = change as? Replica.Change else {
                         preconditionFailure("a group must publish changes of its own type")
@@ -48,8 +69,8 @@ public enum Publication<Change: Sendable>: Sendable {
     /// A change that an update has published. The update's ``UpdateContext/version`` is the same on all members; one
     /// update may publish several changes.
     case change(Change, version: UInt64)
-    /// The reader was too slow, or has asked for changes that this node never had: some changes of this version and of
-    /// earlier versions are missing. The next changes have later versions; a query made now sees the effect of the
+    /// The reader was too slow, its node has joined again, or it has asked for changes that this node never had: changes of this
+    /// version and of earlier versions may be missing. The next changes have later versions; a query made now sees the effect of the
     /// missing changes.
     case lagged(version: UInt64)
 }
@@ -68,7 +89,7 @@ extension Group {
             case .client(let client): client.watch()
             case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
             }
-        return Changes(feed: feed, start: feed.end)
+        return Changes(feed: feed, start: feed.end, group: followed)
     }
 
     /// Returns the changes published after a version that was read before, here or at another member.
@@ -82,7 +103,23 @@ extension Group {
             case .client(let client): client.watch(after: version)
             case .past(_, let point): ChangeFeed.ended(because: point.refusal(in: id))
             }
-        return Changes(feed: feed, start: .version(version))
+        return Changes(feed: feed, start: .version(version), group: followed)
+    }
+
+    /// The group for a sequence to follow. A client's sequence must not retain its handle, which would keep the session open.
+    private var followed: Group? {
+        guard case .member = way else { return nil }
+        return Group(way, .linearizable)
+    }
+
+    /// Returns the feed of the node's next incarnation, as soon as its replica has the group's state.
+    fileprivate func feed(after former: ChangeFeed, endedBy error: LockstepError) async throws -> ChangeFeed {
+        try await outlivingInterruptions {
+            let channel = try self.channel
+            try await channel.look(StateWaiter(Replica.self) { _ in true }, consistency, deadline: channel.deadline)
+            guard channel.queue.changes !== former else { throw error }
+            return channel.queue.changes
+        }
     }
 }
 

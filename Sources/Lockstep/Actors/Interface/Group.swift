@@ -55,6 +55,21 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     /// The present incarnation of this member; nil in a client.
     package var incarnation: UInt64? { (try? channel)?.current.registry.view.me.incarnation }
 
+    /// The name of this node or client.
+    package var processName: String {
+        switch way {
+        case .member(let channel): channel.registry.view.me.name
+        case .client(let client): client.core.configuration.name
+        case .past(let present, _): Group(present, consistency).processName
+        }
+    }
+
+    /// The time with which this member would stamp an update now; in a client, the time of its host.
+    package var presentTime: Timestamp {
+        guard case .member(let channel) = way else { return .present }
+        return Timestamp(nanoseconds: channel.current.clock.nanoseconds)
+    }
+
     /// True once this member has left its cluster for good; false in a client. A task that retries should end then.
     ///
     /// The code of an error cannot tell that: a node also leaves with `storageFailed` or `excluded`, and a relayed call can bring the

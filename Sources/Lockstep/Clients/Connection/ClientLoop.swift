@@ -554,7 +554,7 @@ package final class ClientLoop: SocketLoop {
             call.overloadedSince = call.overloadedSince ?? now()
             if let since = call.overloadedSince, now() - since > Self.overloadPatience { return fail(call, error) }
         }
-        guard error.mayGoWellElsewhere, call.target == nil, call.mayBeSentAgain || !mayHaveRun else {
+        guard error.maySucceedElsewhere, call.target == nil, call.mayBeSentAgain || !mayHaveRun else {
             return fail(call, error)
         }
         if mayHaveRun { call.mayHaveRun = true }
@@ -631,15 +631,6 @@ extension LockstepError {
             The call did not run, because the member "\(member)" has no majority. Start the missing nodes or repair \
             the network, and try again.
             """)
-    }
-
-    /// True if the request may succeed on another member.
-    fileprivate var mayGoWellElsewhere: Bool {
-        let codes: [Code] = [
-            .groupNotHosted, .notReplica, .notSender, .notMember, .excluded, .outcomeUnknown, .notExecuted, .noAnswer,
-            .groupNotActive, .groupSuspended, .overloaded, .storageFailed,
-        ]
-        return codes.contains(code)
     }
 }
 

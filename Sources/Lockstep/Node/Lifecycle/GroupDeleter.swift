@@ -100,7 +100,7 @@ struct GroupDeleter: Sendable {
         while true {
             do {
                 return try await send(update)
-            } catch let error as LockstepError where [.outcomeUnknown, .notExecuted].contains(error.code) {
+            } catch let error as LockstepError where error.isUnavailable && !error.isMemberOut {
                 try await sleep(for: .milliseconds(10))
             }
         }

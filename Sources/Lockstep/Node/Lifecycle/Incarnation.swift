@@ -87,6 +87,7 @@ final class Incarnation: Sendable {
         let registry = GroupRegistry(
             pollers: resources.pollers, region: resources.region, catalogueQueue: resources.catalogueQueue,
             calls: resources.calls, view: { membership.view }, hasLeft: { membership.feed.hasEnded },
+            mayRejoin: { configuration.rejoin == .automatically && !membership.feed.hasEnded },
             configuration: configuration, logger: logger
         )
         let incarnation = Incarnation(membership, registry, cluster: configuration.cluster, logger)

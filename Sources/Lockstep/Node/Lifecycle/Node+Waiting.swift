@@ -10,7 +10,7 @@ extension Node {
     ///
     /// - Parameter timeout: The longest time to wait.
     /// - Throws: ``LockstepError/Code/timedOut``; ``LockstepError/Code/notMember`` or ``LockstepError/Code/excluded`` when
-    ///   the node is out of the cluster; or `CancellationError`.
+    ///   the node is out of the cluster for good; or `CancellationError`.
     @discardableResult
     public func wait(forMembers count: Int, timeout: Duration = .seconds(30)) async throws -> View {
         try await withThrowingTaskGroup(of: View.self) { [membership] tasks in

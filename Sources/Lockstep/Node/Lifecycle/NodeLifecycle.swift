@@ -195,6 +195,10 @@ final class NodeLifecycle: Sendable {
         await incarnation.finishCalls(within: callTime)
         await incarnation.leave()
         await keeper?.value
+        // The handles of a node that leaves while it is excluded must not go on saying that it will be back.
+        for group in state.withLock(\.hosted) {
+            group.channel.current.queue.state.withLock { $0.failure?.isFinal = true }
+        }
         incarnation.membership.feed.end()
         // The server's services retain this object.
         hostServer.withLock { $0.take() }?.stop()
@@ -248,23 +252,27 @@ final class NodeLifecycle: Sendable {
         return true
     }
 
-    /// Hosts a group in a new incarnation. It tries again after a timeout, as long as that incarnation is a member.
+    /// Hosts a group in a new incarnation. It tries again after a transient error, as long as that incarnation is a member.
     private func host(_ group: Hosted, in next: Incarnation) async {
         while !next.membership.ended.isAnswered, !Task.isCancelled {
             do {
                 let channel = try await group.open(next)
                 for former in group.channels.add(channel) { former.supersede(by: channel) }
                 return
-            } catch let error as LockstepError where [.timedOut, .excluded].contains(error.code) {
+            } catch let error as LockstepError where error.isTransient {
                 logger.warning(
                     "a group is not hosted again yet",
                     metadata: ["group": "\(group.channel.group)", "reason": "\(error)"])
                 try? await sleep(for: .milliseconds(10))
             } catch {
                 // The group's handles must not go on saying that the node will be back.
-                if let error = error as? LockstepError {
-                    group.channel.current.queue.state.withLock { $0.failure = error }
-                }
+                let failure =
+                    error as? LockstepError
+                    ?? LockstepError(
+                        .groupNotHosted,
+                        "This node has joined again, and cannot host \"\(group.channel.group)\": \(error). Fix the cause, and restart the node.",
+                        cause: error)
+                group.channel.current.queue.state.withLock { $0.failure = failure }
                 return logger.error(
                     "a group is not hosted any more",
                     metadata: ["group": "\(group.channel.group)", "reason": "\(error)"])

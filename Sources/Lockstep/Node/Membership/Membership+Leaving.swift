@@ -81,7 +81,9 @@ extension Membership {
     /// Stops the machine and the shards. The thread ends after this job.
     func end(_ exclusion: Exclusion) {
         guard ending == nil else { return }
-        let error = reasonToLeave ?? LockstepError(exclusion)
+        var reason = reasonToLeave ?? LockstepError(exclusion)
+        reason.isFinal = exclusion == .left || reason.code != .excluded || configuration.rejoin != .automatically
+        let error = reason
         ending = error
         majority.continuation.yield(false)
         leaveAlarm?.cancel()
@@ -94,6 +96,6 @@ extension Membership {
         logger.info("this node is out of the cluster", metadata: ["reason": "\(error.message)"])
         // An excluded member delivers nothing more: only the others know the trims.
         resources.pollers.runInOrder { $0.fail(error, deliversTheRest: exclusion == .left) }
-        if exclusion == .left || error.code != .excluded || configuration.rejoin != .automatically { feed.end() }
+        if error.isFinal { feed.end() }
     }
 }

@@ -9,11 +9,6 @@ final class Detour: Sendable {
     /// The bytes of waiting calls from which further callers wait too.
     private static let waitingBytesMax = 1 << 18
     private static let sessionTimeout = Duration.seconds(30)
-    /// The errors after which another member, or a later attempt, may succeed.
-    private static let passing: Set<LockstepError.Code> = [
-        .notReplica, .notMember, .excluded, .outcomeUnknown, .notExecuted, .noAnswer, .groupNotActive, .groupSuspended,
-        .storageFailed,
-    ]
 
     private struct Update {
         let call: EncodedCall
@@ -238,7 +233,7 @@ final class Detour: Sendable {
     private func order(_ message: CallArguments, by deadline: Int64, _ mayHaveRun: inout Bool) async throws
         -> ClientAnswer
     {
-        try await retrying(by: deadline, after: Self.passing) { member in
+        try await retrying(by: deadline) { member in
             do {
                 let answer = try await CallRelay.send(
                     message, to: queue.group, of: type, through: member, by: deadline, from: registry)
@@ -252,7 +247,7 @@ final class Detour: Sendable {
 
     /// Makes attempts through one member after the other.
     private func retrying<Value>(
-        by deadline: Int64, after passing: Set<LockstepError.Code>, _ attempt: (View.Member) async throws -> Value
+        by deadline: Int64, except final: LockstepError.Code? = nil, _ attempt: (View.Member) async throws -> Value
     ) async throws -> Value {
         var failures = 0
         while true {
@@ -264,7 +259,8 @@ final class Detour: Sendable {
                     }
                 if known == nil { state.withLock { $0.member = member } }
                 return try await attempt(member)
-            } catch let error as LockstepError where passing.contains(error.code) {
+            } catch let error as LockstepError where error.isUnavailable || error.isMemberOut {
+                guard error.code != final else { throw error }
                 if let failure = queue.state.withLock({ $0.failure }) { throw failure }
                 state.withLock { ($0.member, $0.turn) = (nil, $0.turn + 1) }
                 // A member that has lost its replica is followed by another at once.
@@ -283,7 +279,7 @@ final class Detour: Sendable {
         Task(executorPreference: PollerTasks(queue.poller)) { [self] in
             do {
                 // A query that was lost with its member may have crashed it, and would crash the next member too.
-                let answer = try await retrying(by: query.deadline, after: Self.passing.subtracting([.noAnswer])) {
+                let answer = try await retrying(by: query.deadline, except: .noAnswer) {
                     member in
                     try await registry.calls.make(call(payload, for: query, to: member))
                 }

@@ -14,6 +14,8 @@ package final class GroupRegistry: Sendable {
     var view: View { currentView() }
     /// Returns true once the node has left, and will not rejoin.
     let hasLeft: @Sendable () -> Bool
+    /// Returns true if the node would join again after an exclusion.
+    let mayRejoin: @Sendable () -> Bool
     let catalogueQueue: SendQueue
     let parts: PartBudget
     private let ringSize: Int
@@ -47,10 +49,12 @@ package final class GroupRegistry: Sendable {
     package init(
         pollers: Pollers, region: SharedMemoryRegion, catalogueQueue: SendQueue, calls: MemberCalls,
         view: @escaping @Sendable () -> View, hasLeft: @escaping @Sendable () -> Bool = { false },
+        mayRejoin: @escaping @Sendable () -> Bool = { false },
         configuration: NodeConfiguration, logger: Logger
     ) {
         currentView = view
         self.hasLeft = hasLeft
+        self.mayRejoin = mayRejoin
         self.logger = logger
         self.pollers = pollers
         clock = HybridClock(pollers.clock)
@@ -122,7 +126,7 @@ package final class GroupRegistry: Sendable {
                     update, deadline: callTimeout.deadline)
                 guard case .contested = outcome, now() < contestEnd else { return outcome }
                 try await sleep(for: .milliseconds(50))
-            } catch let error as LockstepError where [.outcomeUnknown, .notExecuted].contains(error.code) {
+            } catch let error as LockstepError where error.isUnavailable && !error.isMemberOut {
                 continue
             }
         }

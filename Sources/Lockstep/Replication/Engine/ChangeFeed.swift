@@ -99,6 +99,9 @@ final class ChangeFeed: Sendable {
     /// The position after everything that was published so far.
     var end: Position { .count(state.withLock(\.shownEver)) }
 
+    /// The version up to which changes may be missing from this feed.
+    var lostVersion: UInt64 { state.withLock { $0.lostVersion } }
+
     var use: (changes: ResourceUse, bytes: ResourceUse) {
         let (count, bytes) = state.withLock { ($0.kept.count, $0.bytes) }
         return (ResourceUse(.keptChanges, count, of: keptMax), ResourceUse(.keptChangeBytes, bytes, of: Self.bytesMax))

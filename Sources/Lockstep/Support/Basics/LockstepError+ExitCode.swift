@@ -4,7 +4,7 @@ extension LockstepError {
     ///
     /// | code | name | errors | remedy |
     /// | --- | --- | --- | --- |
-    /// | 75 | `EX_TEMPFAIL` | ``Code/excluded``, ``Code/notMember``, ``Code/joinTimedOut``, and other temporary errors | to start the process again |
+    /// | 75 | `EX_TEMPFAIL` | ``Code/excluded``, ``Code/notMember``, ``Code/joinTimedOut``, and all errors with ``isTransient`` | to start the process again |
     /// | 78 | `EX_CONFIG` | ``Code/invalidConfiguration``, ``Code/nameTaken``, ``Code/incompatible``, ``Code/schemaMismatch`` | another configuration or release |
     /// | 69 | `EX_UNAVAILABLE` | ``Code/unsupportedHost`` | another host, or more memory |
     /// | 65 | `EX_DATAERR` | ``Code/stateLost`` | nothing: the state is gone, and an operator has to begin anew |
@@ -12,15 +12,13 @@ extension LockstepError {
     /// | 70 | `EX_SOFTWARE` | all others | to fix the program |
     public var exitCode: Int32 {
         switch code {
-        case .excluded, .notMember, .joinTimedOut, .rendezvousFailed, .outcomeUnknown, .notExecuted, .groupNotActive,
-            .noAnswer, .methodUnavailable, .countersExhausted, .sessionExpired, .tooManyClients, .overloaded,
-            .groupSuspended, .timedOut:
-            75
+        // Only a new process gets over these errors.
+        case .excluded, .notMember, .countersExhausted, .sessionExpired: 75
         case .invalidConfiguration, .nameTaken, .incompatible, .schemaMismatch: 78
         case .unsupportedHost: 69
         case .stateLost: 65
         case .storageFailed: 74
-        default: 70
+        default: isTransient ? 75 : 70
         }
     }
 }

@@ -52,7 +52,7 @@ extension LockstepError {
         LockstepError(.unsupported, "The group \"\(group)\" has no log. Host it with `durability: .everyMember`.")
     }
 
-    static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to continue.")
+    package static let hasLeft = LockstepError(.notMember, "This node has left its cluster. Join again to continue.")
 
     static let isLeaving = LockstepError(.notMember, "This node is leaving its cluster. Call another member.")
 

@@ -13,6 +13,10 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
     /// For ``Code/methodThrew``, the method's error if it is `Codable`, and this program lacks its type: the mangled name of the type,
     /// and the error's encoding.
     public internal(set) var encodedError: (type: String, bytes: [UInt8])?
+    /// True if the error will last although its code is usually transient, as an exclusion does for a node that never rejoins.
+    var isFinal = false
+    /// True if an earlier step of the operation may have had an effect, whatever the code says of the step that has failed.
+    package var followsAnEffect = false
 
     package init(_ code: Code, _ message: String, cause: (any Error)? = nil) {
         self.code = code
@@ -22,10 +26,12 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
 
     /// Returns the error for a call that was sent before `error` occurred.
     package static func unknown(after error: LockstepError) -> LockstepError {
-        LockstepError(
+        var unknown = LockstepError(
             .outcomeUnknown,
             "The call was sent and may have run. Look at the state before trying again. Cause: \(error.message)",
             cause: error)
+        unknown.isFinal = error.isFinal
+        return unknown
     }
 
     /// The message, with its code.
@@ -134,6 +140,20 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         /// The operation is not supported here: for example on a client, for a group in memory, or by replicated
         /// actors.
         public static let unsupported = Code("unsupported")
+        /// A task asks for a lock or an office that it holds already, and would wait for itself.
+        public static let reentrant = Code("reentrant")
+        /// The process was out of touch with the cluster for so long that its hold, or the outcome of its wait, may be gone.
+        public static let lost = Code("lost")
+        /// A party that others waited for at a barrier has gone.
+        public static let broken = Code("broken")
+        /// Processes use one semaphore or barrier with different settings.
+        public static let differs = Code("differs")
+        /// More parties want to enter a double barrier than it has room for.
+        public static let full = Code("full")
+        /// An item of a work queue has no result, because it has failed too often, was removed, or its consumer returned none.
+        public static let failed = Code("failed")
+        /// An argument of a coordination primitive is out of its bounds.
+        public static let invalid = Code("invalid")
     }
 }
 

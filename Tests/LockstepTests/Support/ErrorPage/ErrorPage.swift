@@ -9,7 +9,7 @@ struct ErrorPage {
 
     /// The error types that have codes.
     private static let types = [
-        "LockstepError", "CoordinationError", "CollectiveError", "PipelineError", "ByzantineError",
+        "LockstepError", "CollectiveError", "PipelineError", "ByzantineError",
     ]
 
     /// The files whose sentences are help texts.

@@ -1,0 +1,59 @@
+// Lets long waits and sequences go on when their node is excluded, and joins again.
+extension Group {
+    /// The pause before a wait that was interrupted tries again.
+    package static var interruptionPause: Duration { .milliseconds(25) }
+
+    /// True on a member that would join again after an exclusion.
+    package var mayRejoin: Bool {
+        guard case .member(let channel) = way else { return false }
+        return channel.registry.mayRejoin()
+    }
+
+    /// Returns true if an error says only that this member is excluded or out of touch, and the member will come back by itself.
+    package func isInterruption(_ error: any Error) -> Bool {
+        guard case .member(let channel) = way, mayRejoin, let error = error as? LockstepError else { return false }
+        return switch error.code {
+        case .notReplica: false
+        // Before any rejoining, these errors point to a mistake in the deployment, which the caller should see.
+        case .groupNotActive, .groupSuspended: !channel.isCurrent
+        default: error.isUnavailable
+        }
+    }
+
+    /// Returns an error that no longer counts as transient if this member has left since the error was made.
+    package func settled(_ error: any Error) -> any Error {
+        guard hasLeft, var error = error as? LockstepError else { return error }
+        error.isFinal = true
+        return error
+    }
+
+    /// Runs `body`, and runs it again after each interruption until `deadline`. So `body` must be safe to run twice.
+    package nonisolated(nonsending) func outlivingInterruptions<Value>(
+        until deadline: Int64 = .max, _ body: nonisolated(nonsending) () async throws -> Value
+    ) async throws -> Value {
+        while true {
+            do {
+                return try await body()
+            } catch let error where isInterruption(error) && now() < deadline {
+                try await sleep(for: Self.interruptionPause)
+            } catch {
+                throw settled(error)
+            }
+        }
+    }
+
+    /// Runs a wait with the rest of its time, in one incarnation after the other.
+    ///
+    /// - Parameter failure: The message of the error after `timeout`.
+    nonisolated(nonsending) func keepWaiting<Value>(
+        within timeout: Duration, or failure: String,
+        _ wait: nonisolated(nonsending) (_ rest: Duration) async throws -> Value
+    ) async throws -> Value {
+        let deadline = timeout.deadline
+        do {
+            return try await outlivingInterruptions(until: deadline) { try await wait(.nanoseconds(deadline - now())) }
+        } catch let error as LockstepError where error.code == .excluded && mayRejoin {
+            throw LockstepError(.timedOut, failure, cause: error)
+        }
+    }
+}
