@@ -12,6 +12,7 @@ struct ActorDescription {
     /// The stored properties that are replicated.
     var properties: [Conditional<PropertyDescription>] = []
     var migrations: [Conditional<MigrationDescription>] = []
+    let effectDefaults: [EffectDefault]
     /// True if the user chose the actor system.
     var namesItsSystem = false
     /// True if the user has a `context` of another kind: the macro's is left out then.
@@ -26,6 +27,7 @@ struct ActorDescription {
     init(_ declaration: ActorDeclSyntax, level: Int) {
         self.level = level
         name = declaration.name.text
+        effectDefaults = EffectDefault.all(in: declaration)
         let modifier = declaration.modifiers.accessModifier ?? ""
         access = ["public", "package"].contains(modifier) ? "\(modifier) " : ""
     }

@@ -67,6 +67,7 @@ struct ActorReader {
     private mutating func readMembers() {
         let members = read(declaration.memberBlock.members)
         actor.methods = members.methods
+        actor.addShorterForms()
         actor.properties = members.properties
         actor.migrations = members.migrations
         checkAccess()

@@ -18,6 +18,15 @@ indirect enum Conditional<Element> {
         }
     }
 
+    /// Returns the same conditions around changed elements.
+    func map(_ change: (Element) -> Element) -> Conditional {
+        switch self {
+        case .element(let element): .element(change(element))
+        case .branches(let branches):
+            .branches(branches.map { Branch(opening: $0.opening, content: $0.content.map { $0.map(change) }) })
+        }
+    }
+
     /// Returns the lines that `code` generates for each element, inside the same conditions.
     func lines(_ code: (Element) -> [String]) -> [String] {
         switch self {

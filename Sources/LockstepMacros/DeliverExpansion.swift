@@ -24,7 +24,8 @@ extension MethodDescription {
             parameters.enumerated().map { index, parameter in "let a\(index): \(parameter.type)" }
             + admission + [decoding]
             + (isOfShard && (keys != nil || kind == .update) ? runInShard : ["call.reply { \(invocation) }"])
-        return "case \(number):  // \(fullName)\n\(statements.joined(separator: "\n").indented)"
+        let numbers = ([number] + shorterForms.map(\.number)).map(\.description).joined(separator: ", ")
+        return "case \(numbers):  // \(fullName)\n\(statements.joined(separator: "\n").indented)"
     }
 
     /// The code that runs the method if its keys are free in this shard, and restricts it to them.
@@ -45,13 +46,21 @@ extension MethodDescription {
 
     private var decoding: String {
         let statements =
-            parameters.indices.map { "a\($0) = try call.argument()" } + ["try call.endOfArguments()"]
+            parameters.indices.map(decodingOfArgument) + ["try call.endOfArguments()"]
         return """
             \(statements.inBraces(after: "do")) catch {
                 call.reject(error)
                 return
             }
             """
+    }
+
+    private func decodingOfArgument(at place: Int) -> String {
+        let read = "a\(place) = try call.argument()"
+        let forms = shorterForms.filter { $0.omitted.contains(place) }
+        guard !forms.isEmpty, let value = parameters[place].constantDefault else { return read }
+        let numbers = forms.map(\.number.description).joined(separator: ", ")
+        return "switch call.method {\ncase \(numbers): a\(place) = \(value)\ndefault: \(read)\n}"
     }
 
     private var invocation: String { invocation(on: "self", with: parameters.indices.map { "a\($0)" }) }

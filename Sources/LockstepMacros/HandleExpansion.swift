@@ -77,7 +77,24 @@ extension MethodDescription {
     /// Keeps an async call on the caller's executor: a hop for each call takes longer than the call does.
     private func isolation(_ effects: String) -> String { effects.hasPrefix("async") ? "nonisolated(nonsending) " : "" }
 
+    /// The code that sends a call in its shortest form.
     private func encode(for receiver: String, after keys: String?) -> String {
+        let whole = encode(parameters, as: number, for: receiver, after: keys)
+        if shorterForms.isEmpty { return whole }
+        let shorter = shorterForms.reversed().map { form in
+            let conditions = form.omitted.map { place in
+                "Lockstep.CallArguments.isDefault(\(parameters[place].name), \(parameters[place].constantDefault ?? ""))"
+            }
+            let kept = parameters.indices.filter { !form.omitted.contains($0) }.map { parameters[$0] }
+            return ["return \(encode(kept, as: form.number, for: receiver, after: keys))"]
+                .inBraces(after: "if \(conditions.joined(separator: ", "))")
+        }
+        return (shorter + ["return \(whole)"]).joined(separator: "\n")
+    }
+
+    private func encode(_ parameters: [Parameter], as number: MethodNumber, for receiver: String, after keys: String?)
+        -> String
+    {
         let send = "try \(receiver)(\(keys.map { "\($0), " } ?? "")\(number))"
         if parameters.isEmpty { return "\(send) { _ in }" }
         // The user may have a parameter of the closure's name.

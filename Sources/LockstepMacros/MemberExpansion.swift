@@ -41,9 +41,10 @@ extension ActorDescription {
     }
 
     private var schemaMember: String {
-        let items =
+        var items =
             methods.flatMap { $0.lines(\.schemaItem) } + properties.flatMap { $0.lines { [$0.schemaItem] } }
             + ofShards("LockstepShards.Shard.describe(to: &schema)")
+        items += effectDefaults.map(\.schemaItem)
         let body =
             ["\(items.isEmpty ? "let" : "var") schema = Lockstep.SchemaBuilder(Self.self\(levelArgument))"] + items
             + ["return schema.schema"]
@@ -72,7 +73,11 @@ extension MethodDescription {
         let code =
             "schema.add(\(number), \(fullName.quoted)\(renamed)\(kind), taking: [\(parameters)], "
             + "returning: \(types.last ?? "Void.self")\(thrown)\(names)\(keyed))"
-        return place?.reporting(code) ?? [code]
+        let forms = shorterForms.map { form in
+            let value = self.parameters[form.omitted[0]].constantDefault ?? ""
+            return "schema.addForm(\(form.number), \(form.name.quoted), omitting: \(form.omitted[0]), \(value))"
+        }
+        return (place?.reporting(code) ?? [code]) + forms
     }
 
     private static func list(_ names: [String]) -> String { "[\(names.map(\.quoted).joined(separator: ", "))]" }

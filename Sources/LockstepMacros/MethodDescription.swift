@@ -12,6 +12,8 @@ struct MethodDescription {
         let type: String
         /// The default value as spelled.
         let defaultValue: String?
+        /// The default value as an expression of the parameter's type; nil unless the default is a constant.
+        let constantDefault: String?
     }
 
     /// The name without arguments, as spelled.
@@ -28,6 +30,8 @@ struct MethodDescription {
     /// The full name in earlier releases, if it was another one. It gives the number.
     let oldName: String?
     let number: MethodNumber
+    /// The forms in which calls omit default values, from the longest to the shortest.
+    var shorterForms: [MethodForm] = []
     let kind: Kind
     let canThrow: Bool
     /// The error type as spelled; nil without a typed `throws`.
@@ -114,6 +118,11 @@ extension MethodDescription.Parameter {
         name = inner.text == "_" ? "unnamed\(index)" : inner.text.spelledAsExpression
         type = parameter.type.trimmedDescription
         defaultValue = parameter.defaultValue?.value.trimmedDescription
+        if let value = parameter.defaultValue?.value, value.isConstant {
+            constantDefault = "\(value.trimmedDescription) as \(type)"
+        } else {
+            constantDefault = nil
+        }
     }
 
     /// The label and name as a parameter list spells them.

@@ -59,3 +59,7 @@ extension ReplicatedActor {
         return Target.Sharded.Deferred(outlet)
     }
 }
+
+extension ShardedReference: ActorReferring {
+    package static var targetSchema: ActorSchema { Target.schema }
+}

@@ -165,6 +165,11 @@ public final class Shard {
             schema.add(
                 method.number, method.rawValue, kind: method.isQuery ? .query : .update, taking: [[UInt8].self],
                 returning: [UInt8].self)
+            guard method == .receive else { continue }
+            schema.addInnerCalls { arguments in
+                let message: ShardMessage = try WireReader.value(in: WireReader.value(in: arguments) as [UInt8])
+                return message.errands.map { ($0.call.method, $0.call.arguments) }
+            }
         }
     }
 
@@ -184,9 +189,14 @@ public final class Shard {
 
     /// Reads the shard's state from a snapshot, and changes nothing yet.
     public func readState(from reader: StateReader) throws -> Saved {
-        Saved(
-            state: try reader.read(Self.stateName, or: state),
-            outcomes: try reader.read(Self.outcomesName, or: outcomes))
+        let state = try reader.read(Self.stateName, or: self.state)
+        if let check = reader.callCheck {
+            let waiting: [Errand] = state.holds.values.flatMap(\.queue)
+            for errand in waiting + state.earlyCalls + state.earlyMessages.flatMap(\.errands) {
+                try check.require(errand.call.method, errand.call.arguments, of: "a call that waits in a shard")
+            }
+        }
+        return Saved(state: state, outcomes: try reader.read(Self.outcomesName, or: outcomes))
     }
 
     /// Takes the state that was read, after the actor has taken its own.

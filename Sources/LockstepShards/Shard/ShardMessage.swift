@@ -108,6 +108,15 @@ struct ShardMessage: Codable, Sendable {
     /// The number of the message among those of this sender, receiver and epoch, from 1.
     let sequence: Int
     let content: Content
+
+    /// The calls of the actor that travel in the message.
+    var errands: [Errand] {
+        switch content {
+        case .visit(let errand): [errand]
+        case .part(let part): (part.holds ?? [:]).values.flatMap(\.queue)
+        default: []
+        }
+    }
 }
 
 /// A shard's answer to a survey.

@@ -183,6 +183,20 @@ struct Outbox {
 
     // MARK: - As state of the replica
 
+    /// Visits the pending calls of each target.
+    func forEachTarget(_ body: (GroupID, [Call]) throws -> Void) rethrows {
+        for (target, queue) in calls { try body(target, Array(queue)) }
+    }
+
+    /// Replaces each encoded effect for which `replacement` returns other bytes.
+    mutating func replaceEffects(_ replacement: ([UInt8]) throws -> [UInt8]?) rethrows {
+        for (place, entry) in effects.values {
+            guard let bytes = try replacement(entry.bytes) else { continue }
+            _ = effects.remove(place)
+            effects.add(Entry(bytes: bytes), at: place)
+        }
+    }
+
     func hash(into hasher: inout StateHasher) {
         effects.hash(into: &hasher, as: Self.name)
         if callCount > 0 { hasher.combine(digest, named: Self.callsName) }

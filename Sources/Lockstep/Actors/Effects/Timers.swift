@@ -36,6 +36,9 @@ struct Timers {
 
     var count: Int { pending.count }
 
+    /// The pending timers, in no order.
+    var all: some Sequence<Timer> { pending.values.values }
+
     /// The due time of the first timer, on the clock of the updates. It takes linear time to find.
     var earliest: Timestamp? { pending.values.values.lazy.map(\.due).min() }
 

@@ -21,8 +21,9 @@ public struct Callback<Argument: Codable & Sendable>: Sendable, Hashable, Codabl
     /// - Throws: ``LockstepError/Code/methodUnavailable`` if the actor has no such update.
     public init(_ type: (some ReplicatedActor).Type, in group: GroupID, method: String) throws(LockstepError) {
         let schema = type.schema
-        let found = schema.methods.first {
-            $0.name == method && $0.kind == .update && $0.parameters.types.elementsEqual([Argument.self]) { $0 == $1 }
+        let found = schema.methods.flatMap(\.forms).first {
+            [$0.name, $0.oldName].contains(method) && $0.kind == .update
+                && $0.parameters.types.elementsEqual([Argument.self]) { $0 == $1 }
         }
         guard let found else {
             throw LockstepError(

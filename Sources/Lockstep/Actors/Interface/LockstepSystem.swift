@@ -211,6 +211,10 @@ public final class LockstepSystem: DistributedActorSystem {
         var context = running.value.context
         try context.read(from: reader)
         running.value.effects = try Effects(from: reader)
+        if let check = reader.callCheck {
+            let hosted = registry.hosted
+            try running.value.effects.checkCalls(check) { group in hosted.first { $0.group == group }?.schema }
+        }
         running.value.lastChanges = try reader.read(Self.lastChangesName, or: .init(version: context.version))
         running.value.context = context
         planTimers()

@@ -94,3 +94,7 @@ public struct GroupReference<Target: ReplicatedActor>: Sendable, Hashable, Codab
     /// Refers to a group, which need not exist yet.
     public init(stringLiteral name: String) { group = GroupID(name) }
 }
+
+extension GroupReference: ActorReferring {
+    package static var targetSchema: ActorSchema { Target.schema }
+}

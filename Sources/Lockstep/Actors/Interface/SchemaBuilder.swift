@@ -7,6 +7,7 @@ public struct SchemaBuilder {
     private let describer = TypeDescriber()
     private var methods: [ActorSchema.Method] = []
     private var properties: [String: String] = [:]
+    private var effectDefaults = EffectDefaults()
 
     /// Creates an empty schema for an actor type at a level.
     public init(_ type: Any.Type, level: Int = 1) {
@@ -42,6 +43,32 @@ public struct SchemaBuilder {
         methods.append(method)
     }
 
+    /// Adds a form of the last method, which omits one parameter more than the form before.
+    ///
+    /// - Parameters:
+    ///   - number: The number of a method without the omitted parameters.
+    ///   - name: The full name of such a method.
+    ///   - place: The position of the parameter, from 0.
+    ///   - value: The default value of the parameter.
+    public mutating func addForm(_ number: UInt32, _ name: String, omitting place: Int, _ value: some Encodable) {
+        guard let last = methods.indices.last else { return }
+        let form = ShorterForm(number: number, name: name, place: place, value: TypeDescriber.encoded(value) ?? [])
+        methods[last].shorterForms = (methods[last].shorterForms ?? []) + [form]
+    }
+
+    /// Adds the default of a value in a case of the actor's `Effect`. The closure only supplies the type and is never called.
+    public mutating func addDefault<Effect, Value>(
+        ofEffect name: String, named key: String, _ read: (Effect) throws -> Value, _ value: Value
+    ) {
+        guard let value = value as? any Encodable else { return }
+        effectDefaults.values[name, default: [:]][key] = TypeDescriber.encoded(value)
+    }
+
+    /// Notes that the arguments of the last method carry calls of other methods.
+    package mutating func addInnerCalls(_ calls: @escaping InnerCalls) {
+        methods[methods.count - 1].parameters.innerCalls = calls
+    }
+
     /// Adds a replicated property. The closure only supplies the type and is never called.
     public mutating func add<Actor: ReplicatedActor, Value>(property name: String, _ value: (isolated Actor) -> Value) {
         properties[name] = describer.describe(Value.self)
@@ -54,6 +81,8 @@ public struct SchemaBuilder {
             type: type, level: level, methods: methods, properties: properties, types: describer.shapes,
             isViewAware: isViewAware)
         (schema.change, schema.caseNames) = (change, describer.caseNames.isEmpty ? nil : describer.caseNames)
+        schema.local = LocalSchema(
+            references: describer.references, partialTypes: describer.partialTypes, effectDefaults: effectDefaults)
         return schema
     }
 }

@@ -45,9 +45,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     let logger: Logger
     private let runInIsolation = BatchRun<Actor>()
     /// The methods that a member may call here alone, by their numbers.
-    private(set) lazy var kindsToMembers = Dictionary(
-        Actor.schema.methods.filter { $0.kind != .update }.map { ($0.number, $0.kind) }
-    ) { first, _ in first }
+    private(set) lazy var kindsToMembers = Actor.schema.methodsByNumber.mapValues(\.kind).filter { $0.value != .update }
     #if DEBUG
         let queryCheck = ThreadBound(QueryCheck())
     #endif
@@ -221,9 +219,13 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     static func read(_ snapshot: ReplicaSnapshot, into other: Actor) throws {
         defer { snapshot.finish() }
         var reader = try snapshot.makeReader()
+        reader.callCheck = snapshot.callCheck
         try other.inIsolationOfItsMaker { other in
             try other.readState(from: &reader)
             try other.actorSystem.readState(from: reader)
+        }
+        try other.actorSystem.withEffects {
+            try $0.completeEffects(of: Actor.Effect.self, snapshot.callCheck) { Actor.schema }
         }
     }
 
@@ -508,7 +510,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         }
         let who = execution == .dedicatedThread ? "the group" : "the node"
         let what =
-            switch Actor.schema.methods.first(where: { $0.number == method })?.kind {
+            switch Actor.schema.method(numbered: method)?.kind {
             case .update: "an update"
             case .query: "a query"
             case .direct: "a direct method"
@@ -522,7 +524,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
 
     /// Returns a method's name, for messages.
     static func name(of method: UInt32) -> String {
-        Actor.schema.methods.first { $0.number == method }?.name ?? ActorSchema.text(ofNumber: method)
+        Actor.schema.method(numbered: method)?.name ?? ActorSchema.text(ofNumber: method)
     }
 
     /// Hashes this replica's state for the others, a large one on another thread.

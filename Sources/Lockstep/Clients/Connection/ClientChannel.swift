@@ -126,7 +126,7 @@ final class ClientChannel: Sendable {
         within timeout: Int64, _ arguments: (inout CallArguments) throws -> Void
     ) throws -> PendingReply {
         try Task.checkCancellation()
-        let kind = schema.methods.first { $0.number == method }?.kind
+        let kind = schema.method(numbered: method)?.kind
         guard kind == .query || target != .any && kind == .direct else {
             throw LockstepError(
                 .unsupported, "The method \(ActorSchema.text(ofNumber: method)) is not a query: call it as an update."

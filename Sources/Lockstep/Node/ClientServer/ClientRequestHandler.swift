@@ -150,7 +150,7 @@ package struct ClientRequestHandler: Sendable {
 
     private func check(_ schema: [UInt8], _ channel: CallChannel) throws {
         let theirs: ActorSchema = try WireReader.value(in: schema)
-        guard let difference = theirs.difference(from: channel.schema, here: "the client", there: node) else { return }
+        guard let difference = theirs.difference(asClientOf: channel.schema, named: node) else { return }
         throw LockstepError(
             .schemaMismatch,
             """

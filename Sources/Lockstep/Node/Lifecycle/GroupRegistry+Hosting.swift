@@ -15,6 +15,7 @@ extension GroupRegistry {
         let channel = try reserve(
             group, schema: Replica.schema, of: Replica.self, options: options, placement: placement,
             isClientAware: Replica.self is any ClientAware.Type)
+        logPartialTypes(of: channel)
         let thread =
             options.execution == .dedicatedThread
             ? DedicatedThread(backlogMax: options.backlogBytes) { channel.mark() } : nil
@@ -49,6 +50,18 @@ extension GroupRegistry {
             try await open(channel, thread, log, replica)
         }
         return channel
+    }
+
+    /// Logs the types of an actor that releases cannot compare in full, unless another group of that actor has done so.
+    private func logPartialTypes(of channel: CallChannel) {
+        let types = channel.schema.local.partialTypes
+        guard !types.isEmpty, !hosted.contains(where: { $0.typeName == channel.typeName }) else { return }
+        logger.notice(
+            "some types are described only in part, so a release that changes the rest is not refused",
+            metadata: [
+                "group": "\(channel.group)", "unchecked": "\(types.joined(separator: "; "))",
+                "fix": "mark these types with @Wire, or let `init(from:)` accept zero and empty values",
+            ])
     }
 
     /// Makes a receiver, and returns the channel of its group.

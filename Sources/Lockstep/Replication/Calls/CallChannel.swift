@@ -46,7 +46,7 @@ package final class CallChannel: Sendable {
         (clock, valueLimit) = (registry.pollers.clock, registry.parts.limit)
         timeoutNanoseconds = registry.callTimeout.nanoseconds
         loggedArguments = options.durability == .inMemory ? LoggedArguments() : LoggedArguments(schema)
-        methods = Dictionary(schema.methods.map { ($0.number, $0) }) { first, _ in first }
+        methods = schema.methodsByNumber
         namedMethods = Dictionary(grouping: schema.methods, by: \.name).compactMapValues { $0.count == 1 ? $0[0] : nil }
         let poller = registry.pollers.place(group, shard: shard, on: partition)
         queue = registry.makeQueue(
@@ -75,7 +75,8 @@ package final class CallChannel: Sendable {
 
     /// Refuses the updates that are not in ``GroupOptions/allowedAtMemoryLimit``; nil accepts them again.
     func refuseGrowth(because error: LockstepError?) {
-        let allowed = Set(schema.methods.filter { options.allowedAtMemoryLimit.contains($0.baseName) }.map(\.number))
+        let allowed = Set(
+            schema.methods.filter { options.allowedAtMemoryLimit.contains($0.baseName) }.flatMap(\.numbers))
         queue.changeAdmission { $0.memory = error.map { ($0, allowed) } }
     }
 
@@ -268,7 +269,7 @@ package final class CallChannel: Sendable {
     ) async throws {
         try await clock.waitUntilCompared(deadline: deadline)
         let (group, shard, queue, placement, positionMax) = (group, shard, queue, placement, options.positionMax)
-        let screen = ArgumentScreen(group, methods: methods, on: queue.poller)
+        let screen = ArgumentScreen(group, schema, on: queue.poller)
         queue.poller.run { loop in
             let engine = ShardEngine(
                 group: group, queue: queue, placement: placement, delivery: delivery, positionMax: positionMax,

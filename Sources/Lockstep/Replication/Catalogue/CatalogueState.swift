@@ -391,11 +391,16 @@ package struct CatalogueState: Codable, Sendable {
             },
             me: me
         )
+        // A call across shards may run on any member that hosts the actor.
+        let isSharded = hosts[me].schema.methods.contains { $0.keys != nil }
+        let releases = (isSharded ? view.members : members).compactMap { member in
+            entry.hosts[member.incarnation].map { (member: member.name, schema: $0.schema) }
+        }
         return GroupPart(
             shardID: entry.shardID, partition: entry.partition, layout: layout,
             copiesMessages: entry.rings?.isCopied ?? true,
             members: members,
-            unavailableMethods: UnavailableMethods(zip(members, hosts).map { ($0.name, $1.schema) }),
+            unavailableMethods: UnavailableMethods(releases),
             level: entry.level, isWhole: hosts[me].status == .whole,
             sources: entry.sources(among: members, for: hosts[me].schema.level),
             change: hosts.allSatisfy(\.schema.isViewAware)
@@ -403,7 +408,7 @@ package struct CatalogueState: Codable, Sendable {
             canary: entry.canary(among: members), mixesBuilds: hosts.contains { $0.build != hosts[me].build },
             history: entry.history,
             term: entry.durable?.vote.term ?? 0, isViewAware: hosts.allSatisfy(\.schema.isViewAware),
-            skipped: entry.durable?.skipped ?? []
+            skipped: entry.durable?.skipped ?? [], schemas: releases.map(\.schema)
         )
     }
 
@@ -455,6 +460,8 @@ struct GroupPart {
     var isViewAware = false
     /// The entries that a durable group passes over.
     var skipped: Set<LogEntryID> = []
+    /// The schemas of the members on which the group's calls may run.
+    var schemas: [ActorSchema] = []
 
     /// The place of a member among the replicas.
     func place(ofRank rank: Int) -> Int? { members.firstIndex { $0.rank == rank } }

@@ -2,33 +2,64 @@
 struct UnavailableMethods: Sendable {
     /// The name of each method that some members lack, with those members.
     private var missing: [UInt32: (name: String, members: [String])] = [:]
+    /// The enum cases that the releases of lower levels lack, each with one member of that release.
+    private var unknownCases: [(member: String, cases: UnknownCases)] = []
     /// The methods of which a replica has refused a timer, with the refusal.
     var refusedTimers: [UInt32: LockstepError] = [:]
     var admission = Admission()
 
     /// Compares the schemas of all members.
     init(_ schemas: [(member: String, schema: ActorSchema)] = []) {
-        let names = Dictionary(schemas.flatMap(\.schema.methods).map { ($0.number, $0.name) }) { first, _ in first }
+        guard schemas.contains(where: { $0.schema != schemas[0].schema }) else { return }
+        let forms = schemas.flatMap(\.schema.methods).flatMap(\.forms)
+        let names = Dictionary(forms.map { ($0.number, $0.name) }) { first, _ in first }
         for (member, schema) in schemas {
-            let own = Set(schema.methods.map(\.number))
+            let own = Set(schema.methods.flatMap(\.numbers))
             for (number, name) in names where !own.contains(number) {
                 missing[number, default: (name, [])].members.append(member)
             }
         }
+        var seen: Set<ActorSchema> = []
+        let releases = schemas.filter { seen.insert($0.schema).inserted }
+        for older in releases {
+            for newer in releases where newer.schema.level > older.schema.level {
+                if let cases = UnknownCases(to: older.schema, from: newer.schema) {
+                    unknownCases.append((older.member, cases))
+                }
+            }
+        }
     }
 
-    /// Takes the missing methods of another view, and keeps the refusals.
-    mutating func enter(_ next: UnavailableMethods) { missing = next.missing }
+    /// Takes the missing methods and cases of another view, and keeps the refusals.
+    mutating func enter(_ next: UnavailableMethods) {
+        missing = next.missing
+        unknownCases = next.unknownCases
+    }
 
-    var isEmpty: Bool { missing.isEmpty && refusedTimers.isEmpty && admission.isOpen }
+    var isEmpty: Bool { missing.isEmpty && unknownCases.isEmpty && refusedTimers.isEmpty && admission.isOpen }
 
     /// Throws if a message calls one of these methods.
     func check(_ message: UnsafeRawBufferPointer) throws(LockstepError) {
         guard !isEmpty, let header = CallHeader(message), header.kind != .answer else { return }
         if header.kind == .timer, let refusal = refusedTimers[header.method] { throw refusal }
-        try header.forEachCall(in: message) { method, _ throws(LockstepError) in
+        try header.forEachCall(in: message) { method, arguments throws(LockstepError) in
             try admission.check(header, calling: method)
             try check(method)
+            // A long call is checked whole, before it is divided.
+            let isWhole = header.kind != .part && header.kind != .readPart && header.kind != .descriptor
+            if isWhole { try checkCases(in: arguments, of: method) }
+        }
+    }
+
+    private func checkCases(in arguments: UnsafeRawBufferPointer, of method: UInt32) throws(LockstepError) {
+        for (member, cases) in unknownCases {
+            guard let unknown = cases.first(in: arguments, of: method) else { continue }
+            throw LockstepError(
+                .methodUnavailable,
+                """
+                "\(unknown.method)" cannot be called with \(unknown.words) yet, and did not run: \(member) runs a release \
+                without that case. Bring all members to one release.
+                """)
         }
     }
 

@@ -6,21 +6,29 @@ import Synchronization
 /// Equal schemas do not show that two `init(from:)` accept the same values. `docs/internals/membership.md` has the rule.
 final class ArgumentScreen: Sendable {
     private let group: GroupID
+    private let schema: ActorSchema
     private let methods: [UInt32: ActorSchema.Method]
     private let poller: Poller
-    /// The parts that this member has screened, and the replicas of the present view.
-    private let state = Mutex((parts: PartialMessages(), replicas: [View.Member]()))
+    /// The parts that this member has screened, and the replicas of the present view with the check of their calls.
+    private let state = Mutex((parts: PartialMessages(), replicas: [View.Member](), check: CallCheck?.none))
     /// The limit of an error's description, which travels in the catalogue's ring.
     private static let errorBytesMax = 1000
 
-    init(_ group: GroupID, methods: [UInt32: ActorSchema.Method], on poller: Poller) {
-        (self.group, self.methods, self.poller) = (group, methods, poller)
+    init(_ group: GroupID, _ schema: ActorSchema, on poller: Poller) {
+        self.group = group
+        self.schema = schema
+        self.poller = poller
+        methods = schema.methodsByNumber
     }
+
+    /// The check of the work that the other replicas have accepted; nil while all replicas run one build.
+    var callCheck: CallCheck? { state.withLock { $0.check } }
 
     /// Begins a view. The parts of long messages are kept as long as the builds differ.
     func enter(_ part: GroupPart) {
         state.withLock { state in
             state.replicas = part.members
+            state.check = part.mixesBuilds ? CallCheck(schema, after: part.schemas) : nil
             state.parts.keep(from: part.mixesBuilds ? part.members : [])
         }
     }
@@ -37,7 +45,8 @@ final class ArgumentScreen: Sendable {
     private func flaw(ofPart payload: UnsafeRawBufferPointer, from place: Int, calling method: ActorSchema.Method?)
         -> String?
     {
-        guard let part = MessagePart(payload), method?.parameters.arePlain != true else { return nil }
+        let isPlain = method?.parameters.arePlain == true && method?.parameters.innerCalls == nil
+        guard let part = MessagePart(payload), !isPlain else { return nil }
         let whole = state.withLock { $0.parts.add(part, from: $0.replicas[place].incarnation) }
         guard part.isLast, part.size > 0 else { return nil }
         guard let whole else { return "cannot check a long call whose first parts came before the builds differed" }
@@ -61,7 +70,8 @@ final class ArgumentScreen: Sendable {
         }
         do {
             try method.parameters.check(arguments)
-            return nil
+            let flaw = try callCheck?.flaw(ofCallsInside: arguments, of: method)
+            return flaw.map { String(decoding: $0.utf8.prefix(Self.errorBytesMax), as: UTF8.self) }
         } catch {
             let error = String(decoding: "\(error)".utf8.prefix(Self.errorBytesMax), as: UTF8.self)
             return "cannot decode the arguments of \"\(method.name)\": \(error)"

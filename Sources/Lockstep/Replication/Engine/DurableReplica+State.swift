@@ -32,7 +32,7 @@ extension DurableReplica {
         loader.session.isBehind = true
         log.node.run(named: "lockstep-load") { [log] in
             let result = Result {
-                try loader.session.receive(incoming)
+                try loader.session.receive(incoming, snapshot.callCheck, decode: loader.decode)
                 try loader.session.wait { $0.isDamaged = false }
                 let reader = log.sharingReader
                 try loader.onPoller { replica, done in
@@ -136,6 +136,12 @@ private struct Loader: Sendable {
             }
         }
         return try reply.outcome()
+    }
+
+    /// Reads a snapshot into an instance that is dropped.
+    func decode(_ state: LoggedState) throws {
+        let read = try onRunner { try $0.beginReplay(from: state) }
+        _ = try read()
     }
 
     /// Runs each record while it reads the next.

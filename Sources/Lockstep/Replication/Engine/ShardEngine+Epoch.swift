@@ -175,6 +175,8 @@ extension ShardEngine {
         }
         backlog?.noteState(at: position)
         attempt += 1
+        var snapshot = snapshot
+        snapshot.callCheck = screen?.callCheck
         replica.restore(from: snapshot) { [attempt] in done(attempt, $0) }
     }
 

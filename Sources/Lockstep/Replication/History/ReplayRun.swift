@@ -41,7 +41,7 @@ final class ReplayRun {
             )
         }
         if let former = reader.history.stored.schema,
-            let difference = actor.schema.difference(from: former, here: "this release", there: "the disk")
+            let difference = actor.schema.difference(fromDisk: former)
         {
             throw LockstepError(
                 .schemaMismatch,
@@ -143,7 +143,8 @@ final class ReplayRun {
         guard !differing.isEmpty else { return nil }
         return LogReplay.Difference(
             directory: directory, isSnapshot: isSnapshot, versions: first...position.version,
-            method: first == position.version ? actor.schema.methods.first { $0.number == method }?.name : nil,
+            method: first == position.version
+                ? actor.schema.methods.first { $0.numbers.contains { $0 == method } }?.name : nil,
             properties: Set((ours + theirs).filter { differing.contains($0.hash) }.map(\.name)).sorted())
     }
 }

@@ -21,6 +21,8 @@ struct ReplicaSnapshot: Sendable {
     /// The messages of each replica that were executed in this view, by the replica's place.
     let executed: [UInt64]
     let state: State
+    /// The check of the pending work in the state; nil if this build has written the state.
+    var callCheck: CallCheck?
 
     enum State: Sendable {
         /// The state as it was captured, to be encoded elsewhere.

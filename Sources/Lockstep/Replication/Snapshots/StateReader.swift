@@ -6,6 +6,8 @@ public struct StateReader: Sendable {
     /// The name under which a snapshot stores a level above 1.
     static let levelName = "lockstep.level"
 
+    /// The check of the pending work in the state; nil if this build has written the state.
+    package var callCheck: CallCheck?
     private var source: Source
     /// The level of the release that wrote the snapshot.
     private let level: Int

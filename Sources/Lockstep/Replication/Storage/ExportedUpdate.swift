@@ -29,7 +29,7 @@ extension HistoryReader {
             return
         }
         let end = snapshots.first { $0.position.version >= versions.upperBound }?.position ?? history.end
-        let names = Dictionary(history.stored.schema?.methods.map { ($0.number, $0.name) } ?? []) { first, _ in first }
+        let names = history.stored.schema?.methodsByNumber.mapValues(\.name) ?? [:]
         var senders = try LoggedState(first, in: self).header.view?.replicas ?? []
         var parts = try LoggedParts(after: first, in: self)
         try forEachRecord(from: first.position.index, to: end.index) { record in

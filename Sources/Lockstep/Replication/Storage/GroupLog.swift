@@ -9,6 +9,8 @@ final class GroupLog: Sendable {
     let group: GroupID
     let node: NodeLog
     let schema: ActorSchema
+    /// The schema that the directory had when another release opened it; nil if the release is the same.
+    let formerSchema: ActorSchema?
     /// Nil unless the history is signed.
     let signer: HistorySigner?
     /// The index up to which the entries of the last session have run.
@@ -49,7 +51,9 @@ final class GroupLog: Sendable {
         let stored = reader.history.stored
         self.build = build
         isNewRelease = stored.schema != nil && (stored.schema, stored.build) != (schema, build)
-        var release = isNewRelease ? ReleaseCheck(schema, of: group, against: stored) : nil
+        let former = isNewRelease ? stored.schema : nil
+        formerSchema = former
+        var release = former.map { ReleaseCheck(CallCheck(schema, after: [$0]), of: group, against: stored) }
         let damage = try release?.verify(&reader, decode: decode) ?? reader.verify()
         crashNote = CrashNote(of: group.name, on: node.store.disk, build: build)
         if let crash = crashNote?.read(), crash.isOfThisBuild, !reader.history.skips.avoids(crash.entry) {
@@ -85,7 +89,7 @@ final class GroupLog: Sendable {
         return intact
     }
 
-    @Sendable private static func pause() {
+    @Sendable static func pause() {
         let sleeper = Sleeper()
         sleeper.sleep(since: sleeper.wakes, until: Duration.milliseconds(1).deadline)
     }

@@ -94,7 +94,11 @@ extension GroupLog {
 
 extension LogSession {
     /// Writes the history that another member sends into this log. It blocks.
-    func receive(_ incoming: IncomingState) throws {
+    ///
+    /// - Parameters:
+    ///   - check: The check of the other members' calls; nil if all replicas run one build.
+    ///   - decode: Reads a snapshot into an instance that is dropped.
+    func receive(_ incoming: IncomingState, _ check: CallCheck?, decode: (LoggedState) throws -> Void) throws {
         var chunks = StateChunkReader(incoming)
         defer { chunks.finish() }
         let sender: LogSender = try chunks.read { try $0.read() }
@@ -102,7 +106,13 @@ extension LogSession {
         var part: LogTransfer = try chunks.read { try $0.read() }
         var snapshotBytes = 0
         switch part {
-        case .snapshot: snapshotBytes = try beginAnew(with: &part, from: sender, &chunks)
+        case .snapshot:
+            snapshotBytes = try beginAnew(with: &part, from: sender, &chunks) { reader in
+                guard let check, let last = reader.history.snapshots.last else { return }
+                var state = try LoggedState(last, in: reader)
+                state.callCheck = check
+                try decode(state)
+            }
         case .record(let position, _, _), .end(let position):
             // Signed entries become void only if an operator has accepted their loss.
             let signed = log.reader.history.signedHead?.position.index ?? 0
@@ -115,9 +125,10 @@ extension LogSession {
         case .layer, .frame: break
         }
         let start = log.reader.history.end
+        let calls = check ?? CallCheck(log.schema, after: [log.formerSchema].compactMap(\.self))
         var release =
             log.isNewRelease || sender.build != log.build
-            ? ReleaseCheck(log.schema, of: log.group, against: log.reader.history.stored) : nil
+            ? ReleaseCheck(calls, of: log.group, against: log.reader.history.stored) : nil
         try release?.begin(after: log.sharingReader)
         var (end, queued) = (start, 0)
         while case .record(end, let next, let count) = part {
@@ -137,10 +148,12 @@ extension LogSession {
 
     /// Replaces the history by the snapshots that come next and the entries between them, and returns their size. The history changes
     /// in one step, since this release may be unable to run the entries before the last snapshot.
-    private func beginAnew(with part: inout LogTransfer, from sender: LogSender, _ chunks: inout StateChunkReader)
-        throws
-        -> Int
-    {
+    ///
+    /// - Parameter check: Throws if this release cannot go on from the new history. The former history stays then.
+    private func beginAnew(
+        with part: inout LogTransfer, from sender: LogSender, _ chunks: inout StateChunkReader,
+        check: (HistoryReader) throws -> Void
+    ) throws -> Int {
         let store = log.node.store
         var reader = log.reader
         var (snapshots, files, archives) = ([Snapshot](), [SnapshotWriter](), [Archive]())
@@ -172,6 +185,7 @@ extension LogSession {
             }
         }
         reader.history.replace(with: snapshots, and: archives, of: sender.outline)
+        try check(reader)
         if reader.history.lacksPast(before: snapshots[0], for: log.policy.retention) {
             log.node.logger.warning(
                 "a history begins later than its retention asks, because no other member has more",

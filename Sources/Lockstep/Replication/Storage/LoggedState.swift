@@ -5,6 +5,8 @@ import Synchronization
 package struct LoggedState: Sendable {
     package let header: Header
     private let source: Source
+    /// The check of the pending work in the state; nil if this build has written the state.
+    var callCheck: CallCheck?
 
     private enum Source {
         case captured(CapturedState)
@@ -40,7 +42,7 @@ package struct LoggedState: Sendable {
             case .stored(let layers, let progress):
                 .incoming(try Self.merge(layers.map { ChunkSource($0, progress).begin() }))
             }
-        return ReplicaSnapshot(updates: header.updates, executed: [], state: state)
+        return ReplicaSnapshot(updates: header.updates, executed: [], state: state, callCheck: callCheck)
     }
 
     /// Returns a property of a stored state that is written in one piece; nil if there is none. It reads the top layer only.

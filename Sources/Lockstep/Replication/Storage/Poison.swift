@@ -76,6 +76,6 @@ extension LogEntry {
 extension ActorSchema? {
     /// Returns the name of a method in quotes, or its number if the name is not known.
     func quotedName(of number: UInt32) -> String {
-        "\"\(self?.methods.first { $0.number == number }?.name ?? ActorSchema.text(ofNumber: number))\""
+        "\"\(self?.method(numbered: number)?.name ?? ActorSchema.text(ofNumber: number))\""
     }
 }

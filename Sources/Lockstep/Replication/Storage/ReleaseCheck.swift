@@ -5,12 +5,14 @@ struct ReleaseCheck {
     private let group: GroupID
     private let schema: ActorSchema
     private let stored: StoredGroup
-    private let methods: [UInt32: ActorSchema.Method]
+    private let calls: CallCheck
     private var parts = LoggedParts()
 
-    init(_ schema: ActorSchema, of group: GroupID, against stored: StoredGroup) {
-        (self.schema, self.group, self.stored) = (schema, group, stored)
-        methods = Dictionary(schema.methods.map { ($0.number, $0) }) { first, _ in first }
+    init(_ calls: CallCheck, of group: GroupID, against stored: StoredGroup) {
+        self.calls = calls
+        self.group = group
+        self.stored = stored
+        schema = calls.schema
     }
 
     /// Verifies a history, and returns its damage. It blocks.
@@ -19,7 +21,7 @@ struct ReleaseCheck {
     ///   the group's level would lock both releases out.
     mutating func verify(_ reader: inout HistoryReader, decode: (LoggedState) throws -> Void) throws -> [LogError] {
         if let former = stored.schema,
-            let difference = schema.difference(from: former, here: "this release", there: "the disk")
+            let difference = schema.difference(fromDisk: former)
         {
             throw refusal(difference)
         }
@@ -32,7 +34,8 @@ struct ReleaseCheck {
             throw refusal(
                 "\(flaw), behind the last snapshot; `group.takeSnapshot()` in the former release writes a later one")
         }
-        let state = try LoggedState(snapshot, in: reader)
+        var state = try LoggedState(snapshot, in: reader)
+        state.callCheck = calls
         try check(level: state.header.level)
         do {
             try decode(state)
@@ -81,23 +84,15 @@ struct ReleaseCheck {
     private mutating func flaw(of entry: LogEntry, at position: LogPosition) -> String? {
         let former = stored.schema
         if entry.kind == .notifiedView, !schema.isViewAware { return "it lacks the method \(entry.method(in: former))" }
-        return parts.withWhole(of: entry, at: position) { [methods] in Self.flaw(of: $0, from: former, among: methods) }
+        return parts.withWhole(of: entry, at: position) { [calls] in Self.flaw(of: $0, calls) }
     }
 
-    private static func flaw(
-        of message: UnsafeRawBufferPointer, from former: ActorSchema?, among methods: [UInt32: ActorSchema.Method]
-    ) -> String? {
+    private static func flaw(of message: UnsafeRawBufferPointer, _ calls: CallCheck) -> String? {
         guard let header = CallHeader(message), header.kind.isUpdate, header.method != 0 else { return nil }
         return header.firstFlaw(in: message) { number, arguments in
-            guard let method = methods[number] else { return "it lacks the method \(former.quotedName(of: number))" }
             // The message of a timer omits arguments that exceed its size.
-            if header.kind == .timer, arguments.isEmpty { return nil }
-            do {
-                try method.parameters.check(arguments)
-                return nil
-            } catch {
-                return "it cannot decode the arguments (\(error)) of \(former.quotedName(of: number))"
-            }
+            let areOmitted = header.kind == .timer && arguments.isEmpty
+            return calls.flaw(ofCalling: number, with: areOmitted ? nil : arguments).map { "it \($0)" }
         }
     }
 

@@ -37,7 +37,7 @@ extension LockstepError {
     }
 
     static func notRestored(_ group: GroupID, _ error: any Error) -> LockstepError {
-        if let error = error as? LockstepError, error.code == .storageFailed { return error }
+        if let error = error as? LockstepError, [.storageFailed, .schemaMismatch].contains(error.code) { return error }
         return LockstepError(
             .decodingFailed, "The state of \"\(group)\" from another member cannot be decoded: \(error)",
             cause: error

@@ -17,6 +17,11 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     public internal(set) var change: String?
     /// The names of the cases of each enum with raw values, in the order of those values.
     public internal(set) var caseNames: [String: [String]]?
+    var local = LocalSchema()
+
+    private enum CodingKeys: CodingKey {
+        case type, level, methods, properties, types, isViewAware, change, caseNames
+    }
 
     /// Describes an actor.
     public init(
@@ -55,9 +60,11 @@ public struct ActorSchema: Sendable, Hashable, Codable {
         public let keys: [String]?
         /// The types of the parameters, in the process that has the actor; none in a schema that was received.
         var parameters = ParameterTypes()
+        /// The forms that omit default values, from the longest to the shortest; nil if there is none.
+        var shorterForms: [ShorterForm]?
 
         private enum CodingKeys: CodingKey {
-            case number, name, oldName, kind, signature, failure, parameterNames, keys
+            case number, name, oldName, kind, signature, failure, parameterNames, keys, shorterForms
         }
 
         /// The ways in which a method's calls run.

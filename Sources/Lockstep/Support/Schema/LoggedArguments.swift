@@ -10,7 +10,7 @@ struct LoggedArguments: Sendable {
     init() {}
 
     init(_ schema: ActorSchema) {
-        for method in schema.methods where method.kind == .update && !method.parameters.arePlain {
+        for method in schema.methodsByNumber.values where method.kind == .update && !method.parameters.arePlain {
             methods[method.number] = method
         }
     }

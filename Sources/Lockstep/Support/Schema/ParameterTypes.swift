@@ -1,6 +1,10 @@
+/// A function that returns the actor's calls inside the arguments of a message between shards.
+package typealias InnerCalls = @Sendable (UnsafeRawBufferPointer) throws -> [(method: UInt32, arguments: [UInt8])]
+
 /// The types of a method's parameters. Schemas are compared by the names of their types, so any two values are equal.
 struct ParameterTypes: Sendable, Hashable {
     var types: [any (Decodable & Sendable).Type] = []
+    var innerCalls: InnerCalls?
 
     private static let plainTypes: [Any.Type] = [
         Bool.self, Int.self, Int32.self, Int64.self, UInt.self, UInt8.self, UInt32.self, UInt64.self, Double.self,

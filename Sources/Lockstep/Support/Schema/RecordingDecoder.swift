@@ -2,7 +2,16 @@
 final class TypeRecord {
     /// The kind of values given to the initializer. Some types refuse empty values: `UUID` refuses the empty string.
     enum Attempt: CaseIterable {
-        case empty, identifiers
+        case empty, identifiers, timeZones
+
+        /// The string that the initializer gets.
+        var text: String {
+            switch self {
+            case .empty: ""
+            case .identifiers: "00000000-0000-0000-0000-000000000000"
+            case .timeZones: "GMT"
+            }
+        }
     }
 
     let describer: TypeDescriber
@@ -68,7 +77,7 @@ final class TypeRecord {
 
     /// Returns a made-up value of a type.
     func value<T: Decodable>(_ type: T.Type) throws -> T {
-        if attempt == .identifiers, let text = "00000000-0000-0000-0000-000000000000" as? T { return text }
+        if attempt != .empty, let text = attempt.text as? T { return text }
         guard let sample = describer.samples[describer.describe(type)] else { throw NoSample() }
         return try sample.withUnsafeBytes { bytes in
             var reader = WireReader(bytes)
@@ -91,10 +100,7 @@ struct RecordingDecoder: Decoder {
         return KeyedDecodingContainer(RecordingFields(record: record))
     }
 
-    func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-        record.noteOpaque()
-        throw NoSample()
-    }
+    func unkeyedContainer() -> any UnkeyedDecodingContainer { RecordingElements(record) }
 
     func singleValueContainer() -> any SingleValueDecodingContainer { self }
 }
@@ -147,12 +153,12 @@ private struct RecordingFields<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     func nestedContainer<Nested: CodingKey>(
         keyedBy type: Nested.Type, forKey key: Key
-    ) throws -> KeyedDecodingContainer<Nested> {
-        guard record.isInCase else { throw opaque() }
+    ) -> KeyedDecodingContainer<Nested> {
+        if !record.isInCase { record.noteOpaque() }
         return KeyedDecodingContainer(RecordingFields<Nested>(record: record))
     }
 
-    func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer { throw opaque() }
+    func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedDecodingContainer { RecordingElements(record) }
 
     func superDecoder() throws -> any Decoder { throw opaque() }
 
@@ -162,6 +168,41 @@ private struct RecordingFields<Key: CodingKey>: KeyedDecodingContainerProtocol {
         record.noteOpaque()
         return NoSample()
     }
+}
+
+/// An unkeyed container of made-up values. It reveals no shape, but lets a type such as `Decimal` have a sample, without which the
+/// fields after it could not be described.
+private struct RecordingElements: UnkeyedDecodingContainer {
+    /// The most values, which ends an initializer that reads until an error.
+    private static let countMax = 64
+
+    private let record: TypeRecord
+    private(set) var currentIndex = 0
+    var codingPath: [any CodingKey] { [] }
+    var count: Int? { nil }
+    /// True, so that a collection stays empty.
+    var isAtEnd: Bool { true }
+
+    init(_ record: TypeRecord) {
+        self.record = record
+        record.noteOpaque()
+    }
+
+    mutating func decode<T: Decodable>(_ type: T.Type) throws -> T {
+        guard currentIndex < Self.countMax else { throw NoSample() }
+        currentIndex += 1
+        return try record.value(type)
+    }
+
+    func decodeNil() -> Bool { false }
+
+    func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type) throws -> KeyedDecodingContainer<Nested> {
+        throw NoSample()
+    }
+
+    func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer { throw NoSample() }
+
+    func superDecoder() throws -> any Decoder { throw NoSample() }
 }
 
 // The standard library's default for integers of 128 bits throws, and takes precedence over the generic methods.

@@ -1,9 +1,19 @@
 /// Compares types of two members, and their nested types.
 struct TypeComparison {
+    /// The differences that a comparison allows, beside optional fields.
+    struct Rules {
+        var allowsMoreCasesHere = false
+        var allowsMoreCasesThere = false
+        /// True if the other side, such as a disk, never reads the values of this side.
+        var isOneWay = false
+    }
+
     let here: String
     let there: String
     private let types: [String: TypeShape]
     private let others: [String: TypeShape]
+    private let caseNames: (here: [String: [String]], there: [String: [String]])
+    private let rules: Rules
     /// The pairs whose comparison has begun, since a type may contain itself.
     private var compared: Set<Pair> = []
 
@@ -12,11 +22,16 @@ struct TypeComparison {
         let other: String
     }
 
-    init(_ types: [String: TypeShape], _ others: [String: TypeShape], here: String, there: String) {
-        (self.types, self.others, self.here, self.there) = (types, others, here, there)
+    init(_ schema: ActorSchema, _ other: ActorSchema, here: String, there: String, _ rules: Rules) {
+        self.here = here
+        self.there = there
+        self.rules = rules
+        types = schema.types
+        others = other.types
+        caseNames = (schema.caseNames ?? [:], other.caseNames ?? [:])
     }
 
-    /// Describes how the two types of `subject` differ; nil if each member can read the other's encoding.
+    /// Describes how the two types of `subject` differ; nil if the rules allow all differences.
     mutating func difference(_ type: String, _ other: String, of subject: String) -> String? {
         difference(type, other, at: Place(subject: subject, type: type))
     }
@@ -41,6 +56,7 @@ struct TypeComparison {
         guard compared.insert(Pair(type: type, other: other)).inserted else { return nil }
         switch (types[type], others[other]) {
         case (.optional(let one)?, .optional(let two)?): return difference(one, two, at: place)
+        case (.optional(let one)?, _) where rules.isOneWay: return difference(one, other, at: place)
         case (.array(let one)?, .array(let two)?), (.set(let one)?, .set(let two)?):
             return difference(one, two, at: place.inside("[]"))
         case (.dictionary(let key, let value)?, .dictionary(let otherKey, let otherValue)?):
@@ -50,7 +66,9 @@ struct TypeComparison {
             return difference(fields, isWhole, otherFields, otherIsWhole, at: place)
         case (.cases(let cases)?, .cases(let otherCases)?): return difference(cases, otherCases, at: place)
         case (.rawValues(let one, let values)?, .rawValues(let two, let otherValues)?):
-            return difference(one, two, at: place)
+            let named = Self.values(values, named: caseNames.here[type])
+            let otherNamed = Self.values(otherValues, named: caseNames.there[other])
+            return difference(one, two, at: place) ?? movedCase(named, otherNamed, at: place)
                 ?? missingCase(Set(values), Set(otherValues), at: place)
         case (let shape, let otherShape):
             if type != other { return "\(place.words) is \(type) on \(here), and \(other) on \(there)" }
@@ -66,6 +84,8 @@ struct TypeComparison {
     ) -> String? {
         let names = Dictionary(fields.map { ($0.name, $0.type) }) { first, _ in first }
         let otherNames = Dictionary(others.map { ($0.name, $0.type) }) { first, _ in first }
+        // A field that is dropped while another is added may have been renamed, and would lose its value.
+        let mayDropFields = rules.isOneWay && names.keys.allSatisfy { otherNames[$0] != nil }
         for name in (fields + others.filter { names[$0.name] == nil }).map(\.name) {
             let place = place.inside(".\(name)")
             switch (names[name], otherNames[name]) {
@@ -73,7 +93,7 @@ struct TypeComparison {
                 if let difference = difference(one, two, at: place) { return difference }
             case (let one?, nil) where othersAreWhole && !types.isOptional(one):
                 return "\(place.words) is \(one) on \(here), and missing on \(there); make it optional"
-            case (nil, let two?) where isWhole && !self.others.isOptional(two):
+            case (nil, let two?) where isWhole && !mayDropFields && !self.others.isOptional(two):
                 return "\(place.words) is missing on \(here), and \(two) on \(there); make it optional"
             default: break
             }
@@ -89,26 +109,43 @@ struct TypeComparison {
         if let missing = missingCase(Set(fields.keys), Set(otherFields.keys), at: place) { return missing }
         for element in cases {
             let place = place.inside(".\(element.name)")
-            let same = otherFields[element.name] ?? []
+            guard let same = otherFields[element.name] else { continue }
             if let difference = difference(element.fields, true, same, true, at: place) { return difference }
         }
         return nil
     }
 
-    /// Describes a case that only one of the members has; nil if there is none.
+    /// Describes a case that only one of the members has, and that the rules do not allow; nil if there is none.
     private func missingCase(_ names: Set<String>, _ others: Set<String>, at place: Place) -> String? {
-        if let name = names.subtracting(others).min() {
-            return "\(place.words) may be \"\(name)\" on \(here), and not on \(there)"
+        let fix = "keep all cases, and add new cases in a higher level"
+        if !rules.allowsMoreCasesHere, let name = names.subtracting(others).min() {
+            return "\(place.words) may be \"\(name)\" on \(here), and not on \(there); \(fix)"
         }
-        return others.subtracting(names).min().map { name in
-            "\(place.words) may be \"\(name)\" on \(there), and not on \(here)"
+        if !rules.allowsMoreCasesThere, let name = others.subtracting(names).min() {
+            return "\(place.words) may be \"\(name)\" on \(there), and not on \(here); \(fix)"
         }
+        return nil
+    }
+
+    /// Describes a case with two raw values. A new case in the middle of an `Int` enum renumbers the later cases.
+    private func movedCase(_ values: [String: String], _ others: [String: String], at place: Place) -> String? {
+        for (name, value) in values.sorted(by: { $0.key < $1.key }) {
+            guard let other = others[name], other != value else { continue }
+            return
+                "\(place.words) writes \"\(name)\" as \(value) on \(here), and as \(other) on \(there); keep its raw value"
+        }
+        return nil
+    }
+
+    /// Returns the raw values of an enum by the names of their cases.
+    private static func values(_ values: [String], named names: [String]?) -> [String: String] {
+        Dictionary(zip(names ?? [], values)) { first, _ in first }
     }
 }
 
 extension [String: TypeShape] {
     /// Returns the type that determines the encoding: the type itself, or the content of its transparent wrappers.
-    fileprivate func withoutWrappers(_ type: String) -> String {
+    func withoutWrappers(_ type: String) -> String {
         var type = type
         // A schema that a peer sends may contain cycles.
         for _ in 0..<WireLimit.depth {

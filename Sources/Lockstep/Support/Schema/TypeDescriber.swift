@@ -5,6 +5,10 @@ final class TypeDescriber {
     private(set) var samples: [String: [UInt8]] = [:]
     /// The names of the cases of each enum with raw values.
     private(set) var caseNames: [String: [String]] = [:]
+    /// The types of the references to other groups.
+    private(set) var references: [any ActorReferring.Type] = []
+    /// The types that could be described only in part, each with the place at which its description ends.
+    private(set) var partialTypes: [String] = []
     private var names: [ObjectIdentifier: String] = [:]
 
     /// Describes a type and returns its name.
@@ -32,6 +36,12 @@ final class TypeDescriber {
         }
         if case .rawValues? = shapes[name], let enumeration = type as? any RawRepresentable.Type {
             caseNames[name] = Self.caseNames(of: enumeration)
+        }
+        if let reference = type as? any ActorReferring.Type { references.append(reference) }
+        if case .fields(let fields, isWhole: false)? = shapes[name] {
+            partialTypes.append(fields.last.map { "\(name), after the field \"\($0.name)\"" } ?? "\(name), all fields")
+        } else if shapes[name] == nil, EnumCases.count(of: type) != nil {
+            partialTypes.append("\(name), all cases")
         }
         return name
     }
@@ -138,7 +148,7 @@ final class TypeDescriber {
             if record.isWhole { break }
         }
         shapes[name] = best?.shape
-        samples[name] = samples[name] ?? Self.arrays.first { Self.reads(type, $0) }
+        samples[name] = ([samples[name]].compactMap(\.self) + Self.arrays).first { Self.reads(type, $0) }
     }
 
     /// An empty array, which a collection such as `Data` can read, and a pair of zeros for `Duration` and ranges.

@@ -48,7 +48,8 @@ public struct TypeDescription {
         sample = values.first.flatMap { TypeDescriber.encoded($0) }
     }
 
-    private static func map(_ fields: [String: [UInt8]]) -> [UInt8]? {
+    /// Returns the encoding of a value with these encoded fields.
+    static func map(_ fields: [String: [UInt8]]) -> [UInt8]? {
         var writer = WireWriter()
         do {
             var sorter = WireSorter(writer)

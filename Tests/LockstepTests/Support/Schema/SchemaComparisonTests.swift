@@ -24,6 +24,8 @@ private enum First {
 
     enum Move: Codable, Sendable { case up(Int), down }
 
+    enum Rank: Int, Codable, Sendable { case low, high }
+
     struct Name: RawRepresentable, Codable, Sendable { var rawValue: String }
 }
 
@@ -41,6 +43,10 @@ private enum Second {
         var author: String?
     }
 
+    enum Rank: Int, Codable, Sendable { case low, middle, high }
+
+    struct Titled: Codable, Sendable { var title: String? }
+
     struct Longer: Codable, Sendable {
         var text: String
         var author: String
@@ -57,13 +63,14 @@ private enum Second {
 
 @Suite("Schema comparison")
 struct SchemaComparisonTests {
+    private func schema(_ type: any Sendable.Type, level: Int = 1) -> ActorSchema {
+        var builder = SchemaBuilder(Self.self, level: level)
+        builder.add(1, "receive(_:of:)", taking: [Int.self, type], returning: Void.self)
+        return builder.schema
+    }
+
     private func difference(_ one: any Sendable.Type, _ other: any Sendable.Type) -> String? {
-        func schema(_ type: any Sendable.Type) -> ActorSchema {
-            var builder = SchemaBuilder(Self.self)
-            builder.add(1, "receive(_:of:)", taking: [Int.self, type], returning: Void.self)
-            return builder.schema
-        }
-        return schema(one).difference(from: schema(other), here: "a", there: "b")
+        schema(one).difference(from: schema(other), here: "a", there: "b")
     }
 
     @Test("Different spellings of one type are compatible")
@@ -99,20 +106,62 @@ struct SchemaComparisonTests {
                 == "receive(_:of:) argument 2, Longer.author, is String on a, and missing on b; make it optional")
     }
 
-    @Test("An added enum case is incompatible")
+    @Test("An added enum case is incompatible within one level")
     func mayNotHaveMoreCases() {
+        let fix = "keep all cases, and add new cases in a higher level"
         #expect(
             difference(First.Step.self, Second.Step.self)
-                == "receive(_:of:) argument 2 may be \"back\" on b, and not on a")
+                == "receive(_:of:) argument 2 may be \"back\" on b, and not on a; \(fix)")
         #expect(
             difference([First.Level].self, [Second.Level].self)
-                == "receive(_:of:) argument 2, [Level][], may be \"high\" on a, and not on b")
+                == "receive(_:of:) argument 2, [Level][], may be \"high\" on a, and not on b; \(fix)")
         #expect(
             difference(First.Kind.self, Second.Kind.self)
-                == "receive(_:of:) argument 2 may be \"huge\" on b, and not on a")
+                == "receive(_:of:) argument 2 may be \"huge\" on b, and not on a; \(fix)")
         #expect(
             difference(First.Move.self, Second.Move.self)
-                == "receive(_:of:) argument 2 may be \"back\" on b, and not on a")
+                == "receive(_:of:) argument 2 may be \"back\" on b, and not on a; \(fix)")
+    }
+
+    @Test("A higher level may add enum cases, but may neither remove nor renumber a case")
+    func casesOfAHigherLevel() {
+        func upgrade(_ old: any Sendable.Type, _ new: any Sendable.Type) -> String? {
+            schema(new, level: 2).difference(from: schema(old), here: "a", there: "b")
+        }
+        #expect(upgrade(First.Step.self, Second.Step.self) == nil)
+        #expect(upgrade(First.Move.self, Second.Move.self) == nil)
+        #expect(upgrade(First.Level.self, Second.Level.self)?.contains("may be \"high\" on b") == true)
+        #expect(
+            upgrade(First.Rank.self, Second.Rank.self)?.contains("writes \"high\" as 2 on a, and as 1 on b") == true)
+    }
+
+    @Test("A release must read its disk, but the release of the disk need not read the new values")
+    func disk() {
+        func reads(_ new: any Sendable.Type, _ old: any Sendable.Type, ofLevel level: Int = 1) -> Bool {
+            schema(new).difference(fromDisk: schema(old, level: level)) == nil
+        }
+        #expect(reads(Second.Kind.self, First.Kind.self) && !reads(First.Kind.self, Second.Kind.self))
+        #expect(reads(First.Note.self, Second.Longer.self) && !reads(Second.Longer.self, First.Note.self))
+        #expect(reads(Int?.self, Int.self) && !reads(Int.self, Int?.self))
+        #expect(reads(First.Kind.self, Second.Kind.self, ofLevel: 2), "a member may roll back")
+        #expect(!reads(Second.Titled.self, First.Note.self), "a renamed field would lose its value")
+        #expect(!reads(Second.Rank.self, First.Rank.self))
+    }
+
+    @Test("A new enum case is found at any depth of an argument")
+    func unknownCases() throws {
+        typealias Plans = [Second.Kind: [Second.Step?]]
+        let cases = try #require(
+            UnknownCases(to: schema([First.Kind: [First.Step?]].self), from: schema(Plans.self, level: 2)))
+        func unknown(in plans: Plans) throws -> String? {
+            var call = CallArguments()
+            try call.add(1)
+            try call.add(plans)
+            return call.withBytes { cases.first(in: $0, of: 1)?.words }
+        }
+        #expect(try unknown(in: [.small: [nil, .both(.go(1), .stop)], .large: []]) == nil)
+        #expect(try unknown(in: [.small: [nil, .both(.go(1), .back)], .large: []]) == "the case \"back\" of Step")
+        #expect(try unknown(in: [.huge: []]) == "the case \"huge\" of Kind")
     }
 
     @Test("Property types and error types are compared too")

@@ -1,4 +1,5 @@
 import Foundation
+import LockstepTesting
 import Testing
 
 @testable import Lockstep
@@ -44,7 +45,7 @@ private enum Plain {
     struct Picky: Codable {
         init(from decoder: any Decoder) throws {
             var container = try decoder.unkeyedContainer()
-            _ = try container.decode(String.self)
+            guard try container.decode(String.self) == "one" else { throw CancellationError() }
         }
 
         func encode(to encoder: any Encoder) throws {
@@ -59,6 +60,15 @@ private enum Plain {
         var picky: Picky
         var last: Int
     }
+
+    struct Holder<Value: Codable>: Codable {
+        var value: Value
+        var last: Int
+    }
+
+    enum Price: Codable { case free, fixed(Decimal, since: URL) }
+
+    @Replicated distributed actor Archive { distributed func add(_ partial: Partial) {} }
 
     final class Node: Codable {
         var next: Node?
@@ -144,6 +154,30 @@ struct TypeDescriberTests {
                 == fields(["first": "Int", "payload": "Payload", "picky": "Picky"], isWhole: false))
         #expect(shape(EncodingTests.Loose.self) == nil)
         #expect(shape(EncodingTests.Endless.self) == .single("Endless?"))
+    }
+
+    @Test("The fields after a value of Foundation or of the standard library are described")
+    func beyondLibraryValues() {
+        func describe<Value: Codable>(_ type: Value.Type) {
+            #expect(shape(Plain.Holder<Value>.self) == fields(["value": describer.describe(type), "last": "Int"]))
+        }
+        let types: [any Codable.Type] = [
+            Decimal.self, URL.self, UUID.self, Date.self, Data.self, TimeZone.self, Locale.self, DateInterval.self,
+            DateComponents.self, URLComponents.self, IndexPath.self, CGRect.self, Measurement<UnitLength>.self,
+            Duration.self,
+            ClosedRange<Date>.self, Range<Decimal>.self, Plain.Price.self,
+        ]
+        for type in types { describe(type) }
+        #expect(describer.partialTypes == [])
+    }
+
+    @Test("Hosting logs the field at which a description ends", .timeLimit(.minutes(1)))
+    func partialDescriptionIsLogged() async throws {
+        let log = LogLines()
+        try await withTestCluster(of: 1, logger: log.logger) { cluster in
+            _ = try await cluster.host("archive") { Plain.Archive(actorSystem: $0) }
+            try await log.wait(for: "described only in part", "Partial, after the field", "picky")
+        }
     }
 
     @Test("Two types with the same name get distinct descriptions")
