@@ -227,6 +227,7 @@ extension Divergence {
             "lastUpdate": versions.upperBound,
             "properties": properties,
             "keys": keys,
+            "isRepaired": isRepaired,
         ]
     }
 }

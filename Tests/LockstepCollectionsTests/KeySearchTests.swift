@@ -25,6 +25,7 @@ struct KeySearchTests {
         try await withCluster(of: 3) { nodes in
             var (options, shelves) = (GroupOptions(), [Shelves.Handle]())
             options.auditInterval = 1
+            options.onDivergence = .report
             for node in nodes {
                 let isFaulty = node === nodes[2]
                 shelves.append(

@@ -3,6 +3,19 @@ import Testing
 
 @testable import Lockstep
 
+/// Begins with another state on each member.
+@Replicated
+distributed actor Nameplate {
+    private var name: String
+
+    init(_ name: String, actorSystem: LockstepSystem) {
+        self.name = name
+        self.actorSystem = actorSystem
+    }
+
+    distributed func read() -> String { name }
+}
+
 /// The built program, and members that know each other by TCP alone.
 @Suite("The members command")
 struct MembersProcessTests {
@@ -50,6 +63,27 @@ struct MembersProcessTests {
         #expect(run.status == .code(0), "\(run.text)")
         let error = await #expect(throws: LockstepError.self) { try await notes.add("second") }
         #expect(error?.code == .groupDeleted)
+        await b.leave()
+        await a.leave()
+    }
+
+    @Test("`group keep` lets a group whose replicas differ go on with the chosen replica")
+    func keepsAReplica() async throws {
+        async let first = join("a")
+        async let second = join("b")
+        let (a, b) = try await (first, second)
+        var options = GroupOptions()
+        options.auditInterval = 1
+        options.savesEvidence = false
+        let plate = try await a.host("plate", options: options) { Nameplate("a", actorSystem: $0) }
+        _ = try await b.host("plate", options: options) { Nameplate("b", actorSystem: $0) }
+        let words = ["group", "keep", "plate", "--member", "b", "--cluster", cluster]
+        #expect(try await CommandRun(words).status == .code(1))
+        await #expect(throws: LockstepError.self) { while true { _ = try await plate.read() } }
+        let run = try await CommandRun(words)
+        #expect(run.status == .code(0), "\(run.text)")
+        while try await plate.group.status().placement.suspension != nil { try await Task.sleep(for: .milliseconds(1)) }
+        #expect(try await plate.read() == "b")
         await b.leave()
         await a.leave()
     }

@@ -28,7 +28,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The replicas of {{ $labels.group }} differ."
-          reason: Callers get different answers, and the difference never mends itself.
+          reason: Callers may have got different answers. A refill does not fix the code that caused the difference.
       - alert: LockstepViewsChangeOften
         expr: changes(lockstep_view[10m]) > 3
         for: 30m

@@ -63,6 +63,9 @@ struct SimCommand: AsyncParsableCommand {
     @Flag(help: "Simulate a durable group in such clusters, with restarts of all nodes and faults of their disks.")
     var durable = false
 
+    @Flag(help: "With --durable, make replicas differ. They must be equal again after the faults.")
+    var drift = false
+
     @Flag(help: "Simulate a sharded actor in such clusters, in memory and durable.")
     var shards = false
 
@@ -99,6 +102,7 @@ struct SimCommand: AsyncParsableCommand {
             throw ValidationError(
                 "Choose one of --raw, --coordination, --durable, --shards, --collectives, --recovery and --byzantine.")
         }
+        guard durable || !drift else { throw ValidationError("--drift needs --durable.") }
         _ = try subject()
     }
 
@@ -182,7 +186,8 @@ struct SimCommand: AsyncParsableCommand {
             let result = ClusterSimulation(rawSeed: seed, faults: faults, rules: rules, isTraced: true).run()
             (trace, violation) = (result.trace, result.violation)
         case .durable(let rules, let faults):
-            let result = DurableSimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
+            let result = DurableSimulation(seed: seed, faults: faults, rules: rules, drifts: drift, isTraced: true)
+                .run()
             (trace, violation) = (result.trace, result.violation)
         case .recovery(let rules, let faults):
             let result = RecoverySimulation(seed: seed, faults: faults, rules: rules, isTraced: true).run()
@@ -212,7 +217,8 @@ struct SimCommand: AsyncParsableCommand {
             case .multicast(let rules): SimulationCampaign(seeds: range, rules: rules)
             case .cluster(let rules, let faults): SimulationCampaign(seeds: range, faults: faults, rules: rules)
             case .raw(let rules, let faults): SimulationCampaign(seeds: range, rawWith: faults, rules: rules)
-            case .durable(let rules, let faults): SimulationCampaign(seeds: range, durableWith: faults, rules: rules)
+            case .durable(let rules, let faults):
+                SimulationCampaign(seeds: range, durableWith: faults, rules: rules, drifts: drift)
             case .recovery(let rules, let faults): SimulationCampaign(seeds: range, recoveryWith: faults, rules: rules)
             case .coordination(let flaw, let faults):
                 SimulationCampaign(seeds: range, coordinationWith: faults, flaw: flaw)
@@ -259,7 +265,7 @@ struct SimCommand: AsyncParsableCommand {
     private func replayCommand(_ seed: UInt64) -> String {
         let flags = [
             "raw": raw, "coordination": coordination, "durable": durable, "shards": shards, "recovery": recovery,
-            "collectives": collectives, "byzantine": byzantine,
+            "collectives": collectives, "byzantine": byzantine, "drift": drift,
         ]
         let flag = flags.first(where: \.value).map { " --\($0.key)" } ?? ""
         return "lockstep-lab sim --replay \(seed)\(flag)"

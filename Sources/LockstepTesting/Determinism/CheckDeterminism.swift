@@ -70,6 +70,7 @@ extension Node {
     ) async throws -> Replica.Handle {
         var options = GroupOptions()
         (options.auditInterval, options.auditsAll, options.restoresOneIn) = (1, true, restoringOneIn)
+        options.onDivergence = .report
         return try await host("determinism", options: options, performing: { _, _ in }, make)
     }
 }

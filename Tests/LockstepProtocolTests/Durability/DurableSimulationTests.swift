@@ -12,6 +12,14 @@ struct DurableSimulationTests {
         }
     }
 
+    @Test("Simulated replicas that differ become equal again, and lose no call, through restarts and all faults")
+    func replicasThatDiffer() {
+        for seed: UInt64 in 1...10 {
+            let violation = DurableSimulation(seed: seed, drifts: true).run().violation
+            #expect(violation == nil, "seed \(seed): lockstep-lab sim --durable --drift --replay \(seed)")
+        }
+    }
+
     @Test(
         "The durable simulation finds a violation when a rule is disabled",
         arguments: Rules.durability.names)

@@ -49,6 +49,10 @@ final class CallProgram: Program, @unchecked Sendable {
     private let options: GroupOptions
     /// The number of calls in the last answer to a local query.
     private(set) var localCount = 0
+    /// True if some calls leave another state on this node than on the others, until the faults end.
+    var drifts = false
+    /// The page in which this node's replica may differ, after the last call that it has run.
+    private(set) var driftingPage: String?
     private var isDurable: Bool { options.durability != .inMemory }
     /// The time at which each open call began, and the time until which the process was stopped, by its clock.
     private var openCalls: [UInt64: Int64] = [:]
@@ -87,13 +91,16 @@ final class CallProgram: Program, @unchecked Sendable {
         var options = options
         options.build = process.world.scenario.mixesBuilds ? NovelCall.build : 0
         options.usesCanary = process.world.scenario.usesCanary
+        options.savesEvidence = false
         do {
             let handle = try await engine.member.host(caller.group, placement: caller.placement, options: options) {
                 [isDurable] in
-                Chronicle(actorSystem: $0, hasPages: isDurable) { [unowned self] call, isBad in
-                    engine.noteUpdate()
-                    if isBad { end(at: call, caller.book) }
-                }
+                Chronicle(
+                    actorSystem: $0, hasPages: isDurable, drift: { [unowned self] in drift($0) },
+                    run: { [unowned self] call, isBad in
+                        engine.noteUpdate()
+                        if isBad { end(at: call, caller.book) }
+                    })
             }
             callers[place].handle = handle
             process.note("hosts the group \(caller.group)")
@@ -107,6 +114,15 @@ final class CallProgram: Program, @unchecked Sendable {
     }
 
     func end() { openCalls = [:] }
+
+    private func drift(_ page: String?) -> String? {
+        driftingPage = page
+        if drifts, !engine.hasEnded, !process.world.isHealed, process.world.random.oneIn(12) {
+            process.note("makes its replica differ")
+            driftingPage = "\(process.world.random.next())"
+        }
+        return driftingPage
+    }
 
     /// Crashes the process in the middle of a call.
     private func end(at call: UInt64, _ book: CallBook) {

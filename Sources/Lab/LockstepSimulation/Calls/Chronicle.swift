@@ -12,13 +12,20 @@ distributed actor Chronicle {
     /// A hook that acts on the process while it runs a call. A bad call ends the process.
     @Local private var run: @Sendable (_ call: UInt64, _ isBad: Bool) -> Void
 
+    /// A hook that replaces one page in each call, and so can make this replica differ.
+    @Local private var drift: @Sendable (_ page: String?) -> String?
+
+    private static let driftingPage: UInt64 = 100
     private static let firstPages = ReplicatedMap(
         (0..<70).map { (key: UInt64($0), value: String(repeating: "-", count: 30)) })
 
-    init(actorSystem: LockstepSystem, hasPages: Bool, run: @escaping @Sendable (_ call: UInt64, _ isBad: Bool) -> Void)
-    {
+    init(
+        actorSystem: LockstepSystem, hasPages: Bool, drift: @escaping @Sendable (_ page: String?) -> String?,
+        run: @escaping @Sendable (_ call: UInt64, _ isBad: Bool) -> Void
+    ) {
         let pages = hasPages ? Self.firstPages : [:]
         (self.run, self.pages, pagesDigest) = (run, pages, pages.digest)
+        self.drift = drift
         self.actorSystem = actorSystem
     }
 
@@ -28,6 +35,7 @@ distributed actor Chronicle {
         calls.append(call)
         let isIntact = pagesDigest == pages.digest
         if !pages.isEmpty { (pages[call % 90], pages[70 + call * 7 % 20]) = ("\(call)", nil) }
+        if let page = drift(pages[Self.driftingPage]) { pages[Self.driftingPage] = page }
         pagesDigest = isIntact ? pages.digest : nil
         return calls.count
     }

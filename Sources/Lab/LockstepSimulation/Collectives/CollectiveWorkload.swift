@@ -97,7 +97,7 @@ private final class CollectiveProgram: Program, @unchecked Sendable {
     /// Pipelines a large update and a small one, again and again, and checks the outcomes that the group reports for any node's updates.
     private func callAndAsk() async {
         let handle = try? await engine.member.host("chronicle") {
-            Chronicle(actorSystem: $0, hasPages: false) { _, _ in }
+            Chronicle(actorSystem: $0, hasPages: false, drift: { $0 }, run: { _, _ in })
         }
         while let handle, isAlive, !workload.isOver {
             for isLarge in [true, false] where isAlive {

@@ -10,9 +10,12 @@ struct DurableSetup: CustomStringConvertible {
     let replicas: Int?
     let isOneHost: Bool
     let segmentBytes: Int
+    /// True if some updates are not deterministic.
+    let drifts: Bool
     private(set) var options = GroupOptions(durability: .everyMember)
 
-    init(_ random: inout SeededRandom) {
+    init(_ random: inout SeededRandom, drifts: Bool = false) {
+        self.drifts = drifts
         nodeCount = random.pick([1, 2, 3, 3, 3, 3, 4, 5])
         replicas = nodeCount > 1 && random.oneIn(4) ? random.pick(1...nodeCount - 1) : nil
         isOneHost = random.oneIn(3)
@@ -20,6 +23,10 @@ struct DurableSetup: CustomStringConvertible {
         options.snapshots.logBytes = random.pick([500, 4_000, 1 << 20])
         options.snapshots.retention = random.pick([.snapshots(1), .snapshots(2), .bytes(8_000), .everything])
         options.shrinksBelowMajority = random.oneIn(5)
+        if drifts {
+            options.auditInterval = 1
+            options.repairPause = .nanoseconds(500)
+        }
     }
 
     /// The least number of nodes that is a majority.

@@ -13,9 +13,15 @@ package struct DurableSimulation: Sendable {
     fileprivate let faults: ClusterFaults
     fileprivate let rules: Rules
     fileprivate let isTraced: Bool
+    fileprivate let drifts: Bool
 
     /// Creates a run. Disks fail only if `faults` has ``ClusterFaults/crash``; all nodes restart in any case.
-    package init(seed: UInt64, faults: ClusterFaults = .all, rules: Rules = .all, isTraced: Bool = false) {
+    ///
+    /// - Parameter drifts: True if replicas come to differ. They must be equal again after the faults.
+    package init(
+        seed: UInt64, faults: ClusterFaults = .all, rules: Rules = .all, drifts: Bool = false, isTraced: Bool = false
+    ) {
+        self.drifts = drifts
         (self.seed, self.faults, self.rules, self.isTraced) = (seed, faults, rules, isTraced)
     }
 
@@ -59,7 +65,7 @@ private final class DurableRun {
         let random = SharedRandom(SeededRandom(seed: simulation.seed))
         (self.simulation, self.random, damage) = (simulation, random, DirectoryDamage(random))
         trace = SimulationTrace(isOn: simulation.isTraced)
-        setup = random.draw { DurableSetup(&$0) }
+        setup = random.draw { DurableSetup(&$0, drifts: simulation.drifts) }
         directories = "abcde".prefix(setup.nodeCount).map { SimulatedDirectory("/\($0)", random: random) }
     }
 
@@ -247,9 +253,9 @@ private final class DurableRun {
 
 extension SimulationCampaign {
     /// Runs of a durable group, with restarts and faults.
-    package init(seeds: Range<UInt64>, durableWith faults: ClusterFaults, rules: Rules = .all) {
+    package init(seeds: Range<UInt64>, durableWith faults: ClusterFaults, rules: Rules = .all, drifts: Bool = false) {
         self.init(seeds: seeds) { seed in
-            let result = DurableSimulation(seed: seed, faults: faults, rules: rules).run()
+            let result = DurableSimulation(seed: seed, faults: faults, rules: rules, drifts: drifts).run()
             return Outcome(
                 violation: result.violation, deliveryCount: result.answeredCount, eventCount: result.eventCount)
         }

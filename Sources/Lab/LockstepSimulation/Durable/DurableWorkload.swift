@@ -25,12 +25,15 @@ final class DurableWorkload: Workload {
 
     func makeProgram(on engine: ClusterEngine) -> any Program {
         let placement: ReplicaPlacement = setup.replicas.map { .replicas($0) } ?? .everyone
-        return CallProgram(engine, [(DurableSetup.group, placement, book)], options: setup.options)
+        let program = CallProgram(engine, [(DurableSetup.group, placement, book)], options: setup.options)
+        program.drifts = setup.drifts
+        return program
     }
 
     /// Restarts nodes now and then. After the faults it starts all, and calls until ``isAtRest`` holds.
     private func supervise() {
         world.clock.schedule(after: 1_000) { [unowned self] in supervise() }
+        if setup.drifts { chooseReplica() }
         guard world.isHealed else {
             for node in Set(world.processes.values.map(\.index)).sorted() where world.random.oneIn(10) {
                 world.startIfDown(node)
@@ -39,13 +42,27 @@ final class DurableWorkload: Workload {
         }
         for node in 0..<nodeCount { world.startIfDown(node) }
         for program in replicas where program.isAtRest {
-            if !hasAnswered {
+            if !hasAnswered || !areReplicasEqual {
                 program.call(0, count: 1)
             } else if program.localCount < book.latest {
                 program.query(0, .local)
             }
         }
     }
+
+    /// Acts as an operator who chooses any replica, after a while.
+    private func chooseReplica() {
+        for process in world.alive where process.engine.member.awaitsChoice(in: DurableSetup.group) {
+            guard world.random.oneIn(4) else { continue }
+            process.note("is chosen by an operator")
+            process.engine.begin { [pollers = process.engine.member.pollers] in
+                pollers.keepOwnReplica(of: DurableSetup.group)
+            }
+            process.wake()
+        }
+    }
+
+    private var areReplicasEqual: Bool { Set(replicas.map(\.driftingPage)).count <= 1 }
 
     func heal() {
         world.disks?.heal()
@@ -61,7 +78,7 @@ final class DurableWorkload: Workload {
     /// True if all nodes run, an update was answered after the faults, and each replica has shown all calls.
     var isAtRest: Bool {
         let refusals = allowsRefusals ? world.alive.count { $0.engine.member.refuses(DurableSetup.group) } : 0
-        return hasAnswered && world.alive.count == nodeCount
+        return hasAnswered && areReplicasEqual && world.alive.count == nodeCount
             && replicas.count + refusals >= min(setup.replicas ?? nodeCount, nodeCount)
             && replicas.allSatisfy { $0.localCount >= book.latest }
     }

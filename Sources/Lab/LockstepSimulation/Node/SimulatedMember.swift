@@ -139,6 +139,9 @@ package final class SimulatedMember: @unchecked Sendable {
     /// True if this node refuses a durable group, because catching up would cut marked entries.
     package func refuses(_ group: GroupID) -> Bool { loop?.replicaState(of: group)?.refusal?.code == .incompatible }
 
+    /// True if the replicas of a group differ, and an operator has to choose the replica to keep.
+    func awaitsChoice(in group: GroupID) -> Bool { loop?.replicaState(of: group)?.refusal?.code == .replicasDiffer }
+
     /// Describes a durable group as this node sees it, with the reasons why it waits or the node has left.
     package func condition(of group: GroupID) -> String {
         let state = loop?.catalogue.state

@@ -9,10 +9,13 @@ extension ActorReplica {
         if let epoch {
             history.value.note(epoch.view, epoch.replicas, counts.value)
             history.value.begin(view)
+            let present = Set(replicas.map(\.incarnation))
+            audit.value.onceEqual.subtract(epoch.replicas.filter { !present.contains($0.incarnation) }.map(\.name))
         }
         (epoch, readParts) = ((view, replicas, level), PartialMessages())
         (counts.value.executed, counts.value.skipped) = (Array(repeating: 0, count: replicas.count), [])
         counts.value.shown = counts.value.executed
+        audit.value.pollRequests = [:]
         system.enter(view, replicas, at: level)
     }
 
@@ -81,5 +84,9 @@ extension ActorReplica {
         for place in counts.value.executed.indices where place < snapshot.executed.count {
             counts.value.executed[place] = snapshot.executed[place]
         }
+        audit.value.forgetHashes(upTo: updates)
+        // A task may have waited through a refill.
+        nonisolated(unsafe) let replica = self
+        actor.inIsolation { replica.noteChange(on: $0) }
     }
 }

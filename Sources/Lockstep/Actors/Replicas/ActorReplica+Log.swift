@@ -111,6 +111,7 @@ extension ActorReplica: RunnerHost {
         (system.isReplaying, history.value) = (false, CallHistory())
         if executed.count == counts.value.executed.count { counts.value.executed = executed }
         system.planTimers()
+        audit.value.forgetHashes(upTo: updates)
         queue.changes.begin(after: system.lastChanges)
         // A caller that has waited through a recovery may wait for an update that was replayed.
         nonisolated(unsafe) let replica = self

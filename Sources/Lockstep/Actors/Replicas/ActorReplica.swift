@@ -15,6 +15,10 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     let counts: ThreadBound<ReplicaCounts>
     private let messages = MessageBuffer()
     let audit: ThreadBound<StateAudit>
+    let ballots = BallotWork()
+    let repairPause: Duration
+    /// Nil unless this is the hosted replica of a group.
+    var evidence: EvidenceFile?
     /// True if the audit also compares the results of updates, and the hash of all results so far.
     private let auditsResults: Bool
     private var resultsHash: UInt64 = 0
@@ -68,6 +72,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         counts = ThreadBound(ReplicaCounts())
         audit = ThreadBound(StateAudit(interval: options.auditInterval, leavesOut: !options.auditsAll))
         auditsResults = options.auditsAll
+        repairPause = options.repairPause
         watch = ThreadBound(TurnWatch())
     }
 
@@ -531,7 +536,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     private func report(on actor: isolated Actor) {
         guard !system.isReplaying else { return }
         let began = now()
-        if let hash = audit.value.ofLargeState.take() { publish(hash) }
+        if let hash = audit.value.ofLargeState.take(), hash.version > audit.value.restoredVersion { publish(hash) }
         var hasher = Self.hash(of: actor, isQuick: audit.value.leavesOut)
         if auditsResults {
             hasher.combine(resultsHash, named: Divergence.results)
@@ -571,7 +576,10 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     private func compare(_ report: StateAudit.Report, of member: String) {
-        guard audit.value.compare(report, of: member), let divergence else { return }
+        let (properties, isNew) = audit.value.compare(report, of: member)
+        guard !properties.isEmpty else { return }
+        requestPoll(about: properties, with: member)
+        guard isNew, let divergence else { return }
         metrics.noteDivergence()
         logger.error("the replicas of a group differ: \(divergence)")
         requestSearch(among: divergence.properties)

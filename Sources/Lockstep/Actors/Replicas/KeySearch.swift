@@ -11,6 +11,8 @@ struct KeySearch {
         case request(property: String)
         case sketch(KeySketch, version: UInt64)
         case found(key: String, property: String)
+        /// Makes every replica vote in an ``AuditPoll``, with the state that it has at this position.
+        case vote(poll: UInt64, properties: [String])
 
         func message() throws -> CallArguments {
             var message = CallArguments()
@@ -72,6 +74,7 @@ extension ActorReplica {
             guard audit.value.keys.updateValue(key, forKey: property) == nil else { return }
             logger.error(
                 "the replicas of a group differ at a key", metadata: ["property": "\(property)", "key": "\(key)"])
+        case .vote(let poll, let properties): vote(in: poll, about: properties, on: actor)
         case nil: break
         }
     }

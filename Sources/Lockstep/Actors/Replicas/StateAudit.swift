@@ -43,6 +43,12 @@ struct StateAudit {
     /// The last version at which each other member had the same state.
     private var agreedVersions: [String: UInt64] = [:]
     private var firstDifference: Divergence?
+    /// The version at which the replica was last given its state.
+    private(set) var restoredVersion: UInt64 = 0
+    /// The pauses between this view's requests for a poll, by the member that differs.
+    var pollRequests: [String: RepairBackoff] = [:]
+    /// The names of the present replicas whose state has been equal to this replica's state.
+    var onceEqual: Set<String> = []
     var search: KeySearch?
     /// A key at which the replicas differ, by the name of its collection.
     var keys: [String: String] = [:]
@@ -81,7 +87,7 @@ struct StateAudit {
             thinning -= 1
         }
         lastHashed = hash.ended
-        if names.isEmpty { for field in hasher.fields { names[field.nameHash] = field.name } }
+        for field in hasher.fields where names[field.nameHash] == nil { names[field.nameHash] = field.name }
         let fields = hasher.fields.map { Report.Field(name: $0.nameHash, hash: $0.hash) }
         let report = Report(version: hash.version, hash: hasher.finalize(), fields: fields)
         own.append(report)
@@ -89,23 +95,32 @@ struct StateAudit {
         return report
     }
 
-    /// Compares another member's report with this node's; true if this finds the first difference.
-    mutating func compare(_ report: Report, of member: String) -> Bool {
-        guard firstDifference == nil else { return false }
+    /// Compares another member's report with this node's.
+    ///
+    /// - Returns: The properties that differ, and whether they have become the ``divergence``.
+    mutating func compare(_ report: Report, of member: String) -> (properties: [String], isNew: Bool) {
         guard let mine = own.last(where: { $0.version == report.version }) else {
             if report.version > own.last?.version ?? 0 { early[member] = report }
-            return false
+            return ([], false)
         }
-        let differences = mine.differences(from: report)
-        guard !differences.isEmpty else {
+        let properties = mine.differences(from: report).compactMap { names[$0] }.sorted()
+        guard !properties.isEmpty else {
             agreedVersions[member] = report.version
-            return false
+            onceEqual.insert(member)
+            if firstDifference?.member == member { firstDifference?.isRepaired = true }
+            return ([], false)
         }
-        let first = (agreedVersions[member] ?? 0) + 1
-        firstDifference = Divergence(
-            member: member, versions: first...report.version, properties: differences.compactMap { names[$0] }.sorted()
-        )
-        return true
+        guard firstDifference?.isRepaired != false else { return (properties, false) }
+        if firstDifference != nil { keys = [:] }
+        let first = min((agreedVersions[member] ?? 0) + 1, report.version)
+        firstDifference = Divergence(member: member, versions: first...report.version, properties: properties)
+        return (properties, true)
+    }
+
+    /// Forgets the hashes of a state that was replaced.
+    mutating func forgetHashes(upTo version: UInt64) {
+        own = []
+        restoredVersion = version
     }
 
     /// The reports of a version that came before this node had hashed it.

@@ -13,6 +13,8 @@ public struct GroupOptions: Sendable, Hashable {
     /// more than a hundredth of the time, some comparisons are skipped. A difference is logged, and is in
     /// ``GroupStatus/divergence``. A property that is a standard collection of more than 1 MiB is not compared.
     public var auditInterval = 1024
+    /// The response to replicas that provably differ. A group only reports them while any member that hosts it asks for that.
+    public var onDivergence = DivergenceResponse.repair
     /// The number of attempts at an external effect before it fails; nil means no limit. The value applies while this
     /// member runs the effects, as the sender of the lowest rank.
     public var effectAttemptsMax: Int?
@@ -68,9 +70,22 @@ public struct GroupOptions: Sendable, Hashable {
     package var positionMax = OrderedMulticast.positionMax
     /// True if the audit leaves out no version, however long hashing takes, and compares the results of updates too.
     package var auditsAll = false
+    /// The first pause before a repeated poll or refill. Simulations run on a shorter scale of time.
+    package var repairPause = Duration.seconds(1)
+    /// False in simulations, which must write no file of the host.
+    package var savesEvidence = true
 
     /// Creates the default options, which suit most groups.
     public init(durability: Durability = .inMemory) { self.durability = durability }
+
+    /// The response of a group to replicas that differ. See <doc:Determinism>.
+    public enum DivergenceResponse: Sendable, Hashable {
+        /// A replica in the minority stops serving, saves its state as evidence, and is refilled. If no majority can agree, calls
+        /// fail with ``LockstepError/Code/replicasDiffer``.
+        case repair
+        /// The difference appears in the log and in ``GroupStatus/divergence``. All replicas go on serving, and may answer differently.
+        case report
+    }
 
     /// The thread that runs a replica.
     public enum Execution: Sendable, Hashable {

@@ -9,6 +9,8 @@ public struct Divergence: Sendable, Hashable, Codable, CustomStringConvertible {
     /// One key at which replicas differ, as text, by the name of its property. The replicas search one property that is a collection of
     /// `LockstepCollections`, which takes about a second for each million elements. The key of an array is an index.
     public internal(set) var keys: [String: String] = [:]
+    /// True if a later audit has found the two replicas equal again, for example after a refill.
+    public internal(set) var isRepaired = false
 
     /// The name under which the check of determinism lists the results of updates among the properties.
     package static let results = "lockstep.results"
@@ -17,7 +19,8 @@ public struct Divergence: Sendable, Hashable, Codable, CustomStringConvertible {
     public var description: String {
         let places = properties.map { "\"\($0)\"" + (keys[$0].map { " at the key \($0)" } ?? "") }
         let names = places.isEmpty ? "" : " in " + places.joined(separator: ", ")
-        return "the replica of \(member) differs\(names) since one of the updates \(versions.lowerBound) to "
-            + "\(versions.upperBound)"
+        return
+            "the replica of \(member) \(isRepaired ? "differed" : "differs")\(names) since one of the updates \(versions.lowerBound) to "
+            + "\(versions.upperBound)\(isRepaired ? ", and is equal again" : "")"
     }
 }

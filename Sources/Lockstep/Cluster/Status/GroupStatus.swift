@@ -33,9 +33,8 @@ public struct GroupStatus: Sendable, Hashable, Codable {
     /// The members that have received or persisted less than others, the furthest behind first. A member that stays in this list
     /// delays the group: no message is delivered before every member has it.
     public let slow: [SlowMember]
-    /// The divergence of the replicas; nil as long as they are equal. A divergence is not repaired automatically:
-    /// restart the member whose replica is wrong, and look for code in the executed methods that behaves differently in
-    /// two processes.
+    /// The divergence of the replicas; nil if they have always been equal. It stays after a repair, because its cause does:
+    /// look for code in the executed methods that behaves differently in two processes.
     public let divergence: Divergence?
     /// The group's history in this member's data directory; nil for a group in memory.
     public let storage: Storage?

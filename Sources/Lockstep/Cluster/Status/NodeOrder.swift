@@ -15,6 +15,8 @@ package enum NodeOrder: Codable, Sendable {
     case listMembers
     /// Delete a group on all members: see ``Node/delete(_:)``.
     case delete(group: String)
+    /// Choose the replica to keep: see ``Node/keepReplica(of:on:)``.
+    case keep(group: String, member: String)
 
     /// The time that both ends have for an order and its answer.
     static let patience = Duration.seconds(5)

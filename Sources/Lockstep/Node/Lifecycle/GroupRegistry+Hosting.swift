@@ -24,6 +24,7 @@ extension GroupRegistry {
             let log = try await openLog(of: channel, first) { try self.make(channel.queue, thread, make) }
             var logger = logger
             logger[metadataKey: "group"] = "\(group)"
+            warnOfNestedCollections(in: first, logger)
             let worker = EffectWorker(
                 group: group, queue: channel.queue, registry: self, attemptsMax: options.effectAttemptsMax,
                 wantsResults: Replica.self is any ResultAware.Type,
@@ -44,6 +45,7 @@ extension GroupRegistry {
                     try self.make(channel.queue, thread, make)
                 }
                 replica.crashNote = log?.crashNote
+                if options.savesEvidence { replica.evidence = EvidenceFile(of: group, configuration) }
                 return replica
             }
             if let log { channel.past.withLock { $0 = PastReplicas(log, replayedActor(of: channel, make)) } }
@@ -61,6 +63,19 @@ extension GroupRegistry {
             metadata: [
                 "group": "\(channel.group)", "unchecked": "\(types.joined(separator: "; "))",
                 "fix": "mark these types with @Wire, or let `init(from:)` accept zero and empty values",
+            ])
+    }
+
+    /// Logs the sets and dictionaries of an actor that the macro cannot see, once for each type of actor.
+    private func warnOfNestedCollections<Replica: ReplicatedActor>(in actor: Replica, _ logger: Logger) {
+        guard checkedActors.withLock({ $0.insert(ObjectIdentifier(Replica.self)).inserted }) else { return }
+        let places = NestedCollections.places(in: actor)
+        guard !places.isEmpty else { return }
+        logger.warning(
+            "a nested `Set` or `Dictionary` has another order on each replica, and the macro cannot check its use",
+            metadata: [
+                "found": "\(places.joined(separator: "; "))",
+                "fix": "sort it before an update uses its order, or use `ReplicatedSet` or `ReplicatedMap`",
             ])
     }
 

@@ -220,6 +220,7 @@ final class GroupSurvey: Sendable {
 extension ShardEngine {
     /// Returns the state of the group, apart from a failure, which its queue knows.
     func state(in view: View, _ catalogue: CatalogueState) -> (GroupReport.State, reason: String?) {
+        if let dispute = catalogue.dispute(in: group) { return (.suspended, dispute.message) }
         if let suspension = catalogue.suspension(of: group) {
             return (.suspended, LockstepError.suspended(group, suspension).message)
         }

@@ -100,8 +100,9 @@ struct Diagnosis {
     private mutating func check(_ group: GroupReport, on poller: NodeReport.PollerReport) {
         if let divergence = group.replica.divergence {
             add(
-                .failure, .group, "In the group \"\(group.name)\", \(divergence).",
-                "Restart the member whose replica is wrong, and look for an update that is not deterministic.")
+                divergence.isRepaired ? .warning : .failure, .group, "In the group \"\(group.name)\", \(divergence).",
+                "Look for an update that is not deterministic. The log of a stopped replica names the file with its state."
+            )
         }
         if let obstacle = group.obstacle {
             let passes = [.restoring, .recovering, .busy].contains(group.state) || group.waitsForRollout

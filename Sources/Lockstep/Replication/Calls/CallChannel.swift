@@ -270,10 +270,10 @@ package final class CallChannel: Sendable {
         try await clock.waitUntilCompared(deadline: deadline)
         let (group, shard, queue, placement, positionMax) = (group, shard, queue, placement, options.positionMax)
         let screen = ArgumentScreen(group, schema, on: queue.poller)
-        queue.poller.run { loop in
+        queue.poller.run { [repairPause = options.repairPause] loop in
             let engine = ShardEngine(
                 group: group, queue: queue, placement: placement, delivery: delivery, positionMax: positionMax,
-                screen: screen, replica: replica()
+                screen: screen, repairPause: repairPause, replica: replica()
             )
             loop.add(engine, at: shard)
         }
@@ -294,7 +294,7 @@ package final class CallChannel: Sendable {
             group: group, schema: schema, plan: placement.plan, hasState: actorType != nil,
             isMovable: actorType != nil && !schema.isViewAware && !options.needsReplica, place: place,
             partition: partition, usesCanary: options.usesCanary, runsInline: options.execution == .inline,
-            build: options.build ?? actorType.map(BuildID.of) ?? 0,
+            build: options.build ?? actorType.map(BuildID.of) ?? 0, repairs: options.onDivergence == .repair,
             time: Timestamp(nanoseconds: clock.nanoseconds),
             directory: registry.pollers.log?[group].map { DataDirectory($0, shrinks: options.shrinksBelowMajority) }
         )

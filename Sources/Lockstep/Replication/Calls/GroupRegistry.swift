@@ -7,6 +7,9 @@ import Synchronization
 package final class GroupRegistry: Sendable {
     let pollers: Pollers
     let callTimeout: Duration
+    let configuration: NodeConfiguration
+    /// The actor types that were checked for nested sets and dictionaries.
+    let checkedActors = Mutex<Set<ObjectIdentifier>>([])
     /// The calls of this node to single members.
     let calls: MemberCalls
     private let currentView: @Sendable () -> View
@@ -61,6 +64,7 @@ package final class GroupRegistry: Sendable {
         self.calls = calls
         self.region = region
         self.catalogueQueue = catalogueQueue
+        self.configuration = configuration
         callTimeout = configuration.callTimeout
         ringSize = configuration.ringBytes
         parts = PartBudget(ValueLimit(bytes: configuration.valueLimitBytes))

@@ -51,6 +51,9 @@ extension CatalogueEntry {
     }
 
     func way(of node: UInt64) -> CallWay {
+        // This node's own queue has the error for the calls.
+        if disputed != nil { return .ownReplica }
+        if stage == .active, audit.stopped[node] != nil { return .otherMembers }
         guard stage == .active, !plan.isEveryone, let status = hosts[node]?.status else { return .ownReplica }
         guard status == .whole else { return .otherMembers }
         guard let move, move.from == node, move.isDrained || move.to.map(hasArrived) != false else {
@@ -71,7 +74,10 @@ extension CatalogueEntry {
 
     private func isStaying(_ node: UInt64) -> Bool { hosts[node]?.status == .whole && !isLeaving(node) }
 
-    private func mayTakeReplica(_ node: UInt64) -> Bool { hosts[node].map { !$0.isLeaving && !$0.hasRefused } ?? false }
+    private func mayTakeReplica(_ node: UInt64) -> Bool {
+        guard let host = hosts[node] else { return false }
+        return !host.isLeaving && !host.hasRefused && audit.stopped[node] == nil
+    }
 
     /// Returns true if a member has the state, and a durable group counts on its disk.
     private func hasArrived(_ node: UInt64) -> Bool {

@@ -37,6 +37,7 @@ struct CatalogueEntry: Codable, Sendable {
     private(set) var rings: RingPlaces?
     /// Nil for a group in memory.
     var durable: DurableEntry?
+    var audit = AuditRecord()
 
     enum Stage: Codable {
         /// Some member of the view does not host the group yet, or a durable group recovers.
@@ -55,6 +56,7 @@ struct CatalogueEntry: Codable, Sendable {
         let usesCanary: Bool
         let runsInline: Bool
         let build: UInt64
+        let repairs: Bool
         var status = ReplicaStage.spare
         /// True if the member is about to leave the cluster, so that other members take over its replicas.
         var isLeaving = false
@@ -98,16 +100,28 @@ struct CatalogueEntry: Codable, Sendable {
         let place = known?.place ?? registration.place
         hosts[node] = Host(
             place: place, schema: registration.schema, usesCanary: registration.usesCanary,
-            runsInline: registration.runsInline, build: registration.build, status: known?.status ?? .spare,
+            runsInline: registration.runsInline, build: registration.build, repairs: registration.repairs,
+            status: known?.status ?? .spare,
             isLeaving: isLeaving
         )
+        if mixesBuilds || registration.directory?.isNewRelease == true { audit.wasUpgraded = true }
         if stage == .active, plan.isCustom { poll.ask() }
         activateIfComplete(in: view, loads)
         return place
     }
 
     mutating func noteRestored(_ node: UInt64) {
-        if hosts[node]?.status == .restoring { hosts[node]?.status = .whole }
+        guard hosts[node]?.status == .restoring else { return }
+        hosts[node]?.status = .whole
+        audit.repeatPoll()
+        // The member may have taken its state from the minority.
+        audit.finding?.minority?.insert(node)
+    }
+
+    /// Lets a member whose replica was stopped have a replica again.
+    mutating func allowRefill(of node: UInt64) {
+        audit.stopped[node] = nil
+        if stage == .active, plan.isCustom { poll.ask() }
     }
 
     mutating func noteRefused(_ node: UInt64) {
@@ -135,6 +149,8 @@ struct CatalogueEntry: Codable, Sendable {
         let leftOut = (view.change.map { $0.left + $0.silent } ?? []).map(\.incarnation)
         rings?.enter(leftOut: former.intersection(leftOut))
         hosts = hosts.filter { members.contains($0.key) }
+        applyFinding(in: view)
+        for node in audit.stopped.keys { hosts[node]?.status = .spare }
         guard durable == nil else { return enterDurable(view, loads) }
         switch stage {
         case .active where canBegin(with: replicas), .searching where canBegin(with: replicas):
@@ -170,7 +186,7 @@ struct CatalogueEntry: Codable, Sendable {
             activate(replicas, in: view)
         case .replicas(let replicas):
             for (node, host) in hosts where !host.isLeaving { hosts[node]?.isPassedOver = !replicas.contains(node) }
-            let next = replicas.union(parting)
+            let next = replicas.union(parting).subtracting(audit.stopped.keys)
             guard next != self.replicas else {
                 poll.settle()
                 return (suspension, objection) = (nil, nil)
@@ -211,6 +227,9 @@ struct CatalogueEntry: Codable, Sendable {
             durable?.recover(after: term, at: view.change?.time)
         }
         if mayRecover(in: view), let (best, former) = durable?.chooseLog() {
+            // From here on, the verdict in the directories tells which snapshots are wrong.
+            audit.stopped = [:]
+            audit.disputed = durable?.disputed
             activate(best.isEmpty ? assigned(in: view, loads) : best, in: view)
             for node in former.subtracting(replicas) { hosts[node]?.status = .restoring }
             level = max(level, durable?.vote.level ?? level)
@@ -302,7 +321,7 @@ struct CatalogueEntry: Codable, Sendable {
 
     private mutating func placeReplicas(in view: View, _ loads: ReplicaLoads) {
         let planned = plan.isCustom ? poll.takePlanned() ?? replicas : assigned(in: view, loads)
-        let next = advanceMove(from: planned.union(parting))
+        let next = advanceMove(from: planned.union(parting)).subtracting(audit.stopped.keys)
         let replicas = canBegin(with: next) ? next : self.replicas
         for (node, host) in hosts {
             if !replicas.contains(node) {
@@ -328,11 +347,15 @@ struct CatalogueEntry: Codable, Sendable {
 
     /// Returns the members that the plan chooses, excluding members that are about to leave.
     private func assigned(in view: View, _ loads: ReplicaLoads = ReplicaLoads()) -> Set<UInt64> {
-        Set(plan.assign(request(in: view), isMovable ? loads : ReplicaLoads()).map(\.incarnation))
+        let request = request(in: view, without: Set(audit.stopped.keys))
+        return Set(plan.assign(request, isMovable ? loads : ReplicaLoads()).map(\.incarnation))
     }
 
-    private func request(for group: GroupID = "", in view: View) -> PlacementContext {
-        let members = view.members.filter { hosts[$0.incarnation]?.isLeaving == false }
+    private func request(for group: GroupID = "", in view: View, without stopped: Set<UInt64> = []) -> PlacementContext
+    {
+        let members = view.members.filter {
+            hosts[$0.incarnation]?.isLeaving == false && !stopped.contains($0.incarnation)
+        }
         return PlacementContext(
             group: group, members: members, current: stage == .active ? members.filter(isReplica) : [])
     }
@@ -394,14 +417,17 @@ struct CatalogueEntry: Codable, Sendable {
             return true
         }
         if rings?.wantsView == true || refused?.view == view.number { return true }
+        if audit.finding != nil || needsStoppedReplicas { return true }
         if plan.isCustom { return poll.planned != nil }
         // A spare gets a replica if the group has fewer than its plan asks for.
         return hosts.values.count { $0.status != .spare && !$0.isLeaving } < plan.replicaCount ?? .max
-            && hosts.values.contains { $0.status == .spare && !$0.isLeaving }
+            && hosts.contains { $1.status == .spare && !$1.isLeaving && audit.stopped[$0] == nil }
     }
 
     /// True if the replicas stay where they are.
-    func isSettled(in view: View) -> Bool { stage == .active && !wantsView(in: view) && !poll.isOpen }
+    func isSettled(in view: View) -> Bool {
+        stage == .active && !wantsView(in: view) && !poll.isOpen && disputed == nil
+    }
 
     func isReplica(_ member: View.Member) -> Bool {
         hosts[member.incarnation].map { $0.status != .spare } ?? false

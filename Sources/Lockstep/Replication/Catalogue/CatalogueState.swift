@@ -90,6 +90,14 @@ package struct CatalogueState: Codable, Sendable {
         groups[group]?.durable?.note(update, of: node.incarnation)
     }
 
+    /// Notes a step in the decision about replicas that differ. Returns the reason if an operator's choice is refused.
+    mutating func noteAudit(_ update: AuditRecord.Update, in group: String, on node: View.Member, in view: View)
+        -> String?
+    {
+        guard groups[group] != nil else { return "no member hosts that group. `lockstep status` lists the groups" }
+        return groups[group]?.note(update, of: node.incarnation, in: view)
+    }
+
     /// Records that a member cannot take the state of a group.
     mutating func noteRefused(_ group: String, on node: View.Member) { groups[group]?.noteRefused(node.incarnation) }
 
@@ -305,7 +313,17 @@ package struct CatalogueState: Codable, Sendable {
 
     /// Returns the reason why the calls of an active group wait, as readable text; nil if they do not.
     package func suspension(of group: GroupID) -> String? {
-        groups[group.name].flatMap { $0.suspension ?? $0.durable?.suspension }
+        guard let entry = groups[group.name] else { return nil }
+        if let properties = entry.disputed { return LockstepError.describeDispute(in: group, about: properties) }
+        return entry.suspension ?? entry.durable?.suspension
+    }
+
+    /// Returns the record of a group's audit; nil if no member hosts the group.
+    func audit(of group: GroupID) -> AuditRecord? { groups[group.name]?.audit }
+
+    /// Returns the error for the calls of a group whose replicas differ without a majority; nil for any other group.
+    func dispute(in group: GroupID) -> LockstepError? {
+        groups[group.name]?.disputed.map { LockstepError.replicasDiffer(group, in: $0) }
     }
 
     /// Returns the record of a durable group; nil for any other.

@@ -29,13 +29,15 @@ enum CatalogueUpdate: Codable, Sendable {
     case balance
     /// The sender's calls no longer need its replica, which is moving to another member.
     case drained(group: String, move: UInt64)
+    /// A step in the decision about replicas that differ.
+    case audit(group: String, AuditRecord.Update)
 
     /// The only group that the update changes; nil if it may change any group.
     var group: String? {
         switch self {
         case .host(let registration): registration.group
         case .restored(let group), .unrestored(let group, _), .placed(let group, _, _), .refused(let group, _),
-            .undecodable(let group, _), .durable(let group, _), .drained(let group, _):
+            .undecodable(let group, _), .durable(let group, _), .drained(let group, _), .audit(let group, _):
             group
         case .ended, .leaving, .retired, .deletion, .complete, .balance: nil
         }
@@ -68,6 +70,8 @@ struct Registration: Codable, Sendable {
     let runsInline: Bool
     /// The ``BuildID`` of the member's actor.
     let build: UInt64
+    /// True if the member lets the group stop replicas that differ.
+    let repairs: Bool
     /// The time at which the member sent this, by its clock.
     let time: Timestamp?
     /// Nil for a group in memory.
@@ -77,12 +81,13 @@ struct Registration: Codable, Sendable {
         group: GroupID, schema: ActorSchema, plan: PlacementPlan = ReplicaPlacement.everyone.plan,
         hasState: Bool = true, isMovable: Bool = true,
         place: ShardPlace, partition: Int = 0, usesCanary: Bool = false, runsInline: Bool = true, build: UInt64 = 0,
-        time: Timestamp? = nil, directory: DataDirectory? = nil
+        repairs: Bool = true, time: Timestamp? = nil, directory: DataDirectory? = nil
     ) {
         self.directory = directory
         (self.partition, self.usesCanary, self.runsInline, self.time) = (partition, usesCanary, runsInline, time)
         self.group = group.name
         self.build = build
+        self.repairs = repairs
         self.schema = schema
         self.plan = plan
         (self.hasState, self.isMovable) = (hasState, isMovable)

@@ -16,6 +16,8 @@ struct DataDirectory: Codable, Sendable {
     let leaseTime: Int64
     let lastSet: HolderSet?
     var skips = LogSkips()
+    /// True if another release has hosted the group in this directory last.
+    var isNewRelease = false
 }
 
 /// A member's answer in a recovery, given after it has promised the new term.
@@ -27,6 +29,8 @@ struct LogOffer: Codable, Sendable {
     var skips = LogSkips()
     /// See ``StoredGroup/betterBackups``.
     var betterBackups: [String]?
+    /// See ``StoredGroup/snapshotVerdict``.
+    var snapshotVerdict: VerdictID?
 }
 
 extension DataDirectory {
@@ -39,7 +43,7 @@ extension DataDirectory {
             expected: rules.contains(.directories) ? configuration.expecting : 1,
             shrinks: shrinks || !rules.contains(.floor), leaseTime: configuration.failureTimeout.nanoseconds,
             lastSet: vote.sets.last,
-            skips: history.skips)
+            skips: history.skips, isNewRelease: log.isNewRelease)
     }
 }
 
@@ -293,9 +297,31 @@ package struct DurableEntry: Codable, Sendable {
         // The log of a new or restored group has no entry from the term of any holder set.
         needsNewHistory = acceptsLoss || end?.term ?? 0 < vote.sets.first?.id.term ?? .max
         skipped = Self.chooseSkipped(among: offers.sorted { $0.key < $1.key }.map(\.value))
-        let best = offers.filter { $1.end == end && $1.end.index > 0 && $1.skips.agrees(with: skipped) }.keys
+        let longest = offers.filter { $1.end == end && $1.end.index > 0 && $1.skips.agrees(with: skipped) }
+        let best = chooseByVerdict(among: longest)
         let former = offers.keys.filter { vote.sets.last?.holders[$0] != nil }
         return (Set(best.compactMap { hosts[$0]?.incarnation }), Set(former.compactMap { hosts[$0]?.incarnation }))
+    }
+
+    /// Returns the directories with the longest log that may load their own snapshots after replicas have differed.
+    private mutating func chooseByVerdict(among longest: [UInt64: LogOffer]) -> Set<UInt64> {
+        guard let verdict = vote.verdict, !verdict.kept.isEmpty else { return Set(longest.keys) }
+        let marked = longest.filter { $1.snapshotVerdict == verdict.id }
+        if !marked.isEmpty { return Set(marked.keys) }
+        let kept = verdict.kept.intersection(longest.keys)
+        if !kept.isEmpty { return kept }
+        // Only a replica that may be wrong has all entries, so an operator has to choose.
+        vote.verdict = AuditVerdict(id: .init(term: vote.term, view: 0), properties: verdict.properties, kept: [])
+        return Set(longest.keys)
+    }
+
+    /// The properties in which the replicas differ without a majority; nil if the last verdict has kept some replicas.
+    var disputed: [String]? { vote.verdict?.kept.isEmpty == true ? vote.verdict?.properties : nil }
+
+    /// Lets all hosts record a decision about replicas that differ.
+    mutating func noteVerdict(about properties: [String], keeping nodes: Set<UInt64>, in view: View) {
+        let id = VerdictID(term: vote.term, view: view.number)
+        vote.verdict = AuditVerdict(id: id, properties: properties, kept: Set(nodes.compactMap(directory)))
     }
 
     /// Returns true, once, if the group is created or restored, or goes on with accepted loss.

@@ -160,6 +160,14 @@ package final class Catalogue: Replica, ReplicaState {
             case .drained(let group, let move):
                 state.noteDrained(group, move: move)
                 pending?.succeed(())
+            case .audit(let group, let update):
+                let refusal = state.noteAudit(update, in: group, on: sender, in: view)
+                if let refusal {
+                    pending?.fail(
+                        LockstepError(.invalidConfiguration, "No replica of \"\(group)\" was chosen: \(refusal)."))
+                } else {
+                    pending?.succeed(view.number)
+                }
             case .complete:
                 state.noteComplete(sender)
                 pending?.succeed(())

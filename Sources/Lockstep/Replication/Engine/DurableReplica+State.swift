@@ -54,12 +54,14 @@ extension DurableReplica {
     }
 
     func takeSnapshot(_ body: @escaping @Sendable (Result<ReplicaSnapshot, any Error>) -> Void) {
-        guard let session else { return body(.failure(StateInterruption.isNotReady)) }
+        // A replica that is not live cannot take a snapshot, and may need the receiver as a holder to become live.
+        let awaitsSnapshot = isLive && owesSnapshot
+        guard let session, !awaitsSnapshot else { return body(.failure(StateInterruption.isNotReady)) }
         flush()
-        let state = ReplicaSnapshot.State.logged { [log, isLive, end = open.end] request, open in
+        let state = ReplicaSnapshot.State.logged { [log, isLive, requiredVerdict, end = open.end] request, open in
             guard (try? session.wait()) != nil else { throw StateInterruption.isNotReady }
             do {
-                try log.send(upTo: end, for: request, to: open)
+                try log.send(upTo: end, for: request, requiring: requiredVerdict, to: open)
             } catch let error as LogError {
                 // Only a live replica can replace its last snapshot. The next start offers the log as damaged.
                 if log.isSuspect, !isLive { log.node.fail(LockstepError(error)) }
@@ -79,20 +81,25 @@ extension DurableReplica {
         snapshotIfDue()
     }
 
+    /// True if the log after the last snapshot may hold the update that made the replicas differ. A replay could differ again.
+    var owesSnapshot: Bool { requiredVerdict != nil && snapshotVerdict != requiredVerdict }
+
     /// Begins a snapshot if one is due or asked for, and none is being written.
     func snapshotIfDue() {
         guard let session, isLive, snapshotInProgress == nil,
-            !snapshotRequests.isEmpty || log.isSnapshotDue(at: applied.index)
+            !snapshotRequests.isEmpty || owesSnapshot || log.isSnapshotDue(at: applied.index)
         else { return }
         snapshotInProgress = exchange(&snapshotRequests, with: [])
         let cause = exchange(&nextSnapshot, with: .due)
         // Touched only on the poller.
         nonisolated(unsafe) let replica = self
-        runner.command { [log, applied, poller = queue.poller] runner in
+        runner.command { [log, applied, verdict = requiredVerdict, poller = queue.poller] runner in
             guard let runner, !session.hasEnded else { return }
-            log.save(runner.captureLogged(), at: applied, because: cause, in: session) { failure in
+            log.save(runner.captureLogged(), at: applied, because: cause, in: session, after: verdict) { failure in
                 poller.run { _ in
                     guard !session.hasEnded else { return }
+                    // Also after a failure, which is logged: another attempt would fail too.
+                    replica.snapshotVerdict = verdict
                     for reply in replica.snapshotInProgress.take() ?? [] {
                         if let failure { reply.fail(failure) } else { reply.succeed(applied.version) }
                     }
@@ -206,7 +213,9 @@ private struct Loader: Sendable {
         try replay(reader, from: snapshot.position.index, progress)
         log.crashNote?.remove()
         log.planSnapshot(countingLog: true)
+        let verdict = reader.history.stored.snapshotVerdict
         try onPoller { replica, done in
+            replica.snapshotVerdict = verdict
             (replica.stage, replica.applied) = (.loaded(executed: executed), end)
             session.wake()
             done(nil)

@@ -38,6 +38,9 @@ final class DurableReplica: Replica {
     var snapshotRequests: [PendingReply] = []
     var nextSnapshot = GroupLog.SnapshotCause.due
     var snapshotInProgress: [PendingReply]?
+    /// The verdict that kept this replica or its source, and the verdict after which its last snapshot was taken.
+    private(set) var requiredVerdict: VerdictID?
+    var snapshotVerdict: VerdictID?
 
     /// The limit of bytes that wait for the disks or the actor. At the limit no more messages are taken, and the
     /// senders wait.
@@ -320,6 +323,8 @@ final class DurableReplica: Replica {
         holders = entry.stage == .established ? places.reduce(0) { $0 | 1 << UInt64($1) } : nil
         awaitsMarks = entry.vote.sets.last?.isThin == true && log.node.rules.contains(.mark)
         if former != holders { queue.mark() }
+        requiredVerdict = entry.vote.requiredVerdict
+        if owesSnapshot { snapshotIfDue() }
     }
 
     // MARK: - The end

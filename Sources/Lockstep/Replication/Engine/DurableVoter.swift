@@ -56,7 +56,8 @@ final class DurableVoter {
                     LogOffer(
                         vote: stored.vote, end: history.end, isDamaged: isDamaged,
                         acceptsLoss: log.node.acceptedLosses.withLock { $0.contains(log.group.name) },
-                        skips: history.skips, betterBackups: stored.betterBackups),
+                        skips: history.skips, betterBackups: stored.betterBackups,
+                        snapshotVerdict: stored.snapshotVerdict),
                     term: vote.term))
         }
     }

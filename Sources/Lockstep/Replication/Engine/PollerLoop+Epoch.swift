@@ -77,6 +77,9 @@ extension PollerLoop {
         let group = engine.value.group
         let isSuspended = catalogue.state.suspension(of: group) != nil
         chooseWay(of: engine.value.queue)
+        noteStop(of: engine)
+        // Last, because entering a view ends the queue's refusal.
+        defer { followAudit(of: engine) }
         if engine.value.isActive {
             if !isSuspended { engine.value.resume() }
             return

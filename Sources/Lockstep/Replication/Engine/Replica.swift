@@ -145,6 +145,12 @@ protocol MessageRunner: ReplicaState, EffectRunner {
     /// Frees the state of a replica that this node no longer has.
     func discardState()
 
+    /// Asks all replicas for their ballots, at one position of the group's order.
+    func requestBallots(for poll: AuditPoll)
+
+    /// Logs why the replica has stopped serving, and saves its state in a file.
+    func saveEvidence(because reason: String)
+
     /// Runs one message.
     func run(_ message: OrderedMulticast.Message, _ waiting: InFlight?)
 

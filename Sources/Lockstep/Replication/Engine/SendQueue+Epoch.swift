@@ -38,6 +38,21 @@ extension SendQueue {
         }
     }
 
+    /// Refuses all calls of a suspended group whose replicas differ. Sent messages keep their order, and may still run afterwards.
+    func refuseDuringDispute(_ error: LockstepError) {
+        let (unsent, sent) = state.withLock { state in
+            state.refusal = error
+            return (state.takeUnsent(), state.untaken)
+        }
+        for reply in unsent { reply.fail(error) }
+        for waiting in sent { waiting.fail(because: error) }
+    }
+
+    /// Ends the refusal of ``refuseDuringDispute(_:)``.
+    func endDispute() {
+        state.withLock { if $0.refusal?.code == .replicasDiffer { $0.refusal = nil } }
+    }
+
     /// Notes that this node is one of the `replicas` of a view: calls wait until the ring is open.
     ///
     /// - Parameter isCanary: True if this replica runs updates before the others.

@@ -66,7 +66,7 @@ extension ShardEngine {
         replica.setRunsEffects(false)
         guard let replicas else { return }
         if exchange(&hadReplica, with: false) {
-            (durable?.runner ?? replica as? any RunnerHost)?.command { $0?.discardState() }
+            runner?.command { $0?.discardState() }
         }
         let reason = LockstepError.notReplica(group, replicas.map(\.name))
         queue.refuse(because: reason, replicas: replicas)

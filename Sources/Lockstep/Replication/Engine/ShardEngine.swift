@@ -38,6 +38,7 @@ struct ShardEngine: ~Copyable {
     var stateRequests: [StateRequest] = []
     /// The number of the last placement question that this shard has answered.
     private var answered: UInt64 = 0
+    var repair: RepairProgress
 
     /// The state that exists only in a view where every member hosts the group.
     struct Active: ~Copyable {
@@ -71,8 +72,9 @@ struct ShardEngine: ~Copyable {
     init(
         group: GroupID, queue: SendQueue, placement: ReplicaPlacement = .everyone,
         delivery: OrderedMulticast.DeliveryOrder = .total, positionMax: UInt64 = OrderedMulticast.positionMax,
-        screen: ArgumentScreen? = nil, replica: any Replica
+        screen: ArgumentScreen? = nil, repairPause: Duration = .zero, replica: any Replica
     ) {
+        repair = RepairProgress(refills: RepairBackoff(firstPause: repairPause))
         self.screen = screen
         self.group = group
         self.queue = queue

@@ -12,6 +12,8 @@ package struct LogRequest: Codable, Sendable {
     var retention = SnapshotPolicy.Retention.snapshots(1)
     /// True once the member has asked all others in vain. Until then, a source refuses if it lacks a part of that history.
     var acceptsLess = false
+    /// The verdict with which the member's last snapshot is marked.
+    var snapshotVerdict: VerdictID?
 }
 
 /// Everything that another replica needs to go on from where this one is.

@@ -11,7 +11,7 @@ public struct StateWriter: ~Copyable, Sendable {
     /// Adds a property.
     public mutating func write<Value: Codable & Sendable>(_ value: Value, named name: String) {
         fields.append(
-            CapturedState.Field(name: name, collection: nil, write: { try $0.write(value) }) {
+            CapturedState.Field(name: name, type: Value.self, collection: nil, write: { try $0.write(value) }) {
                 // The type is tested first, because casting the value would unwrap an optional.
                 Value.self is any Piecewise.Type ? value as? any Piecewise : nil
             })
@@ -34,7 +34,10 @@ public struct StateWriter: ~Copyable, Sendable {
         let pieces = CollectionPieces(
             head: PieceHead(tag: Value.shape.tag, count: value.count), elementSize: MemoryLayout<Value.Element>.stride,
             begin: begin)
-        fields.append(CapturedState.Field(name: name, collection: value, write: { try $0.write(value) }) { pieces })
+        fields.append(
+            CapturedState.Field(name: name, type: Value.self, collection: value, write: { try $0.write(value) }) {
+                pieces
+            })
     }
 
     /// Records the level of the release that writes the snapshot, for levels above 1.
@@ -50,6 +53,7 @@ public struct StateWriter: ~Copyable, Sendable {
 package struct CapturedState: Sendable {
     struct Field: Sendable {
         let name: String
+        let type: Any.Type
         /// The value, if it is a ``StateCollection``.
         let collection: (any StateCollection)?
         let write: @Sendable (inout WireWriter) throws -> Void

@@ -205,7 +205,7 @@ final class GroupLog: Sendable {
     /// Writes a snapshot beside the replica, and cuts the history behind it. `done` must not block.
     func save(
         _ captured: LoggedState, at position: LogPosition, because cause: SnapshotCause, in session: LogSession,
-        then done: @escaping NodeLog.Completion
+        after verdict: VerdictID?, then done: @escaping NodeLog.Completion
     ) {
         node.runSnapshot { [self] in
             guard !session.hasEnded else { return }
@@ -219,6 +219,7 @@ final class GroupLog: Sendable {
                     history.add(file.snapshot)
                     history.add(notes)
                     history.keep(policy.retention)
+                    if let verdict { history.stored.snapshotVerdict = verdict }
                 }
                 node.apply((group.name, add), in: session) { [self] failure in
                     session.snapshotBase.withLock { $0 = next }

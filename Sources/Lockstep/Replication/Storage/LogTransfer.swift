@@ -19,6 +19,8 @@ private struct LogSender: Codable {
     let build: UInt64
     let skipped: Set<LogEntryID>
     let outline: LogOutline
+    /// The verdict that the sender's snapshots agree with.
+    let verdict: VerdictID?
 }
 
 extension GroupLog {
@@ -27,7 +29,8 @@ extension GroupLog {
         let history = reader.history
         return LogRequest(
             outline: history.outline, firstSnapshot: history.snapshots.first?.position.index ?? .max,
-            skips: history.skips, poison: poison?.entry, retention: policy.retention, acceptsLess: acceptingLess)
+            skips: history.skips, poison: poison?.entry, retention: policy.retention, acceptsLess: acceptingLess,
+            snapshotVerdict: history.stored.snapshotVerdict)
     }
 
     /// Throws if catching up with another log would cut marked entries, which may have been answered.
@@ -48,7 +51,12 @@ extension GroupLog {
     }
 
     /// Sends another member the history up to a position that is durable here. It blocks.
-    func send(upTo end: LogPosition, for request: LogRequest, to open: (_ bytes: Int) throws -> OutgoingState) throws {
+    ///
+    /// - Parameter verdict: The mark without which the receiver's own snapshots may be wrong.
+    func send(
+        upTo end: LogPosition, for request: LogRequest, requiring verdict: VerdictID?,
+        to open: (_ bytes: Int) throws -> OutgoingState
+    ) throws {
         let reader = sharingReader
         let history = reader.history
         guard let last = history.snapshots.last(where: { $0.position.index <= end.index }) else {
@@ -63,11 +71,12 @@ extension GroupLog {
         let needsSnapshot =
             !request.skips.agrees(with: skips.entries)
             || request.poison.map { skips.hasRun($0) && !request.skips.avoids($0) } == true
+        let mayBeWrong = verdict != nil && request.snapshotVerdict != verdict
         let oldest = max(first.position, (history.oldestSnapshot(in: request.retention) ?? last).position)
         let snapshots = history.snapshots.filter { (min(oldest, last.position)...last.position).contains($0.position) }
         // More entries than the receiver's retention asks for might not fit on its disk.
         let isEnough =
-            !needsSnapshot && common > 0 && common >= max(request.firstSnapshot, first.position.index)
+            !needsSnapshot && !mayBeWrong && common > 0 && common >= max(request.firstSnapshot, first.position.index)
             && history.logBytes(after: common) <= history.bytes(from: snapshots[0])
         guard isEnough || request.acceptsLess || !history.lacksPast(before: first, for: request.retention) else {
             throw StateInterruption.isNotReady
@@ -75,7 +84,9 @@ extension GroupLog {
         let start = isEnough ? min(common, end.index) : last.position.index
         let weight = isEnough ? history.logBytes(after: start) : history.bytes(from: snapshots[0])
         var chunks = try StateChunkWriter(to: open(weight), weight: weight)
-        try chunks.write { try $0.write(LogSender(build: build, skipped: skips.entries, outline: history.outline)) }
+        try chunks.write {
+            try $0.write(LogSender(build: build, skipped: skips.entries, outline: history.outline, verdict: verdict))
+        }
         for (former, snapshot) in zip([nil] + snapshots, snapshots) where !isEnough {
             if let former { try chunks.write(reader, from: former.position.index, to: snapshot.position.index) }
             let shared = zip(former?.layers ?? [], snapshot.layers).count(where: ==)
@@ -197,6 +208,7 @@ extension LogSession {
             if history.outline.commonPrefix(with: sender.outline) > received.end.index { history.isDamaged = true }
             history.replace(with: received.snapshots, and: archives, of: sender.outline)
             history.signedHead = received.signedHead
+            history.stored.snapshotVerdict = sender.verdict
             log.adopt(&history, skipping: sender.skipped)
         }
         withExtendedLifetime(files) {}

@@ -58,9 +58,12 @@ package struct Vote: Sendable, Hashable, Codable {
     package var level = 1
     /// The number of times that the group has moved to a promoted mirror; nil for never. A witness tells the regions apart by it.
     package var promotions: Int?
+    /// The last decision about replicas that differed; nil if they never have.
+    var verdict: AuditVerdict?
 
     /// Takes over the newer parts of another vote.
     mutating func merge(_ other: Vote) {
+        verdict = laterVerdict(with: other)
         (origin, term, level) = (origin == 0 ? other.origin : origin, max(term, other.term), max(level, other.level))
         if other.promotions ?? 0 > promotions ?? 0 { promotions = other.promotions }
         guard let theirs = other.sets.last?.id else { return }
@@ -89,15 +92,20 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     package private(set) var skipped: Set<LogEntryID> = []
     /// The promised term at the last change of ``skipped``.
     private(set) var skipTerm: UInt64 = 0
+    /// The last ``AuditVerdict`` after which this directory got a snapshot of the state that was kept.
+    var snapshotVerdict: VerdictID?
 
     private enum CodingKeys: String, CodingKey {
-        case vote, build, acceptsLoss, betterBackups, skipped, skipTerm
+        case vote, build, acceptsLoss, betterBackups, skipped, skipTerm, snapshotVerdict
         case encodedSchema = "schema"
     }
 
     fileprivate mutating func restore(as origin: UInt64, isComplete: Bool) {
         betterBackups = isComplete ? nil : vote.sets.last?.holders.values.sorted() ?? betterBackups
         (vote.origin, vote.sets, acceptsLoss) = (origin, [], false)
+        // The operator has chosen the state by choosing the copy.
+        vote.verdict = nil
+        snapshotVerdict = nil
     }
 
     /// Returns the metadata for an empty log, with which a node waits for a restored node and does not begin the group anew.

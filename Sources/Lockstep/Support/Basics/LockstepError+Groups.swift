@@ -10,6 +10,20 @@ extension LockstepError {
         )
     }
 
+    static func replicasDiffer(_ group: GroupID, in properties: [String]) -> LockstepError {
+        let reason = describeDispute(in: group, about: properties)
+        return LockstepError(.replicasDiffer, "The group \"\(group)\" takes no calls: \(reason).")
+    }
+
+    /// Returns the reason why a group waits for an operator's choice, with the command.
+    static func describeDispute(in group: GroupID, about properties: [String]) -> String {
+        let names = properties.map { "\"\($0)\"" }.joined(separator: ", ")
+        return """
+            its replicas differ in \(names), and no majority agrees. Choose the replica to keep with \
+            `lockstep group keep \(group) --member NAME`, and fix the update that is not deterministic
+            """
+    }
+
     static func deleted(_ group: GroupID) -> LockstepError {
         LockstepError(
             .groupDeleted,

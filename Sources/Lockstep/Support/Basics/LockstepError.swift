@@ -119,6 +119,9 @@ public struct LockstepError: Error, Sendable, CustomStringConvertible {
         public static let excluded = Code("excluded")
         /// Every member that had the group's state is gone.
         public static let stateLost = Code("stateLost")
+        /// The replicas of the group differ, and no majority of them agrees. The call was not executed. Calls fail until an operator
+        /// chooses the replica to keep: see <doc:Determinism>.
+        public static let replicasDiffer = Code("replicasDiffer")
         /// The data directory cannot be read or written, is full, or hangs. A node that had joined leaves its cluster.
         public static let storageFailed = Code("storageFailed")
         /// A query asks for a version or a time that the log no longer has, or that is still to come.

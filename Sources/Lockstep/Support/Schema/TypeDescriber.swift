@@ -10,6 +10,8 @@ final class TypeDescriber {
     /// The types that could be described only in part, each with the place at which its description ends.
     private(set) var partialTypes: [String] = []
     private var names: [ObjectIdentifier: String] = [:]
+    /// The types that were described, including the nested types.
+    private(set) var visited: [Any.Type] = []
 
     /// Describes a type and returns its name.
     func describe(_ type: Any.Type) -> String {
@@ -17,6 +19,7 @@ final class TypeDescriber {
         if type == Blob.self { return describe([UInt8].self) }
         let id = ObjectIdentifier(type)
         if let known = names[id] { return known }
+        visited.append(type)
         if let (name, shape, sample) = describe(container: type) {
             names[id] = name
             note(shape, sample, of: name)

@@ -46,6 +46,7 @@ struct AuditTests {
     private func options(_ interval: Int) -> GroupOptions {
         var options = GroupOptions()
         options.auditInterval = interval
+        options.onDivergence = .report
         return options
     }
 
@@ -115,12 +116,12 @@ struct AuditTests {
         var other = StateAudit(interval: 1)
         let early = report(&other, a: 1, b: 2)
         var audit = StateAudit(interval: 1)
-        let isTooEarly = audit.compare(early, of: "x")
+        let isTooEarly = audit.compare(early, of: "x").isNew
         #expect(!isTooEarly)
         _ = report(&audit, a: 1, b: 1)
         let kept = audit.takeEarly(of: 1)
         #expect(kept == ["x": early])
-        let found = audit.compare(early, of: "x")
+        let found = audit.compare(early, of: "x").isNew
         #expect(found && audit.takeEarly(of: 1).isEmpty)
     }
 
@@ -174,10 +175,10 @@ struct AuditTests {
         let mine = report(&audit, a: 1, b: 1)
         var other = StateAudit(interval: 1)
         let wrong = report(&other, a: 1, b: 2)
-        let found = [audit.compare(mine, of: "x"), audit.compare(wrong, of: "y")]
+        let found = [audit.compare(mine, of: "x").isNew, audit.compare(wrong, of: "y").isNew]
         #expect(found == [false, true])
         #expect(audit.divergence == Divergence(member: "y", versions: 1...1, properties: ["b"]))
-        let again = audit.compare(wrong, of: "z")
+        let again = audit.compare(wrong, of: "z").isNew
         #expect(!again, "one is enough")
     }
 
@@ -189,7 +190,7 @@ struct AuditTests {
         hasher.combine(1, named: "a")
         var other = StateAudit(interval: 1)
         let older = other.note(StateAudit.Hash(hasher: hasher, version: 1, began: 0, ended: 1))
-        let found = audit.compare(older, of: "old")
+        let found = audit.compare(older, of: "old").isNew
         #expect(!found && audit.divergence == nil)
     }
 

@@ -8,6 +8,8 @@ import Testing
 /// Blocks at each message until the latch opens.
 private final class Recorder: MessageRunner {
     func discardState() {}
+    func requestBallots(for poll: AuditPoll) {}
+    func saveEvidence(because reason: String) {}
 
     private let latch: Latch
     private let positions: Positions
