@@ -485,8 +485,9 @@ let package = Package(
         .testTarget(
             name: "LockstepMirrorTests",
             dependencies: [
-                "Lockstep", "LockstepLog", "LockstepMirror", "LockstepNetwork", "LockstepProcesses", "LockstepShards",
-                "LockstepTesting",
+                "CLockstep", "Lockstep", "LockstepFabric", "LockstepLog", "LockstepMirror", "LockstepNetwork",
+                "LockstepProcesses", "LockstepShards", "LockstepSimulation", "LockstepTesting",
+                .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: swiftSettings),
         .testTarget(

@@ -4,7 +4,7 @@ import LockstepLog
 
 extension Mirror {
     /// The time for which a promotion waits for an answer, or for the cut to get further entries.
-    private static let patience: Int64 = 10_000_000_000
+    static let patience: Int64 = 10_000_000_000
 
     /// Turns the mirror's directory into the data directory of one node of a new cluster. A running mirror hands the directory over.
     ///
@@ -27,32 +27,18 @@ extension Mirror {
             var promotions: Int {
                 cut.values.map { $0.stored.vote.promotions ?? 0 }.reduce(directory.record.promotions, max)
             }
-            var witnesses: Set<NodeAddress> { Set(directory.record.policies.values.compactMap(\.witness)) }
+            let revoker = LeaseRevoker(
+                directory: directory,
+                connect: { try Channels(ChannelCredentials(configuration, betweenHosts: true, logger: logger)) },
+                pause: { usleep(UInt32($0 / 1000)) })
             if !directory.record.isDrained, acceptsLoss {
                 say(describeLoss(in: directory, cut))
             } else if !directory.record.isDrained {
-                for witness in witnesses {
-                    _ = try revoke(at: witness, promotions: promotions, directory, isTrial: true)
-                }
+                try revoker.checkWitnessesAgree(promotions: promotions)
                 try drain(into: directory, from: cut, until: isCancelled, say)
                 cut = try verifiedCut(in: directory)
             }
-            // The mirror has granted no lease since it was stopped.
-            var leaseEnd = now() + Pace.grantTerm
-            for witness in witnesses {
-                if let end = try revoke(at: witness, promotions: promotions, directory, isTrial: false) {
-                    leaseEnd = max(leaseEnd, end)
-                } else {
-                    say(
-                        "The witness at \(witness) does not answer. The former cluster has ended, so the promotion goes on."
-                    )
-                }
-            }
-            let policies = Set(directory.record.policies.values)
-            if !directory.record.isDrained, policies != [.noFence] {
-                say("The promotion waits until the leases of the former cluster have ended.")
-                while now() < leaseEnd, !isCancelled() { usleep(10_000) }
-            }
+            try revoker.endLeases(promotions: promotions, until: isCancelled, say)
             guard !isCancelled() else { throw CancellationError() }
             let owner = LogOwner(
                 cluster: cluster ?? directory.store.manifest.owner.cluster,
@@ -68,7 +54,7 @@ extension Mirror {
                     return history
                 }
             }
-            if policies.contains(.stopWithMirror) {
+            if directory.record.policies.values.contains(.stopWithMirror) {
                 say(
                     "The new cluster has no mirror yet. With the fence `stop-with-mirror`, it serves nothing until a mirror follows it."
                 )
@@ -181,51 +167,4 @@ extension Mirror {
             Try again. If the cluster is lost, add --accept-loss.
             """)
     }
-
-    /// Stops the leases of a witness, and returns the time at which its last lease has ended. Returns nil if the witness does not
-    /// answer, and the promotion does not depend on it.
-    private func revoke(at address: NodeAddress, promotions: Int, _ directory: MirrorDirectory, isTrial: Bool) throws
-        -> Int64?
-    {
-        let isNeeded = !isTrial && !directory.record.isDrained
-        let attempt = directory.record.attempt ?? randomNumber()
-        directory.record.attempt = attempt
-        try directory.flush()
-        let channels = try Channels(ChannelCredentials(configuration, betweenHosts: true, logger: logger))
-        var (link, flaw) = (Link<WitnessAnswer, WitnessRequest>?.none, String?.none)
-        let deadline = now() + (isNeeded ? Self.patience : Pace.silenceMax)
-        while now() < deadline {
-            link = link ?? channels.open(to: .ofWitness(at: address)).map { Link($0, of: channels) }
-            for (_, event) in channels.takeEvents(waitingUntil: now() + Pace.tick) {
-                switch event {
-                case .opened:
-                    link?.send([
-                        .revoke(promotions: promotions, mirror: directory.record.id, attempt: attempt, isTrial: isTrial)
-                    ])
-                case .closed(let problem):
-                    (link, flaw) = (nil, problem ?? flaw)
-                    usleep(100_000)
-                case .message(let piece, _):
-                    switch link?.receive(piece).first {
-                    case .revoked(let wait): return now() + wait
-                    case .refusal(let sentence):
-                        throw LockstepError(.invalidConfiguration, "The witness refuses the promotion. \(sentence)")
-                    default: break
-                    }
-                }
-            }
-            if link?.isSilent == true { link?.close() }
-        }
-        guard isNeeded else { return nil }
-        throw LockstepError(
-            .timedOut,
-            """
-            The mirror was not promoted, because the witness at \(address) does not answer, and may still grant leases. \
-            \(flaw ?? "Start the witness, or repair the link.") If the witness is lost for good, start a new one at that address.
-            """)
-    }
-}
-
-extension MirrorPolicy {
-    fileprivate var witness: NodeAddress? { if case .witness(let address) = self { address } else { nil } }
 }

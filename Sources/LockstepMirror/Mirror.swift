@@ -98,7 +98,7 @@ package struct Mirror: Sendable {
         let credentials = try ChannelCredentials(
             configuration, betweenHosts: !configuration.seeds.isEmpty, logger: logger)
         let finder = MemberFinder(configuration, logger: logger)
-        return (try Follower(directory, credentials, scrubs: scrubs) { finder.members }, finder)
+        return (try Follower(directory, Channels(credentials), scrubs: scrubs) { finder.members }, finder)
     }
 }
 

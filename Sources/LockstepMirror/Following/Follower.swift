@@ -62,7 +62,7 @@ final class Follower {
     private(set) var meter = LagMeter()
     /// The last problem that has ended a connection, if a user must fix it.
     private(set) var flaw: String?
-    private let channels: Channels
+    private let channels: any Transport
     private let greeting: Greeting
     private let view: () -> [View.Member]
     /// The connections, by the incarnations of their members.
@@ -94,13 +94,15 @@ final class Follower {
     ///   - view: Returns the members of the primary cluster, as far as they are known.
     ///   - scrubs: True reads the mirror's files from time to time.
     init(
-        _ directory: MirrorDirectory, _ credentials: ChannelCredentials, scrubs: Bool,
+        _ directory: MirrorDirectory, _ channels: any Transport, scrubs: Bool,
         view: @escaping () -> [View.Member]
-    ) throws {
+    ) {
         let record = directory.record
         greeting = Greeting(
             mirror: record.id, replaced: record.replaced, session: record.session, promotions: record.promotions)
-        (logs, channels, scrubber) = (MirroredLogs(directory), try Channels(credentials), scrubs ? Scrubber() : nil)
+        logs = MirroredLogs(directory)
+        scrubber = scrubs ? Scrubber() : nil
+        self.channels = channels
         self.view = view
     }
 

@@ -43,8 +43,9 @@ final class MirrorDirectory {
     /// Locks a mirror's directory.
     ///
     /// - Parameter cluster: The name of the cluster, which creates a missing directory; nil if the directory must exist.
-    init(at path: String, cluster: String?) throws {
-        let disk = LocalDisk(path)
+    convenience init(at path: String, cluster: String?) throws { try self.init(on: LocalDisk(path), cluster: cluster) }
+
+    init(on disk: any Disk, cluster: String?) throws {
         if let owner = try Self.owner(of: disk, mustExist: cluster == nil) {
             guard owner.node == Self.ownerName else {
                 throw LockstepError(
@@ -82,7 +83,7 @@ final class MirrorDirectory {
     deinit { store.close() }
 
     /// Returns the owner of a directory, without locking it; nil if the directory has none.
-    static func owner(of disk: LocalDisk, mustExist: Bool = false) throws -> LogOwner? {
+    static func owner(of disk: any Disk, mustExist: Bool = false) throws -> LogOwner? {
         do {
             _ = try disk.list()
         } catch {

@@ -8,12 +8,12 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
     private static var batchBytesMax: Int { 1 << 29 }
 
     let channel: UInt64
-    private let channels: Channels
+    private let channels: any Transport
     private var heardAt = now()
     private var unsent: Deque<ArraySlice<UInt8>> = []
     private var received: [UInt8] = []
 
-    init(_ channel: UInt64, of channels: Channels) { (self.channel, self.channels) = (channel, channels) }
+    init(_ channel: UInt64, of channels: any Transport) { (self.channel, self.channels) = (channel, channels) }
 
     /// True if no message waits for room.
     var hasRoom: Bool { unsent.isEmpty && channels.hasRoom(channel) }
@@ -38,7 +38,7 @@ final class Link<Incoming: Decodable, Outgoing: Encodable> {
             if !rest.isEmpty { unsent.prepend(rest) }
             var piece = Array(bytes.dropLast(rest.count))
             piece.append(rest.isEmpty ? 0 : 1)
-            channels.send(piece, on: channel)
+            channels.send(piece, with: nil, on: channel)
         }
     }
 

@@ -32,11 +32,11 @@ final class FenceKeeper: Sendable {
         var refusal: LockstepError?
     }
 
-    private let node: MirroredNode
+    private let node: any PrimaryNode
     private let startedAt = now()
     private let state: Mutex<State>
 
-    init(_ node: MirroredNode) throws {
+    init(_ node: any PrimaryNode) throws {
         self.node = node
         state = Mutex(State(record: try node.manifest.record() ?? NodeRecord()))
         refresh()

@@ -38,7 +38,7 @@ final class LogShipper {
 
     private enum Interruption: Error { case enoughRead, entriesFreed }
 
-    private let node: MirroredNode
+    private let node: any PrimaryNode
     private let recent = RecentRecords()
     private var held: [String: HeldLog] = [:]
     private var cursors: [Stream: Cursor] = [:]
@@ -49,7 +49,7 @@ final class LogShipper {
     /// The time of the next search for a snapshot that the mirror waits for.
     private var searchAt: Int64 = 0
 
-    init(_ node: MirroredNode) { self.node = node }
+    init(_ node: any PrimaryNode) { self.node = node }
 
     /// The approximate bytes of the entries and the snapshots that are still to be sent.
     var backlogBytes: Int {

@@ -32,14 +32,14 @@ final class MirrorFeed {
         var deleted: Set<DeletedHistory> = []
         var askAt: Int64 = 0
 
-        init(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting, _ node: MirroredNode) {
+        init(_ link: Link<MirrorMessage, MemberMessage>, _ greeting: Greeting, _ node: any PrimaryNode) {
             (self.link, self.greeting, shipper) = (link, greeting, LogShipper(node))
         }
     }
 
-    let channels: Channels
+    let channels: any Transport
     let shared = Shared()
-    private let node: MirroredNode
+    private let node: any PrimaryNode
     private let keeper: FenceKeeper
     /// The connections that have not been welcomed.
     private var strangers: [UInt64: Link<MirrorMessage, MemberMessage>] = [:]
@@ -49,8 +49,10 @@ final class MirrorFeed {
     private var tickAt: Int64 = 0
     private var hasMoreToSend = false
 
-    init(_ node: MirroredNode, _ keeper: FenceKeeper) throws {
-        (self.node, self.keeper, channels) = (node, keeper, try node.acceptChannels())
+    init(_ node: any PrimaryNode, _ keeper: FenceKeeper, _ channels: any Transport) {
+        self.node = node
+        self.keeper = keeper
+        self.channels = channels
         // A restart must not hide that the mirror has been away.
         let lag = keeper.record.mirroredUntil.map { max(0, lockstep_realtime_ns() - $0) }
         shared.contact.withLock { $0.lag.nanoseconds = lag }

@@ -12,11 +12,15 @@ private final class PrimaryService: MirrorService {
 
     init(_ node: MirroredNode) throws {
         keeper = try FenceKeeper(node)
-        nonisolated(unsafe) let feed = try MirrorFeed(node, keeper)
+        nonisolated(unsafe) let feed = try MirrorFeed(node, keeper, node.acceptChannels())
         (self.node, shared) = (node, feed.shared)
         // A thread of its own, so that a mirror that reads old logs from this node's disk cannot delay the lease.
         if case .witness(let address) = node.policy {
-            nonisolated(unsafe) let caller = try WitnessCaller(at: address, for: node, keeper)
+            let configuration = node.configuration
+            let credentials = try ChannelCredentials(
+                name: configuration.name, cluster: configuration.cluster, key: configuration.key,
+                security: configuration.fabric.security ?? .tls(), logger: node.logger)
+            nonisolated(unsafe) let caller = try WitnessCaller(at: address, for: node, keeper, Channels(credentials))
             try start("lockstep-fence", waking: caller.channels.wake) { try caller.turn() }
         }
         try start("lockstep-mirror", waking: feed.channels.wake) { try feed.turn() }

@@ -4,21 +4,17 @@ import Logging
 
 /// Asks a witness for a node's lease, again and again.
 final class WitnessCaller {
-    let channels: Channels
+    let channels: any Transport
     private let address: NodeAddress
-    private let node: MirroredNode
+    private let node: any PrimaryNode
     private let keeper: FenceKeeper
     private var link: Link<WitnessAnswer, WitnessRequest>?
     private var isOpen = false
     private var askAt: Int64 = 0
     private var lastProblem: String?
 
-    init(at address: NodeAddress, for node: MirroredNode, _ keeper: FenceKeeper) throws {
-        let configuration = node.configuration
-        channels = try Channels(
-            ChannelCredentials(
-                name: configuration.name, cluster: configuration.cluster, key: configuration.key,
-                security: configuration.fabric.security ?? .tls(), logger: node.logger))
+    init(at address: NodeAddress, for node: any PrimaryNode, _ keeper: FenceKeeper, _ channels: any Transport) {
+        self.channels = channels
         (self.address, self.node, self.keeper) = (address, node, keeper)
     }
 
