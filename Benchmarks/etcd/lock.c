@@ -98,14 +98,12 @@ static void release(struct client *client) {
 static int64_t deadline;
 // Written under the lock that is measured.
 static uint64_t handovers;
-static int lastOwner = -1;
 
 static void *contend(void *port) {
     struct client *client = connected((int)(intptr_t)port);
     while (now() < deadline) {
         acquire(client);
-        if (lastOwner != client->socket) handovers++;
-        lastOwner = client->socket;
+        handovers++;
         release(client);
     }
     return NULL;

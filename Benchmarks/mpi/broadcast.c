@@ -3,7 +3,9 @@
 // It does the same work for each message as `lockstep-lab perf multicast`: the root fills every byte, every receiver reads
 // every byte. It does not order messages of several senders, or tell any rank that the others hold a message.
 //
-//     mpirun -np 3 broadcast SIZE SECONDS
+//     mpirun -np 3 broadcast SIZE SECONDS [BATCH-BYTES]
+//
+// With BATCH-BYTES, one broadcast carries as many messages as fit into that size.
 
 #include <mpi.h>
 #include <stdint.h>
@@ -14,11 +16,14 @@
 // The first word of the message that ends the run. No sequence number comes so far.
 static const uint64_t last = UINT64_MAX;
 
+// The number of messages in one broadcast.
+static size_t batch = 1;
+
 // Writes the number of the message into each of its words, and the number's first bytes into the remainder.
 static void fill(unsigned char *message, size_t size, uint64_t sequence) {
     size_t at = 0;
     for (; at + 8 <= size; at += 8) memcpy(message + at, &sequence, 8);
-    memcpy(message + at, &sequence, size - at);
+    for (; at < size; at++, sequence >>= 8) message[at] = (unsigned char)sequence;
 }
 
 // The sum of the words of a message. A partial last word is padded with zeros.
@@ -29,32 +34,32 @@ static uint64_t sum(const unsigned char *message, size_t size) {
         memcpy(&word, message + at, 8);
         total += word;
     }
-    word = 0;
-    memcpy(&word, message + at, size - at);
-    return total + word;
+    for (; at < size; at++) total += (uint64_t)message[at] << at % 8 * 8;
+    return total;
 }
 
 // Returns the `sum` of a message that `fill` has made, without reading the message.
 static uint64_t expected(size_t size, uint64_t sequence) {
-    uint64_t rest = 0;
-    memcpy(&rest, &sequence, size % 8);
+    uint64_t rest = sequence & ((UINT64_C(1) << size % 8 * 8) - 1);
     return size / 8 * sequence + rest;
 }
 
 // Sends until the time is over: how many messages. The clock is read every few messages, because it costs as much as
 // a small one.
 static uint64_t send_all(unsigned char *message, size_t size, double seconds, uint64_t *total) {
-    uint64_t sequence = 0, between = size < 16384 ? 16384 / size : 1;
+    uint64_t sequence = 0, between = size * batch < 16384 ? 16384 / (size * batch) : 1;
     double end = MPI_Wtime() + seconds;
     do {
-        for (uint64_t i = 0; i < between; i++, sequence++) {
-            fill(message, size, sequence);
-            *total += expected(size, sequence);
-            MPI_Bcast(message, (int)size, MPI_BYTE, 0, MPI_COMM_WORLD);
+        for (uint64_t i = 0; i < between; i++) {
+            for (size_t place = 0; place < batch; place++, sequence++) {
+                fill(message + place * size, size, sequence);
+                *total += expected(size, sequence);
+            }
+            MPI_Bcast(message, (int)(size * batch), MPI_BYTE, 0, MPI_COMM_WORLD);
         }
     } while (MPI_Wtime() < end);
     memcpy(message, &last, 8);
-    MPI_Bcast(message, (int)size, MPI_BYTE, 0, MPI_COMM_WORLD);
+    MPI_Bcast(message, (int)(size * batch), MPI_BYTE, 0, MPI_COMM_WORLD);
     return sequence;
 }
 
@@ -62,10 +67,10 @@ static uint64_t send_all(unsigned char *message, size_t size, double seconds, ui
 static uint64_t receive_all(unsigned char *message, size_t size) {
     uint64_t total = 0, first;
     for (;;) {
-        MPI_Bcast(message, (int)size, MPI_BYTE, 0, MPI_COMM_WORLD);
+        MPI_Bcast(message, (int)(size * batch), MPI_BYTE, 0, MPI_COMM_WORLD);
         memcpy(&first, message, 8);
         if (first == last) return total;
-        total += sum(message, size);
+        for (size_t place = 0; place < batch; place++) total += sum(message + place * size, size);
     }
 }
 
@@ -93,15 +98,17 @@ int main(int count, char **arguments) {
     int rank, members;
     MPI_Comm_rank(MPI_COMM_WORLD, &rank);
     MPI_Comm_size(MPI_COMM_WORLD, &members);
-    long size = count == 3 ? atol(arguments[1]) : 0;
-    double seconds = count == 3 ? atof(arguments[2]) : 0;
-    if (size < 8 || size > 1 << 30 || seconds <= 0) {
-        if (rank == 0) fprintf(stderr, "usage: broadcast SIZE SECONDS, with 8 to 1073741824 bytes\n");
+    long size = count >= 3 ? atol(arguments[1]) : 0;
+    double seconds = count >= 3 ? atof(arguments[2]) : 0;
+    long batch_bytes = count >= 4 ? atol(arguments[3]) : 0;
+    if (size < 8 || size > 1 << 30 || batch_bytes > 1 << 30 || seconds <= 0) {
+        if (rank == 0) fprintf(stderr, "usage: broadcast SIZE SECONDS [BATCH-BYTES], with 8 to 1073741824 bytes\n");
         MPI_Finalize();
         return 2;
     }
 
-    unsigned char *message = malloc((size_t)size);
+    if (batch_bytes > size) batch = (size_t)(batch_bytes / size);
+    unsigned char *message = malloc((size_t)size * batch);
     if (message == NULL) MPI_Abort(MPI_COMM_WORLD, 1);
     // The first run opens the connections and backs the memory; only the second counts.
     run(message, (size_t)size, rank, seconds / 10);

@@ -130,7 +130,6 @@ static char **ports;
 static pthread_barrier_t together;
 // Written under the lock that is measured.
 static uint64_t handovers;
-static void *lastOwner;
 static int64_t meetings[samplesMax];
 static size_t rounds;
 static volatile uint64_t lastRound = UINT64_MAX;
@@ -141,8 +140,7 @@ static void *contend(void *argument) {
     pthread_barrier_wait(&together);
     for (int64_t end = now() + (int64_t)(seconds * 1e9); now() < end;) {
         acquire(client);
-        if (lastOwner != client) handovers++;
-        lastOwner = client;
+        handovers++;
         release(client);
     }
     pthread_barrier_wait(&together);

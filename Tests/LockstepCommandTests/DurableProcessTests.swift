@@ -47,12 +47,12 @@ struct DurableProcessTests {
         #expect(run.text.ranges(of: #""met":"#).count == 7, "\(run.text)")
     }
 
-    @Test("The durable report compares with the faster peer")
-    func reportTakesTheFasterPeer() throws {
+    @Test("The durable report fails if a figure is missing")
+    func reportNeedsItsFigures() throws {
         var report = DurableReport()
         (report.rate, report.memoryRate) = (600, 1200)
-        report.peers = [.init(name: "slow", rate: 10, p50: 1), .init(name: "fast", rate: 20, p50: 1)]
-        #expect(try report.json.line().hasMembers(#""ratioToMemory":0.500,"ratioToBestPeer":30.0"#))
+        #expect(throws: (any Error).self) { try report.checkGoalsHaveFigures() }
+        #expect(try report.json.line().hasMembers(#""ratioToMemory":0.500"#))
     }
 
     @Test("An update that a peer refuses is not counted")

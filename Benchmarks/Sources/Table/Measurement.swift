@@ -9,9 +9,9 @@ struct Measurement: Decodable {
     let bytesPerSecond: Double
     let cpuNanosecondsPerMessage: Double
     /// The rate that the ring's memory allows: filling and reading the same bytes without any protocol.
-    let ringLimitMessagesPerSecond: Double?
+    let bareRingMessagesPerSecond: Double?
     /// How long the kernel takes to wake a sleeping process on this machine: no latency of sleepers is below it.
-    let wakeLimitNanoseconds: Double?
+    let bareWakeNanoseconds: Double?
     let latencyNanoseconds: Latency?
 }
 

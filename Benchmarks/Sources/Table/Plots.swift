@@ -13,8 +13,7 @@ enum Plots {
         let one = rows.filter { $0.place.senders == .one }
         let all = rows.filter { $0.place.senders == .all }
         let series = [
-            Series(name: "ring's limit, all send", style: .limit, points: points(all) { limit($0) }),
-            Series(name: "ring's limit, one sends", style: .limit, isDashed: true, points: points(one) { limit($0) }),
+            Series(name: "bare ring, one sends", style: .limit, isDashed: true, points: points(one) { bareRing($0) }),
             Series(name: "Lockstep, all send", style: .first, points: points(all) { lockstep($0) }),
             Series(name: "Lockstep, one sends", style: .first, isDashed: true, points: points(one) { lockstep($0) }),
             Series(name: "MPI_Bcast, one sends", style: .second, isDashed: true, points: points(one) { mpi($0) }),
@@ -41,8 +40,8 @@ enum Plots {
 
     private static func mpi(_ row: Row) -> Double? { row.mpi.value?.bytesPerSecond }
 
-    private static func limit(_ row: Row) -> Double? {
-        row.lockstep.value?.ringLimitMessagesPerSecond.map { $0 * Double(row.place.size) }
+    private static func bareRing(_ row: Row) -> Double? {
+        row.lockstep.value?.bareRingMessagesPerSecond.map { $0 * Double(row.place.size) }
     }
 
     static func bytesPerSecond(_ decade: Double) -> String {
@@ -75,7 +74,7 @@ enum Plots {
             Series(name: "p50, all send", style: .first, isDashed: true, points: latencies(all, p50)),
             Series(name: "p99, one sends", style: .third, points: latencies(one, p99)),
             Series(name: "p50, one sends", style: .third, isDashed: true, points: latencies(one, p50)),
-            Series(name: "wake limit", style: .limit, points: latencies(rows, \.wakeLimitNanoseconds)),
+            Series(name: "bare wake", style: .limit, points: latencies(rows, \.bareWakeNanoseconds)),
         ].filter { !$0.points.isEmpty }
         guard !series.isEmpty else { return nil }
         let x = Axis(

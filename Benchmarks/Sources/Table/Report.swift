@@ -6,7 +6,7 @@ struct Report {
     let command: String
 
     private static let heading = [
-        "members", "senders", "size", "msg/s", "GB/s", "of the ring's limit", "CPU/msg", "p50", "p99", "wake limit",
+        "members", "senders", "size", "msg/s", "GB/s", "of the bare ring", "CPU/msg", "p50", "p99", "bare wake",
         "MPI_Bcast msg/s", "× MPI_Bcast",
     ]
 
@@ -18,7 +18,8 @@ struct Report {
 
     private var preface: String {
         let perf = Runner.arguments(members: "N", senders: "one|all", size: "BYTES", seconds: runner.seconds)
-        let mpi = MessagePassing.launch + ["-np", "N", "broadcast", "BYTES", runner.seconds.short]
+        let mpi =
+            MessagePassing.launch + ["-np", "N", "broadcast", "BYTES", runner.seconds.short, MessagePassing.batchBytes]
         let lines = [command, "    lockstep-lab " + perf.joined(separator: " ")]
         let mpiLines = runner.mpi.version == nil ? [] : ["    " + mpi.joined(separator: " ")]
         let version = runner.mpi.version.map { " \($0)." } ?? ""
@@ -47,15 +48,16 @@ struct Report {
         guard let one = row.lockstep.value else {
             return ["**failed**: \(row.lockstep.failure ?? "")"] + [String](repeating: "", count: 6)
         }
-        let limit = one.ringLimitMessagesPerSecond
+        // The bare ring has one writer, so it says nothing about several senders.
+        let bareRing = row.place.senders == .one ? one.bareRingMessagesPerSecond : nil
         return [
             one.messagesPerSecond.threeDigits,
             (one.bytesPerSecond / 1e9).threeDigits,
-            limit.map { "\((100 * one.messagesPerSecond / $0).threeDigits) %" } ?? "–",
+            bareRing.map { "\((100 * one.messagesPerSecond / $0).threeDigits) %" } ?? "–",
             one.cpuNanosecondsPerMessage.asNanoseconds,
             one.latencyNanoseconds?.p50.asNanoseconds ?? "–",
             one.latencyNanoseconds?.p99.asNanoseconds ?? "–",
-            one.wakeLimitNanoseconds?.asNanoseconds ?? "–",
+            one.bareWakeNanoseconds?.asNanoseconds ?? "–",
         ]
     }
 

@@ -37,6 +37,9 @@ struct MessagePassing {
     /// Processes that wait give way to others, as ours do: there may be more of them than cores.
     static let launch = ["mpirun", "--allow-run-as-root", "--oversubscribe", "--mca", "mpi_yield_when_idle", "1"]
 
+    /// The bytes of the messages that one broadcast carries. Lockstep's sender posts its messages in batches too.
+    static let batchBytes = "262144"
+
     /// The first line of `mpirun --version`, or nothing if there is no Open MPI, or there was none to build with.
     let version: String?
 
@@ -50,7 +53,8 @@ struct MessagePassing {
     func measure(members: Int, size: Int, seconds: Double, limit: Double) -> Outcome<Broadcast> {
         guard version != nil else { return .absent("not installed") }
         return ChildProcess.run(
-            MessagePassing.launch + ["-np", "\(members)", program.path, "\(size)", seconds.short], seconds: limit
+            MessagePassing.launch + ["-np", "\(members)", program.path, "\(size)", seconds.short, Self.batchBytes],
+            seconds: limit
         )
     }
 }

@@ -6,6 +6,19 @@ protocol PrintableReport {
     /// The result for a reader. Each line ends with a line feed.
     var text: String { get }
     var json: JSONObject { get }
+    var goals: [Goal] { get }
+}
+
+extension PrintableReport {
+    var goals: [Goal] { [] }
+
+    /// Throws if a figure of a goal is missing or zero.
+    func checkGoalsHaveFigures() throws {
+        let names = goals.filter { $0.value == nil }.map { "\"\($0.name)\"" }
+        guard names.isEmpty else {
+            throw ProgramFailure("These goals have a figure that is missing or zero: \(names.joined(separator: ", ")).")
+        }
+    }
 }
 
 /// The option `--json` of all measurements and soaks.
@@ -13,7 +26,9 @@ struct ReportOutput: ParsableArguments {
     @Flag(help: "Print the result as one line of JSON.")
     var json = false
 
+    /// Prints a report, and then throws if one of its goals lacks a figure.
     func write(_ report: some PrintableReport) throws {
         Terminal.write(json ? try report.json.line() + "\n" : report.text)
+        try report.checkGoalsHaveFigures()
     }
 }

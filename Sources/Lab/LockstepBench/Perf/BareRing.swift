@@ -6,7 +6,7 @@ import LockstepFabric
 ///
 /// No order, no agreement, no headers: messages of one size, one counter for the writer and one for each reader.
 /// Counters move an eighth of the ring at a time.
-struct RingLimit {
+struct BareRing {
     private let words: BenchmarkWords
     private let messageSize: Int
     /// The distance between messages: whole words, so that no word crosses a cache line.

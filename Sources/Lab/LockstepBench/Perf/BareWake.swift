@@ -3,7 +3,7 @@ import LockstepFabric
 import LockstepFleet
 
 /// Measures how soon sleeping members can answer: the first gives a token to all others and gets it back from each.
-struct WakeLimit {
+struct BareWake {
     private let words: BenchmarkWords
 
     init(_ words: BenchmarkWords) { self.words = words }

@@ -37,7 +37,7 @@ struct Bench {
         sequence = UInt64(memory.rank) << 48
     }
 
-    /// The wake limit and the latency, as measured by the first member.
+    /// The bare wake and the latency, as measured by the first member.
     var limits: LimitFigures {
         LimitFigures(
             rank: UInt64(memory.rank), wake: Percentiles(wake), latency: Percentiles(latency), writes: latencyWrites)
@@ -50,12 +50,12 @@ struct Bench {
     mutating func run(round: Int, _ slices: MulticastPlan.Slices) async throws -> RoundFigures {
         var figures = RoundFigures()
         figures.round = UInt64(round)
-        if setup.members > 1, slices.ringLimit > 0, setup.fabric != .verbs {
-            try await measureRing(slices.ringLimit, &figures)
+        if setup.members > 1, slices.bareRing > 0, setup.fabric != .verbs {
+            try await measureRing(slices.bareRing, &figures)
         }
         try await measureMulticast(slices.multicast, &figures)
         let before = (wake, latency, latencyWrites)
-        if setup.members > 1, slices.wakeLimit > 0 { try await measureWake(slices.wakeLimit) }
+        if setup.members > 1, slices.bareWake > 0 { try await measureWake(slices.bareWake) }
         try await measureLatency(slices.latency)
         if round == 0 { (wake, latency, latencyWrites) = before }
         return figures
@@ -69,9 +69,9 @@ struct Bench {
             switch setup.fabric {
             case .sharedMemory:
                 words.startTogether(part)
-                return RingLimit(words, messageSize: setup.size).run(part: part, nanoseconds: length)
+                return BareRing(words, messageSize: setup.size).run(part: part, nanoseconds: length)
             case .tcp, .tls, .verbs:
-                return try StreamLimit(words, messageSize: setup.size, writerHost: view.members[0].address?.host)
+                return try PlainStream(words, messageSize: setup.size, writerHost: view.members[0].address?.host)
                     .run(part: part, nanoseconds: length)
             }
         }
@@ -83,7 +83,7 @@ struct Bench {
         let (part, memory, histogram) = (try await meeting.meet(), memory, wake)
         wake = try await node.runOnPoller(with: memory) { words, _ in
             words.startTogether(part)
-            return WakeLimit(words).run(part: part, nanoseconds: length, into: histogram)
+            return BareWake(words).run(part: part, nanoseconds: length, into: histogram)
         }
     }
 
@@ -91,7 +91,7 @@ struct Bench {
     mutating func measureRoundTrip(_ length: Int64, into histogram: LatencyHistogram) async throws -> LatencyHistogram {
         let (part, size) = (try await meeting.meet(), setup.size)
         return try await node.runOnPoller(with: memory) { words, view in
-            try RoundTripLimit(words: words, messageSize: size, host: view.members[0].address?.host)
+            try PlainRoundTrip(words: words, messageSize: size, host: view.members[0].address?.host)
                 .run(part: part, nanoseconds: length, into: histogram)
         }
     }

@@ -29,7 +29,7 @@ struct CallsBench {
         counter = try await node.host("calls", options: options) { CallCounter(actorSystem: $0) }
     }
 
-    /// The first member's measurements, with the latency of raw messages in place of the wake limit.
+    /// The first member's measurements, with the latency of raw messages in place of the bare wake.
     var limits: LimitFigures {
         LimitFigures(
             rank: UInt64(rank), wake: raw.limits.latency, latency: Percentiles(latency),
@@ -46,7 +46,7 @@ struct CallsBench {
         let before = (latency, roundTrip, latencyWrites)
         try await measureLatency(slices.latency)
         if setup.members > 1, setup.fabric.isStream {
-            roundTrip = try await raw.measureRoundTrip(slices.wakeLimit, into: roundTrip)
+            roundTrip = try await raw.measureRoundTrip(slices.bareWake, into: roundTrip)
         }
         if round == 0 { (latency, roundTrip, latencyWrites) = before }
         return figures
@@ -136,7 +136,7 @@ extension MulticastPlan.Slices {
     /// The slices without the parts that measure the limits of the machine.
     fileprivate var withoutLimits: Self {
         var slices = self
-        (slices.ringLimit, slices.wakeLimit) = (0, 0)
+        (slices.bareRing, slices.bareWake) = (0, 0)
         return slices
     }
 }

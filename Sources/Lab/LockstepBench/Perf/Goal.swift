@@ -3,23 +3,35 @@ import LockstepConsole
 /// A measured ratio, and the highest or the lowest value that it should have.
 struct Goal {
     let name: String
-    let value: Double
+    /// Nil if a figure is missing or zero, which means that its measurement has failed.
+    let value: Double?
     let bound: Double
     private var isLowerBound = false
 
-    init(_ name: String, _ measured: UInt64, to reference: UInt64, atMost bound: Double) {
-        (self.name, value, self.bound) = (name, Double(measured) / Double(max(1, reference)), bound)
+    init(_ name: String, _ measured: UInt64?, to reference: UInt64?, atMost bound: Double) {
+        self.name = name
+        self.bound = bound
+        if let measured, let reference, measured > 0, reference > 0 {
+            value = Double(measured) / Double(reference)
+        } else {
+            value = nil
+        }
     }
 
-    init(_ name: String, _ measured: UInt64, to reference: UInt64, atLeast bound: Double) {
+    init(_ name: String, _ measured: UInt64?, to reference: UInt64?, atLeast bound: Double) {
         self.init(name, measured, to: reference, atMost: bound)
         isLowerBound = true
     }
 
-    var isMet: Bool { isLowerBound ? value >= bound : value <= bound }
+    var isMet: Bool {
+        guard let value else { return false }
+        return isLowerBound ? value >= bound : value <= bound
+    }
 
     var text: String {
-        "  \(name.rightPadded(to: 52))\(value.fixed(3).leftPadded(to: 8))   at \(isLowerBound ? "least" : "most") \(bound)\(isMet ? "" : ": missed")"
+        let figure = value?.fixed(3) ?? "none"
+        let wanted = "at \(isLowerBound ? "least" : "most") \(bound)"
+        return "  \(name.rightPadded(to: 60))\(figure.leftPadded(to: 8))   \(wanted)\(isMet ? "" : ": missed")"
     }
 
     var json: JSONObject { ["name": name, "value": value, "bound": bound, "met": isMet] }

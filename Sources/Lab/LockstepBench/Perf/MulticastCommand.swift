@@ -11,7 +11,7 @@ struct MulticastCommand: AsyncParsableCommand {
             Starts member processes on this host. All senders fill every byte of every message, all members add \
             up every byte that they receive, and the sums are compared.
 
-            Two limits are measured in turn with it, in the same memory: a bare ring, that one process fills and \
+            Two baselines are measured in turn with it, in the same memory: a bare ring, that one process fills and \
             the others read, without order or agreement; and a token that goes to all the others, who sleep, and \
             comes back. With --fabric tcp a plain connection from one member to another takes the place of the ring. The \
             exit code is 0 if every member has received what was sent.
@@ -29,7 +29,7 @@ struct MulticastCommand: AsyncParsableCommand {
     @Option(help: "The bytes of a message: 0 to a quarter of the ring, less 16.")
     var size = 1024
 
-    @Option(help: "How long messages are sent, in seconds. The limits and the latency take as much again.")
+    @Option(help: "How long messages are sent, in seconds. The baselines and the latency take as much again.")
     var seconds = 5.0
 
     @Option(help: "How many groups each member hosts. All but one are idle.")

@@ -13,21 +13,21 @@ struct MulticastPlan {
 
     /// The parts of a round, in nanoseconds.
     struct Slices: Equatable {
-        var ringLimit: Int64
+        var bareRing: Int64
         var multicast: Int64
-        var wakeLimit: Int64
+        var bareWake: Int64
         var latency: Int64
 
-        var sum: Int64 { ringLimit + multicast + wakeLimit + latency }
+        var sum: Int64 { bareRing + multicast + bareWake + latency }
     }
 
     /// The parts of a round; round 0 warms up.
     func slices(round: Int) -> Slices {
         let multicast = seconds * 1e9 / Double(Self.rounds) / (round == 0 ? 5 : 1)
         return Slices(
-            ringLimit: min(Self.nanosecondsAtOnceMax, Self.nanoseconds(multicast / 2)),
+            bareRing: min(Self.nanosecondsAtOnceMax, Self.nanoseconds(multicast / 2)),
             multicast: Self.nanoseconds(multicast),
-            wakeLimit: min(Self.nanosecondsAtOnceMax, Self.nanoseconds(multicast / 5)),
+            bareWake: min(Self.nanosecondsAtOnceMax, Self.nanoseconds(multicast / 5)),
             latency: Self.nanoseconds(multicast / 5)
         )
     }

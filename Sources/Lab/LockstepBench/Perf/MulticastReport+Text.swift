@@ -17,16 +17,16 @@ extension MulticastReport {
             "messagesPerSecond": messagesPerSecond,
             "bytesPerSecond": bytesPerSecond,
             "cpuNanosecondsPerMessage": cpuNanosecondsPerMessage,
-            "ringLimitMessagesPerSecond": ringLimitMessagesPerSecond,
-            "ringLimitRatio": ringLimitRatio,
+            "bareRingMessagesPerSecond": bareRingMessagesPerSecond,
+            "bareRingRatio": bareRingRatio,
             "fabric": setup.fabric.rawValue,
-            "streamLimitBytesPerSecond": streamLimitBytesPerSecond,
-            "streamLimitRatio": streamLimitRatio,
-            "wakeLimitNanoseconds": wakeLimit.map { $0.p50 },
+            "plainStreamBytesPerSecond": plainStreamBytesPerSecond,
+            "plainStreamRatio": plainStreamRatio,
+            "bareWakeNanoseconds": bareWake.map { $0.p50 },
             "latencyNanoseconds": Self.json(latency),
             "latencyMessages": latency.count,
             "roundMessagesPerSecond": roundRates,
-            "roundRingLimitMessagesPerSecond": ringLimitMessagesPerSecond != nil
+            "roundBareRingMessagesPerSecond": bareRingMessagesPerSecond != nil
                 ? roundRingRates : nil,
             "rdma": writeJSON,
             "debugBuild": Self.isDebugBuild,
@@ -68,13 +68,13 @@ extension MulticastReport {
     }
 
     private var ringRow: (name: String, figures: String)? {
-        guard let limit = ringLimitMessagesPerSecond, let ratio = ringLimitRatio else { return nil }
+        guard let limit = bareRingMessagesPerSecond, let ratio = bareRingRatio else { return nil }
         let part = "of which the multicast reaches \((ratio * 100).withThreeDigits) %"
         return ("bare ring", "\(Self.rate(limit))   \(part)")
     }
 
     private var streamRow: (name: String, figures: String)? {
-        guard let limit = streamLimitBytesPerSecond, let ratio = streamLimitRatio else { return nil }
+        guard let limit = plainStreamBytesPerSecond, let ratio = plainStreamRatio else { return nil }
         let part = "shared by \(setup.members - 1), of which the multicast reaches \((ratio * 100).withThreeDigits) %"
         return ("one stream", "\(limit.asBytesPerSecond)   \(part)")
     }
@@ -92,7 +92,7 @@ extension MulticastReport {
     }
 
     private var wakeRow: (name: String, figures: String)? {
-        wakeLimit.map { ("bare wake", "p50 \($0.p50.asNanoseconds)   p99 \($0.p99.asNanoseconds)") }
+        bareWake.map { ("bare wake", "p50 \($0.p50.asNanoseconds)   p99 \($0.p99.asNanoseconds)") }
     }
 
     private static func rate(_ value: Double) -> String { "\(value.withThreeDigits) messages/s" }

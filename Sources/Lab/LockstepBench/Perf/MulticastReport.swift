@@ -61,18 +61,18 @@ struct MulticastReport: PrintableReport {
     }
 
     /// The bare ring's message rate; nil with a single member, or without shared memory.
-    var ringLimitMessagesPerSecond: Double? {
+    var bareRingMessagesPerSecond: Double? {
         setup.members > 1 && setup.fabric == .sharedMemory ? rawMessagesPerSecond : nil
     }
 
     /// The throughput of a plain connection, on fabrics that have no bare ring.
-    var streamLimitBytesPerSecond: Double? {
+    var plainStreamBytesPerSecond: Double? {
         setup.members > 1 && setup.fabric.isStream ? rawMessagesPerSecond * Double(setup.size) : nil
     }
 
     /// The multicast's share of the plain stream's bandwidth, counting each byte once for each receiver.
-    var streamLimitRatio: Double? {
-        streamLimitBytesPerSecond.map { bytesPerSecond * Double(setup.members - 1) / max(1, $0) }
+    var plainStreamRatio: Double? {
+        plainStreamBytesPerSecond.map { bytesPerSecond * Double(setup.members - 1) / max(1, $0) }
     }
 
     /// The message rate of the baseline measured in place of the bare ring.
@@ -80,9 +80,9 @@ struct MulticastReport: PrintableReport {
         rate(rounds.reduce(0) { $0 + $1.ringMessages }, rounds.reduce(0) { $0 + $1.ringNanoseconds })
     }
 
-    var ringLimitRatio: Double? { ringLimitMessagesPerSecond.map { messagesPerSecond / max(1, $0) } }
+    var bareRingRatio: Double? { bareRingMessagesPerSecond.map { messagesPerSecond / max(1, $0) } }
 
-    var wakeLimit: Percentiles? { setup.members > 1 ? limits.wake : nil }
+    var bareWake: Percentiles? { setup.members > 1 ? limits.wake : nil }
 
     var latency: Percentiles { limits.latency }
 

@@ -104,7 +104,7 @@ struct Tally: Equatable {
     }
 }
 
-/// The wake limit and the latency, which only the first member measures, and each member's cost for them.
+/// The bare wake and the latency, which only the first member measures, and each member's cost for them.
 struct LimitFigures: Equatable {
     var rank: UInt64 = 0
     var wake = Percentiles()

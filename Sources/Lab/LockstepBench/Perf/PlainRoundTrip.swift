@@ -3,7 +3,7 @@ import LockstepConsole
 import LockstepFleet
 
 /// Measures one request and its answer on a plain TCP connection: the first member asks, and the second echoes.
-struct RoundTripLimit {
+struct PlainRoundTrip {
     let words: BenchmarkWords
     let messageSize: Int
     /// The host of the first member.

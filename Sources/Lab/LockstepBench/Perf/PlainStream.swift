@@ -1,7 +1,7 @@
 import CLockstep
 
 /// Measures one plain TCP connection: the first member fills and sends buffers, the second reads and sums them.
-struct StreamLimit {
+struct PlainStream {
     private let words: BenchmarkWords
     private let messageSize: Int
     /// The host at which the writer is reached.

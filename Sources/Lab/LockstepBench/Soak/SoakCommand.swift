@@ -26,7 +26,7 @@ package struct SoakCommand: ParsableCommand {
             With --hosts each member of a durable group has a network namespace of its own, and so have two clients. \
             Waves of faults kill, stop and restart any number of hosts, and partition the network. After each wave the \
             network heals and the dead hosts of some majority are started. Then the cluster must answer every member and \
-            client without an operator. This needs root and iproute2; without them the exit code is 77.
+            client without an operator. This needs root and iproute2.
 
             The events of a cluster follow from its seed, the moments when processes get to run do not. The exit code \
             is 1 if anything was wrong; then the seed and the last events are printed.

@@ -21,7 +21,7 @@ struct PerfHostTests {
         let reports = try await finish(members)
         let first = try #require(reports.firstIndex { $0.last?.hasMembers(#""members":3,"senders":3"#) == true })
         let report = try #require(reports[first].last)
-        #expect(report.contains(#""fabric":"tcp""#) && !report.contains(#""streamLimitRatio":null"#), "\(report)")
+        #expect(report.contains(#""fabric":"tcp""#) && !report.contains(#""plainStreamRatio":null"#), "\(report)")
         for (name, lines) in zip(names, reports) where name != names[first] {
             #expect(lines.last == "\(name) has done its part: \(names[first]) prints the report.", "\(lines)")
         }

@@ -44,8 +44,8 @@ struct MulticastPlanTests {
     func theRoundsTakeTheWholeTime() {
         let slices = MulticastPlan(seconds: 10).slices(round: 1)
         #expect(slices.multicast * Int64(MulticastPlan.rounds) == 10_000_000_000)
-        #expect(slices.ringLimit == slices.multicast / 2)
-        #expect(slices.wakeLimit == slices.multicast / 5)
+        #expect(slices.bareRing == slices.multicast / 2)
+        #expect(slices.bareWake == slices.multicast / 5)
         #expect(slices.latency == slices.multicast / 5)
         #expect(MulticastPlan(seconds: 10).slices(round: 0).multicast == slices.multicast / 5)
     }
@@ -53,7 +53,7 @@ struct MulticastPlanTests {
     @Test("Every phase of a very short measurement lasts over a millisecond")
     func noPartIsTooShortToMeasure() {
         let slices = MulticastPlan(seconds: 0.000_001).slices(round: 0)
-        for part in [slices.ringLimit, slices.multicast, slices.wakeLimit, slices.latency] { #expect(part > 1_000_000) }
+        for part in [slices.bareRing, slices.multicast, slices.bareWake, slices.latency] { #expect(part > 1_000_000) }
     }
 }
 

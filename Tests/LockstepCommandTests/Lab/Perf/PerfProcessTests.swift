@@ -6,7 +6,7 @@ import Testing
 @Suite("The perf command", .serialized)
 struct PerfProcessTests {
     @Test(
-        "`perf multicast` reports throughput, latency and their limits",
+        "`perf multicast` reports throughput, latency and their baselines",
         arguments: [
             ["--members", "3"],
             ["--members", "3", "--senders", "one", "--size", "10"],
@@ -18,8 +18,8 @@ struct PerfProcessTests {
     func multicastReportsThroughputAndLatency(arguments: [String]) async throws {
         let json = try await measure(["multicast", "--seconds", "0.3", "--json"] + arguments)
         for key in [
-            "messages", "messagesPerSecond", "cpuNanosecondsPerMessage", "ringLimitMessagesPerSecond",
-            "ringLimitRatio", "wakeLimitNanoseconds", "p50", "p99", "p999", "max",
+            "messages", "messagesPerSecond", "cpuNanosecondsPerMessage", "bareRingMessagesPerSecond",
+            "bareRingRatio", "bareWakeNanoseconds", "p50", "p99", "p999", "max",
         ] {
             #expect(try #require(number(key, in: json), "\(key) in \(json)") > 0, "\(key)")
         }
@@ -75,6 +75,19 @@ struct PerfProcessTests {
         #expect(!json.contains(":0,") && !json.contains(":[]"), "\(json)")
     }
 
+    @Test("`perf coordination` measures durable locks that clients take by TCP")
+    func locksAsAService() async throws {
+        let json = try await measure(["coordination", "--as-service", "--clients", "0", "--seconds", "0.3", "--json"])
+        #expect(json.hasMembers(#""asService":true"#), "\(json)")
+        #expect(try #require(number("p50", in: json)) > 0)
+    }
+
+    @Test("A comparison whose peer is missing fails")
+    func missingPeer() async throws {
+        let run = try await CommandRun("perf", "collectives", "--quick", "--mpi", "/nonexistent")
+        #expect(run.status == .code(1) && run.text.contains("--no-peers"), "\(run.text)")
+    }
+
     @Test("`perf calls` prints a table by default")
     func callsPrintATableForPeople() async throws {
         let run = try await CommandRun("perf", "calls", "--members", "2", "--seconds", "0.3")
@@ -85,12 +98,12 @@ struct PerfProcessTests {
         }
     }
 
-    @Test("`perf multicast` with one member reports no ring or wake limit")
+    @Test("`perf multicast` with one member reports no bare ring or wake")
     func oneMemberHasNoLimits() async throws {
         let json = try await measure(["multicast", "--members", "1", "--seconds", "0.3", "--json"])
         #expect(try #require(number("messages", in: json)) > 0)
-        #expect(json.hasMembers(#""ringLimitRatio":null"#))
-        #expect(json.hasMembers(#""wakeLimitNanoseconds":null"#))
+        #expect(json.hasMembers(#""bareRingRatio":null"#))
+        #expect(json.hasMembers(#""bareWakeNanoseconds":null"#))
     }
 
     @Test("`perf multicast` prints a table by default")

@@ -47,9 +47,9 @@ struct MulticastReportTests {
         #expect(report.messagesPerSecond == 500_000)
         #expect(report.bytesPerSecond == 50_000_000)
         #expect(report.cpuNanosecondsPerMessage == 1_000)
-        #expect(report.ringLimitMessagesPerSecond == 4_000_000)
-        #expect(report.ringLimitRatio == 0.125)
-        #expect(report.wakeLimit?.p50 == 1)
+        #expect(report.bareRingMessagesPerSecond == 4_000_000)
+        #expect(report.bareRingRatio == 0.125)
+        #expect(report.bareWake?.p50 == 1)
     }
 
     @Test("The multicast report prints its figures as one line of JSON")
@@ -60,7 +60,7 @@ struct MulticastReportTests {
         for part in [
             #""pollers":1,"seconds":5.000"#, #""messages":5000"#, #""messagesPerSecond":500000.0"#,
             #""bytesPerSecond":50000000.0"#, #""cpuNanosecondsPerMessage":1000.00"#,
-            #""ringLimitMessagesPerSecond":4000000.0"#, #""ringLimitRatio":0.1250"#, #""wakeLimitNanoseconds":1"#,
+            #""bareRingMessagesPerSecond":4000000.0"#, #""bareRingRatio":0.1250"#, #""bareWakeNanoseconds":1"#,
             #""latencyNanoseconds":{"p50":1,"p99":2,"p999":3,"max":4}"#,
         ] {
             #expect(line.hasMembers(part), "\(part) in \(line)")
@@ -71,7 +71,7 @@ struct MulticastReportTests {
     @Test("The multicast report of one member omits the limits")
     func aSingleMemberHasNoLimits() throws {
         let report = try MulticastReport(setup(members: 1), reports(members: 1))
-        for key in ["ringLimitMessagesPerSecond", "ringLimitRatio", "wakeLimitNanoseconds"] {
+        for key in ["bareRingMessagesPerSecond", "bareRingRatio", "bareWakeNanoseconds"] {
             #expect(try report.json.line().hasMembers(#""\#(key)":null"#))
         }
         #expect(report.text.hasPrefix("One member: messages of 100 bytes"), "\(report.text)")

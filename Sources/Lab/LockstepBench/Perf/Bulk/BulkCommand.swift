@@ -87,10 +87,7 @@ struct BulkCommand: ParsableCommand {
     }
 
     private func measureHosts(size: Int, into report: inout GoalReport) throws {
-        let network: HostNetwork
-        do { network = try HostNetwork(machines: Array(0..<hosts)) } catch let exit as ProgramExit
-            where exit.code == HostNetwork.unavailable.code
-        { return }
+        let network = try HostNetwork(machines: Array(0..<hosts))
         try network.limitLinks(toMegabits: 400)
         let members = try SteppedMembers(
             BulkMember.name, [:], count: hosts, in: nil, patience: PerfLimits.answer, on: network)

@@ -4,26 +4,30 @@ import LockstepConsole
 import LockstepFleet
 import LockstepTesting
 
-/// The option that names the programs for Open MPI.
+/// The options of a comparison with Open MPI.
 struct MessagePassingOptions: ParsableArguments {
-    @Option(
-        help: "The folder with the programs for Open MPI. Without them or without mpicc, the comparison is left out.")
+    @Option(help: "The folder with the programs for Open MPI.")
     var mpi = "Benchmarks/mpi"
+
+    @Flag(help: "Leave out Open MPI.")
+    var noPeers = false
 }
 
 /// A program for Open MPI, built for one comparison.
 struct MessagePassing {
     private let folder: TemporaryFolder
 
-    /// Builds a program. Returns nil, after it has said so, if that is not possible.
+    /// Builds a program. Returns nil if the options leave Open MPI out.
     init?(_ name: String, _ options: MessagePassingOptions) throws {
+        guard !options.noPeers else { return nil }
         folder = try TemporaryFolder(in: nil)
         let build = ["mpicc", "-std=c11", "-O3", "-o", "\(folder.path)/program", "\(options.mpi)/\(name).c"]
-        guard (try? Self.run(build)) != nil else {
-            Terminal.writeError(
-                "Open MPI is left out. Install openmpi-bin and libopenmpi-dev, and run this in Lockstep's folder or give --mpi."
-            )
-            return nil
+        do { _ = try Self.run(build) } catch let failure as ProgramFailure {
+            throw ProgramFailure(
+                """
+                \(failure)
+                Install openmpi-bin and libopenmpi-dev, and run this in Lockstep's folder or give --mpi. Or add --no-peers.
+                """)
         }
     }
 

@@ -14,15 +14,23 @@ struct CoordinationBench {
 
     private let node: Node
     private let coordination: Coordination
+    /// The client that makes the calls; nil if the member makes them.
+    private let client: Client?
     private let caller: CallerPlace
     private let members: Int
     private let clients: Int
     private let seconds: Double
     var figures = CoordinationFigures()
 
-    init(_ node: Node, from caller: CallerPlace, members: Int, clients: Int, seconds: Double) async throws {
+    init(_ node: Node, from caller: CallerPlace, asClient: Bool, members: Int, clients: Int, seconds: Double)
+        async throws
+    {
         (self.node, self.caller, self.members, self.clients, self.seconds) = (node, caller, members, clients, seconds)
-        coordination = try await node.coordination()
+        let own = try await node.coordination(Coordination.Options(on: node))
+        try await own.barrier("hosted", parties: members).wait()
+        let client = asClient ? try await Self.connect(to: node) : nil
+        self.client = client
+        coordination = try await client?.coordination(through: .named(node.configuration.name)) ?? own
         figures.rank = UInt64(node.membership.view.rank)
     }
 
@@ -36,6 +44,14 @@ struct CoordinationBench {
             case .election: try await measureElection()
             }
         }
+    }
+
+    private static func connect(to node: Node) async throws -> Client {
+        var configuration = ClientConfiguration(cluster: node.configuration.cluster)
+        configuration.key = node.configuration.key
+        configuration.seeds = node.configuration.seeds
+        configuration.security = .plaintext
+        return try await Client.connect(configuration)
     }
 
     private func meet(_ place: String) async throws {
@@ -53,6 +69,7 @@ struct CoordinationBench {
             (figures.turn, figures.wholeTurn) = try await acquireAlone(until: deadline)
         }
         try await meet("alone")
+        guard clients > 0 else { return }
         // Clients are not members, and run where other programs do.
         let holders = try await withTaskExecutorPreference(nil) { try await holdMany() }
         try await meet("held")
@@ -95,9 +112,7 @@ struct CoordinationBench {
 
     /// Returns a client of this member that has taken its share of the locks.
     private func hold(_ number: Int) async throws -> Client {
-        var configuration = ClientConfiguration(cluster: node.configuration.cluster)
-        configuration.key = node.configuration.key
-        let client = try await Client.connect(configuration)
+        let client = try await Self.connect(to: node)
         let coordination = try await client.coordination(through: .named(node.configuration.name))
         for lock in stride(from: number, to: Self.heldLocks, by: clients) {
             _ = try await coordination.lock("held-\(lock)").acquire()

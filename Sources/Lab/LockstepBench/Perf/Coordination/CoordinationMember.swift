@@ -31,11 +31,15 @@ struct CoordinationMember: AsyncParsableCommand {
     @Option var caller: CallerPlace
     @Option var clients: Int
     @Option var seconds: Double
+    /// The folder for the data directories of a measurement with `--as-service`.
+    @Option var serviceFolder: String?
 
     func run() async throws {
-        let node = try await member.join(regionBytes: 1 << 30)
+        let node = try await member.join(
+            regionBytes: 1 << 30, dataDirectory: serviceFolder.map { "\($0)/\(member.name)" })
         var bench = try await CoordinationBench(
-            node, from: caller, members: member.expecting, clients: clients, seconds: seconds)
+            node, from: caller, asClient: serviceFolder != nil, members: member.expecting, clients: clients,
+            seconds: seconds)
         try await bench.run(primitive)
         guard primitive == .election, bench.figures.rank == 0 else {
             return try await member.stay(saying: .coordination(bench.figures))

@@ -5,14 +5,17 @@ import LockstepFleet
 struct CoordinationReport: PrintableReport {
     let primitive: Primitive
     private let caller: CallerPlace
+    private let asService: Bool
     private let clients: Int
     private let trials: [[CoordinationFigures]]
 
     /// Takes the figures of all members in each trial.
     init(
-        _ primitive: Primitive, from caller: CallerPlace = .poller, clients: Int = 0, _ trials: [[CoordinationFigures]]
+        _ primitive: Primitive, from caller: CallerPlace = .poller, asService: Bool = false, clients: Int = 0,
+        _ trials: [[CoordinationFigures]]
     ) {
         (self.primitive, self.caller, self.clients, self.trials) = (primitive, caller, clients, trials)
+        self.asService = asService
     }
 
     /// The figures of the first member in the first trial, which measures alone.
@@ -41,7 +44,7 @@ extension CoordinationReport {
     /// All measurements as one JSON object.
     var json: JSONObject {
         [
-            "primitive": primitive.rawValue, "caller": caller.rawValue, "figures": figures,
+            "primitive": primitive.rawValue, "caller": caller.rawValue, "asService": asService, "figures": figures,
             "debugBuild": MulticastReport.isDebugBuild,
         ]
     }
@@ -52,7 +55,7 @@ extension CoordinationReport {
             [
                 "acquireNanoseconds": MulticastReport.json(first.turn),
                 "acquireReleaseNanoseconds": MulticastReport.json(first.wholeTurn),
-                "crowdedAcquireNanoseconds": MulticastReport.json(first.crowded),
+                "crowdedAcquireNanoseconds": first.crowded.count > 0 ? MulticastReport.json(first.crowded) : nil,
                 "clients": clients,
             ]
         case .handover: ["handoversPerSecond": turnsPerSecond]
@@ -73,7 +76,7 @@ extension CoordinationReport {
                 [
                     ("acquire", MulticastReport.row(first.turn)),
                     ("and release", MulticastReport.row(first.wholeTurn)),
-                    ("among 10,000", MulticastReport.row(first.crowded)),
+                    ("among 10,000", first.crowded.count > 0 ? MulticastReport.row(first.crowded) : "not measured"),
                 ]
             case .handover:
                 [("handovers", "\(turnsPerSecond.withThreeDigits) a second")]
@@ -88,16 +91,18 @@ extension CoordinationReport {
         return MulticastReport.table(heading, rows) + "\n\(peers)\n"
     }
 
+    private var callers: String { asService ? "durably and through clients by TCP" : caller.note }
+
     private var heading: String {
         switch primitive {
         case .lock:
             """
-            One of the members takes uncontended locks, \(caller.note); then \(clients.grouped) clients hold \
+            One of the members takes uncontended locks, \(callers); then \(clients.grouped) clients hold \
             10,000 others.
             """
-        case .handover: "All members want one lock, \(caller.note)."
-        case .barrier: "All members meet, \(caller.note)."
-        case .election: "All members want one office, \(caller.note), and then its holder kills itself."
+        case .handover: "All members want one lock, \(callers)."
+        case .barrier: "All members meet, \(callers)."
+        case .election: "All members want one office, \(callers), and then its holder kills itself."
         }
     }
 }

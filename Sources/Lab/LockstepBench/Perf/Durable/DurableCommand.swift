@@ -12,10 +12,10 @@ struct DurableCommand: ParsableCommand {
             and one at a time, in turn with synced writes of three processes. Then a member is killed, misses updates and \
             comes back, and snapshots of a large state are taken under load.
 
-            Three servers of etcd and of ZooKeeper get the same updates on the same disk, where Debian's packages \
-            etcd-server and zookeeper are installed. Their best round counts, and Lockstep's median one.
+            Three servers of etcd and of ZooKeeper get the same updates on the same disk, which needs Debian's packages \
+            etcd-server and zookeeper. Their callers are clients, and Lockstep's are members, so the report has no ratio to them.
 
-            The exit code is 0 if the member that came back has every answered update, whatever the figures are.
+            The exit code is 0 if the member that came back has every answered update, even if goals are missed.
             """
     )
 
@@ -57,11 +57,7 @@ struct DurableCommand: ParsableCommand {
         let peers: [any PeerSystem.Type] = noPeers ? [] : [EtcdPeer.self, ZooKeeperPeer.self]
         for peer in peers {
             progress.show("Measuring \(peer.name)")
-            do {
-                report.peers.append(try PeerCluster(peer, in: directory).measure(seconds: seconds))
-            } catch let failure as ProgramFailure {
-                report.notes.append("\(peer.name) was not measured. \(failure)")
-            }
+            report.peers.append(try PeerCluster(peer, in: directory).measure(seconds: seconds))
         }
         return report
     }

@@ -22,13 +22,20 @@ struct DurableReport: PrintableReport {
     /// The longest update of all rounds.
     var duringAnySnapshot: UInt64 = 0
     var peers: [PeerCluster.Figures] = []
-    /// The reasons why peers are missing.
-    var notes: [String] = []
 
     private var toMemory: Double { ratio(rate, memoryRate) }
-    private var toBestPeer: Double? { peers.map(\.rate).max().map { ratio(rate, $0) } }
     private var toWrite: Double { ratio(p50, write) }
     private var toCopy: Double { ratio(duringSnapshot, copy) }
+
+    var goals: [Goal] {
+        [
+            Goal("rate / in memory", rate, to: memoryRate, atLeast: 0.33),
+            Goal("p50 / a synced write", p50, to: write, atMost: 2.5),
+            Goal("seconds from the join to the first answer", catchUp, to: 1_000_000_000, atMost: 1),
+            Goal("millions of updates replayed in a second", replayRate, to: 1_000_000, atLeast: 2),
+            Goal("longest update during a snapshot / Swift's copy", duringSnapshot, to: copy, atMost: 1),
+        ]
+    }
 
     private func ratio(_ one: UInt64, _ other: UInt64) -> Double { Double(one) / Double(max(1, other)) }
 
@@ -38,24 +45,23 @@ struct DurableReport: PrintableReport {
             row("durable", "\(rate.grouped)/s"), row("in memory", "\(memoryRate.grouped)/s"),
         ]
         lines += peers.map { row($0.name, "\($0.rate.grouped)/s") }
-        lines.append(row("durable / in memory", toMemory.fixed(2), "goal: at least 0.33"))
-        if let toBestPeer { lines.append(row("durable / best peer", toBestPeer.fixed(1), "goal: at least 25")) }
+        lines.append(row("durable / in memory", toMemory.fixed(2)))
         lines += [
             "", "One at a time, p50", row("durable", p50.asNanoseconds, "p99 \(p99.asNanoseconds)"),
             row("synced write of 4 KB", write.asNanoseconds, "three processes at once"),
         ]
         lines += peers.map { row($0.name, $0.p50.asNanoseconds, "\(ratio($0.p50, write).fixed(1)) writes") }
         lines += [
-            row("durable / write", toWrite.fixed(2), "goal: at most 2.5"),
+            row("durable / write", toWrite.fixed(2)),
             "", "A member that missed \(missed.grouped) updates", row("entries sent to it", transferred.grouped),
-            row("join to first answer", catchUp.asNanoseconds, "goal: under 1 s for 100,000"),
-            row("replay", "\(replayRate.grouped)/s", "goal: at least 2,000,000/s"),
+            row("join to first answer", catchUp.asNanoseconds),
+            row("replay", "\(replayRate.grouped)/s"),
             "", "The longest update, with a property of \(megabytes) MiB",
             row("during a snapshot", duringSnapshot.asNanoseconds, "worst round \(duringAnySnapshot.asNanoseconds)"),
             row("without one", withoutSnapshot.asNanoseconds), row("Swift's copy", copy.asNanoseconds),
-            row("snapshot / copy", toCopy.fixed(2), "goal: at most 1"),
+            row("snapshot / copy", toCopy.fixed(2)),
         ]
-        return (lines + notes.map { "\n" + $0 }).map { $0 + "\n" }.joined()
+        return (lines + [""] + goals.map(\.text)).map { $0 + "\n" }.joined()
     }
 
     private func row(_ name: String, _ value: String, _ remark: String? = nil) -> String {
@@ -71,7 +77,6 @@ struct DurableReport: PrintableReport {
         return [
             "updatesPerSecond": rate, "inMemoryPerSecond": memoryRate,
             "ratioToMemory": toMemory,
-            "ratioToBestPeer": toBestPeer,
             "p50Nanoseconds": p50, "p99Nanoseconds": p99, "writeNanoseconds": write,
             "ratioToWrite": toWrite, "missed": missed,
             "transferred": transferred, "catchUpNanoseconds": catchUp,
@@ -79,7 +84,7 @@ struct DurableReport: PrintableReport {
             "duringSnapshotNanoseconds": duringSnapshot,
             "duringAnySnapshotNanoseconds": duringAnySnapshot,
             "withoutSnapshotNanoseconds": withoutSnapshot, "copyNanoseconds": copy,
-            "ratioToCopy": toCopy, "peers": peers, "notes": notes,
+            "ratioToCopy": toCopy, "peers": peers,
         ]
     }
 }

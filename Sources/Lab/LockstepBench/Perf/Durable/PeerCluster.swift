@@ -23,7 +23,7 @@ final class PeerCluster {
 
     init(_ peer: any PeerSystem.Type, in directory: String?) throws {
         guard FileManager.default.fileExists(atPath: peer.installation.file) else {
-            throw ProgramFailure("Install Debian's package \"\(peer.installation.package)\".")
+            throw ProgramFailure("Install Debian's package \"\(peer.installation.package)\", or add --no-peers.")
         }
         let folder = try TemporaryFolder(in: directory)
         // An address of this host that no other process uses, so that fixed ports are free.

@@ -8,8 +8,8 @@ struct FilesCommand: AsyncParsableCommand {
         commandName: "files",
         abstract: "Measure a mount of the store beside MooseFS, each with three copies on this host.",
         discussion: """
-            The figures are medians of nanoseconds. The command 'lockstep' must be built. MooseFS is measured if its master, chunk server \
-            and client are installed; that needs root, because it runs in a network namespace.
+            The figures are medians of nanoseconds. The command 'lockstep' must be built. MooseFS's master, chunk server and client \
+            must be installed. The measurement needs root, because it runs in a network namespace.
             """)
 
     @Option(help: "The seconds of each measurement.")
@@ -25,9 +25,11 @@ struct FilesCommand: AsyncParsableCommand {
             [try ExecutableFolder.path(of: "lockstep"), "\(seconds)"],
             within: PerfLimits.answer * 5 + .seconds(seconds * 20))
         for (name, bound) in [
-            ("stat", 1), ("create and close", 0.5), ("write 4 KiB and fsync", 0.5), ("write 64 MiB and fsync", 1 / 3.0),
+            ("stat without caches", 1), ("stat with caches", 1), ("create and close", 0.5),
+            ("write 4 KiB and fsync", 0.5), ("write 64 MiB and fsync", 1 / 3.0),
         ] {
-            guard let ours = report["\(name), lockstep"], let theirs = report["\(name), MooseFS"] else { continue }
+            let ours = report["\(name), lockstep"]
+            let theirs = report["\(name), MooseFS"]
             report.goals.append(Goal("time to \(name) / MooseFS", ours, to: theirs, atMost: bound))
         }
         try output.write(report)

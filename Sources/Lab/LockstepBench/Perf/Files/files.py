@@ -37,13 +37,15 @@ def mount(stack, folder, *command, **variables):
 
 
 def lockstep(stack, work):
+    """Returns one mount twice, because a mount caches by itself while no file changes."""
     cluster = f"perf-files-{os.getpid()}"
     start(stack, LOCKSTEP, "store", "--data", work / "data", "--nodes=3", f"--port={10000 + os.getpid() % 20000}", LOCKSTEP_CLUSTER=cluster)
-    return mount(stack, work / "mount", LOCKSTEP, "mount", LOCKSTEP_CLUSTER=cluster)
+    folder = mount(stack, work / "mount", LOCKSTEP, "mount", LOCKSTEP_CLUSTER=cluster)
+    return folder, folder
 
 
 def moosefs(stack, work):
-    """Starts a master and three chunk servers with their default settings, under which `fsync` does not wait for a disk."""
+    """Returns a mount without caches, and a mount with the default caches. By default, `fsync` does not wait for a disk."""
 
     def serve(program, name, **settings):
         (work / name).mkdir(exist_ok=True)
@@ -67,10 +69,21 @@ def moosefs(stack, work):
     subprocess.run(["mfssettrashtime", "0", folder], check=True, stdout=subprocess.DEVNULL)
     # The master places copies only on the chunk servers that have registered.
     time.sleep(5)
-    return folder
+    return folder, mount(stack, work / "cached", "mfsmount", "-f", "-H", ADDRESS)
 
 
-def measure(folder):
+def median_time(operation, before=lambda: None):
+    operation()
+    times, end = [], time.monotonic() + SECONDS
+    while len(times) < 5 or time.monotonic() < end:
+        before()
+        begin = time.perf_counter_ns()
+        operation()
+        times.append(time.perf_counter_ns() - begin)
+    return int(statistics.median(times))
+
+
+def measure(folder, cached):
     """Yields the median nanoseconds of each operation."""
     numbers, small, large = itertools.count(), os.urandom(4096), os.urandom(1 << 20)
     file = os.open(folder / "file", os.O_RDWR | os.O_CREAT)
@@ -91,30 +104,28 @@ def measure(folder):
             while source.read(len(large)):
                 pass
 
+    # A change ends Lockstep's read leases, and the leases come back after a second without changes.
+    yield "stat without caches", median_time((folder / "file").stat, before=lambda: os.utime(file))
+    time.sleep(1.5)
+    yield "stat with caches", median_time((cached / "file").stat)
     for name, operation in {
-        "stat": lambda: os.stat(folder / "file"),
         "create and close": lambda: os.close(os.open(folder / str(next(numbers)), os.O_WRONLY | os.O_CREAT | os.O_EXCL)),
         "write 4 KiB and fsync": write_small,
         "write 64 MiB and fsync": write_large,
         "read 64 MiB": read_large,
     }.items():
-        operation()
-        times, end = [], time.monotonic() + SECONDS
-        while len(times) < 5 or time.monotonic() < end:
-            begin = time.perf_counter_ns()
-            operation()
-            times.append(time.perf_counter_ns() - begin)
-        yield name, int(statistics.median(times))
+        yield name, median_time(operation)
     os.close(file)
 
 
-systems = {"lockstep": lockstep}
-if all(map(shutil.which, ["mfsmaster", "mfschunkserver", "mfsmount"])) and ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    subprocess.run(["ip", "address", "add", ADDRESS, "dev", "lo"], check=True)
-    systems["MooseFS"] = moosefs
-for system, begin in systems.items():
+if not all(map(shutil.which, ["mfsmaster", "mfschunkserver", "mfsmount"])):
+    sys.exit("MooseFS is missing. Install moosefs-master, moosefs-chunkserver and moosefs-client.")
+if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
+    sys.exit("No network namespace can be made. Run this command as root.")
+subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+subprocess.run(["ip", "address", "add", ADDRESS, "dev", "lo"], check=True)
+for system, begin in {"lockstep": lockstep, "MooseFS": moosefs}.items():
     # Not in /tmp, which is often in memory.
     with tempfile.TemporaryDirectory(dir="/var/tmp", ignore_cleanup_errors=True) as work, contextlib.ExitStack() as stack:
-        for name, nanoseconds in measure(begin(stack, Path(work))):
+        for name, nanoseconds in measure(*begin(stack, Path(work))):
             print(f"{name}, {system}\t{nanoseconds}", flush=True)

@@ -35,16 +35,15 @@ struct MirrorPerfCommand: AsyncParsableCommand {
                 mirrorFolder,
             ],
             within: PerfLimits.answer * 5 + .seconds(seconds * 20))
-        func figure(_ name: String) -> UInt64 { report[name] ?? 0 }
         report.goals = [
             Goal(
-                "median latency with a mirror / without", figure("paced, mirror, latency ns"),
-                to: figure("paced, alone, latency ns"), atMost: 1.15),
+                "median latency with a mirror / without", report["paced, mirror, latency ns"],
+                to: report["paced, alone, latency ns"], atMost: 1.15),
             Goal(
-                "longest lag at 10,000 a second, in ms", figure("paced, mirror, longest lag ns"), to: 1_000_000,
+                "longest lag at 10,000 a second, in ms", report["paced, mirror, longest lag ns"], to: 1_000_000,
                 atMost: 200),
             Goal(
-                "lag at the end of the highest rate, in ms", figure("flood, mirror, last lag ns"), to: 1_000_000,
+                "lag at the end of the highest rate, in ms", report["flood, mirror, last lag ns"], to: 1_000_000,
                 atMost: 1000),
         ]
         try output.write(report)

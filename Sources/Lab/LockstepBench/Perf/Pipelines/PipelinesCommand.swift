@@ -30,25 +30,28 @@ struct PipelinesCommand: AsyncParsableCommand {
         var report = try await GoalReport.measure(
             with: python, script: PackageResources.pipelines_py, ["\(seconds)", sample ?? "", plot ?? ""],
             within: .seconds(1800 + seconds * 200))
-        func pair(_ name: String, peer: String = "Ray Serve") -> (UInt64, UInt64)? {
-            report["\(name), lockstep"].flatMap { ours in report["\(name), \(peer)"].map { (ours, $0) } }
-        }
         for (name, bound) in [("latency with 1 KB", 0.05), ("latency with 1 MB", 0.1), ("bytes at rest", 0.25)] {
-            if let (ours, theirs) = pair(name) {
-                report.goals.append(Goal("\(name) / Ray Serve", ours, to: theirs, atMost: bound))
-            }
+            report.goals.append(
+                Goal(
+                    "\(name) / Ray Serve", report["\(name), lockstep"], to: report["\(name), Ray Serve"], atMost: bound)
+            )
         }
-        for (name, peer, bound) in [
-            ("requests a second with 1 KB", "Ray Serve", 20), ("retrievals a minute within the target", "Ray Serve", 2),
-            ("retrievals a minute", "one process", 0.9),
-        ] {
-            guard let (ours, theirs) = pair(name, peer: peer) else { continue }
-            report.goals.append(Goal("\(name) / \(peer)", ours, to: theirs, atLeast: bound))
+        var rates = [
+            ("requests a second without batches", "Ray Serve", 20.0), ("requests a second in batches", "Ray Serve", 20),
+        ]
+        if sample != nil {
+            rates += [
+                ("retrievals a minute within the target", "Ray Serve", 2), ("retrievals a minute", "one process", 0.9),
+            ]
+        }
+        for (name, peer, bound) in rates {
+            report.goals.append(
+                Goal("\(name) / \(peer)", report["\(name), lockstep"], to: report["\(name), \(peer)"], atLeast: bound))
         }
         for (name, bound) in [
             ("from the decision until a standby worker runs", 20.0), ("from a kill to the answer", 2000),
         ] {
-            guard let longest = report["\(name), longest"] else { continue }
+            let longest = report["\(name), longest"]
             report.goals.append(Goal("milliseconds \(name)", longest, to: 1_000_000, atMost: bound))
         }
         try output.write(report)

@@ -21,12 +21,16 @@ sys.path.append(str(SAMPLE))
 lockstep, np = importlib.import_module("lockstep"), importlib.import_module("numpy")
 now = time.monotonic_ns
 
-STAGES = """
+BATCH = 32
+STAGES = f"""
 import os, time
 import lockstep
 
-a, b, c = (lockstep.stage(name=name, batch=32, workers=1)(lambda values: values) for name in "abc")
+a, b, c = (lockstep.stage(name=name, batch=1, workers=1)(lambda values: values) for name in "abc")
 empty = lockstep.pipeline(name="empty")(lambda value: c(b(a(value))))
+
+d, e, f = (lockstep.stage(name=name, batch={BATCH}, workers=1)(lambda values: values) for name in "def")
+batched = lockstep.pipeline(name="batched")(lambda value: f(e(d(value))))
 
 @lockstep.stage(workers=(1, 2), target_wait=0.02, shrink_after=0.2)
 def rest(orders):
@@ -85,7 +89,7 @@ async def with_ray(build):
         ray.shutdown()
 
 
-def ray_empty(serve, deployment):
+def ray_empty(serve, deployment, names="abc"):
     """Each stage calls the next, which is Ray's shortest path."""
 
     @deployment
@@ -96,7 +100,25 @@ def ray_empty(serve, deployment):
         async def __call__(self, value):
             return await self.following.remote(value) if self.following else value
 
-    return Stage.options(name="a").bind(Stage.options(name="b").bind(Stage.options(name="c").bind()))
+    chain = None
+    for name in reversed(names):
+        chain = Stage.options(name=name).bind(chain)
+    return chain
+
+
+def ray_batched(serve, deployment):
+    """The first stage gathers a batch, which passes the other stages as one call. Each stage can work on another batch."""
+
+    @deployment
+    class Gather:
+        def __init__(self, following):
+            self.following = following
+
+        @serve.batch(max_batch_size=BATCH, batch_wait_timeout_s=0.01, max_concurrent_batches=3)
+        async def __call__(self, values):
+            return await self.following.remote(values)
+
+    return Gather.bind(ray_empty(serve, deployment, "bc"))
 
 
 def ray_retrieval(serve, deployment):
@@ -157,6 +179,17 @@ async def open_loop(call, requests, rate, seconds):
     return np.percentile(await asyncio.gather(*(one(*entry) for entry in enumerate(starts))), 95)
 
 
+async def best_rate(call):
+    requests = [[np.ones(1 << 10, np.uint8)]]
+    await closed_loop(call, requests, BATCH, SECONDS / 3)
+    return max([(await closed_loop(call, requests, callers, SECONDS))[0] for callers in (8, BATCH, 3 * BATCH)])
+
+
+async def measure_batched(system, serving):
+    async with serving as call:
+        report(f"requests a second in batches, {system}", await best_rate(call))
+
+
 async def measure_empty(system, serving):
     async with serving as call:
         await closed_loop(call, [[b""]], 1, 1)
@@ -166,8 +199,7 @@ async def measure_empty(system, serving):
             requests = [[np.ones(count, np.uint8)]]
             await closed_loop(call, requests, 1, SECONDS / 3)
             report(f"latency with {size}, {system}", (await closed_loop(call, requests, 1, SECONDS))[1])
-        rates = [(await closed_loop(call, [[np.ones(1 << 10, np.uint8)]], callers, SECONDS))[0] for callers in (8, 32, 96)]
-        report(f"requests a second with 1 KB, {system}", max(rates))
+        report(f"requests a second without batches, {system}", await best_rate(call))
 
 
 async def measure_pool(file):
@@ -243,6 +275,8 @@ async def main():
         (file := Path(folder, "stages.py")).write_text(STAGES)
         await measure_empty("lockstep", with_lockstep(file, "empty"))
         await measure_empty("Ray Serve", with_ray(ray_empty))
+        await measure_batched("lockstep", with_lockstep(file, "batched"))
+        await measure_batched("Ray Serve", with_ray(ray_batched))
         await measure_pool(file)
     if SAMPLE:
         await measure_retrieval()

@@ -14,7 +14,7 @@ extension GoalReport {
         }
         var report = GoalReport()
         for case let words in lines.map({ $0.split(separator: "\t") }) where words.count == 2 {
-            report.add(String(words[0]), UInt64(words[1]) ?? 0)
+            if let figure = UInt64(words[1]) { report.add(String(words[0]), figure) }
         }
         return report
     }

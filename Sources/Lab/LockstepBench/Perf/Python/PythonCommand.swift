@@ -33,19 +33,15 @@ struct PythonCommand: AsyncParsableCommand {
             with: python, script: PackageResources.measure_py, arguments,
             within: PerfLimits.answer * 10 + .seconds(seconds * 20))
         for (size, bound) in [("8 B", 10.0), ("1 MB", 2), ("64 MB", 2)] {
-            guard let ours = report["all_reduce of \(size), lockstep"],
-                let theirs = report["all_reduce of \(size), gloo"]
-            else { continue }
+            let ours = report["all_reduce of \(size), lockstep"]
+            let theirs = report["all_reduce of \(size), gloo"]
             report.goals.append(Goal("speed of all_reduce of \(size) / gloo", theirs, to: ours, atLeast: bound))
         }
-        if let killed = report["from a kill to the end of the step"], let usual = report["an ordinary step"] {
-            report.goals.append(
-                Goal("milliseconds that a kill adds to a step", killed - min(killed, usual), to: 1_000_000, atMost: 50))
-        }
-        for kind in ["asyncio", "blocking"] {
-            guard let ours = report["\(kind) call, lockstep"], let theirs = report["\(kind) call, redis-py"] else {
-                continue
-            }
+        let killed = report["from a kill to the end of the step"]
+        report.goals.append(Goal("milliseconds from a kill to the end of the step", killed, to: 1_000_000, atMost: 50))
+        for kind in ["asyncio", "blocking"] where peer != nil {
+            let ours = report["\(kind) call, lockstep"]
+            let theirs = report["\(kind) call, redis-py"]
             report.goals.append(Goal("time of the \(kind) call / redis-py", ours, to: theirs, atMost: 1))
         }
         try output.write(report)

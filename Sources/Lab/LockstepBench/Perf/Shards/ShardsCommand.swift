@@ -9,16 +9,8 @@ struct ShardsCommand: ParsableCommand {
         discussion: """
             Starts 3 members with 16 shards and the groups to compare them with, then 12 members with 16 shards, and then 8 members \
             with 1,024 shards, which a ninth joins. All members call at once, except between groups and during the resize. The exit \
-            code is 0 if the accounts have the total of all deposits, whatever the figures are.
+            code is 0 if the accounts have the total of all deposits, even if goals are missed.
             """)
-
-    /// The best figures of commit 06c43950, which cannot run this command, on the host of Benchmarks/README.md.
-    private enum Former {
-        /// Calls between two groups in a second.
-        static let (calls, durableCalls): (UInt64, UInt64) = (3500, 150)
-        /// The processor time of one of 8 members when a ninth joined 1,024 groups.
-        static let joinNanoseconds: UInt64 = 1_624_000_000
-    }
 
     @Option(help: "The length of each of three rounds of a measurement.")
     var seconds = 1.0
@@ -56,13 +48,8 @@ struct ShardsCommand: ParsableCommand {
             Goal("calls by key / calls of one group", keyed.perSecond, to: unsharded.perSecond, atLeast: 0.7),
             Goal("transfers / deposits", transfers.perSecond, to: keyed.perSecond, atLeast: 0.05),
         ]
-        for (kind, step, former) in [
-            ("in memory", ShardsStep.forwarded, Former.calls), ("durable", .durableForwarded, Former.durableCalls),
-        ] {
-            let forwarded = try rate(step, onFirst: 1, as: "between groups, \(kind)")
-            report.goals.append(
-                Goal("calls between groups / at 06c43950, \(kind)", forwarded.perSecond, to: former, atLeast: 50))
-        }
+        _ = try rate(.forwarded, onFirst: 1, as: "between groups, in memory")
+        _ = try rate(.durableForwarded, onFirst: 1, as: "between groups, durable")
         let total = try three.perform(ShardsStep.total)["total"]
         let (usual, resizing) = (
             try three.perform(ShardsStep.latency, onFirst: 1), try three.perform(ShardsStep.latencyInResize, onFirst: 1)
@@ -80,10 +67,8 @@ struct ShardsCommand: ParsableCommand {
             let (join, replicas) = try measureJoin()
             report.add("processor ns of a member for a join", join)
             report.add("replicas of the new member", replicas)
-            report.goals += [
-                Goal("processor time a call, 12 members / 3", twelve.processor, to: keyed.processor, atMost: 2),
-                Goal("processor time for a join / at 06c43950", join, to: Former.joinNanoseconds, atMost: 0.1),
-            ]
+            report.goals.append(
+                Goal("processor time a call, 12 members / 3", twelve.processor, to: keyed.processor, atMost: 2))
         }
         try output.write(report)
     }
@@ -103,7 +88,8 @@ struct ShardsCommand: ParsableCommand {
         let before =
             step == .keyed || step == .transfers ? try members.perform(ShardsStep.total, onFirst: 1)["total"][0] : nil
         let rounds = try (0..<3).map { _ in try members.perform(step, onFirst: count) }
-        let calls = rounds.map { max(1, $0["calls"].reduce(0, +)) }
+        let calls = rounds.map { $0["calls"].reduce(0, +) }
+        guard !calls.contains(0) else { throw members.failure("A round has made no call.") }
         if let before,
             try members.perform(ShardsStep.total, onFirst: 1)["total"][0] != before
                 + (step == .keyed ? calls.reduce(0, +) : 0)

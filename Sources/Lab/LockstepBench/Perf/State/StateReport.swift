@@ -21,7 +21,7 @@ struct StateReport: PrintableReport {
         ]
     }
 
-    private var goals: [Goal] {
+    var goals: [Goal] {
         let longest = max(map.audit, map.snapshot, map.status, map.join)
         return [
             Goal("longest call / Dictionary's through a snapshot", longest, to: dictionary.snapshot, atMost: 0.01),

@@ -23,14 +23,23 @@ final class Servers {
 
     deinit { ChildProcess.end(processes, grace: .zero) }
 
-    static func store(in directory: String?) throws -> Servers {
-        let (program, cluster) = (try ExecutableFolder.path(of: "lockstep"), "perf-store-\(getpid())")
+    /// Starts three nodes of the store, which talk by shared memory, or by TCP without encryption.
+    static func store(usesTCP: Bool, in directory: String?) throws -> Servers {
+        let program = try ExecutableFolder.path(of: "lockstep")
         return try Servers(count: 3, in: directory) { number, address, folder in
-            [
-                "env", "LOCKSTEP_CLUSTER=\(cluster)", "LOCKSTEP_NAME=n\(number)", "LOCKSTEP_EXPECTING=3", program,
-                "store",
+            var settings = [
+                "LOCKSTEP_CLUSTER=perf-store-\(getpid())", "LOCKSTEP_NAME=n\(number)", "LOCKSTEP_EXPECTING=3",
             ]
-                + ["--data", folder, "--bind", address.host, "--port", "\(address.port)"]
+            if usesTCP {
+                let seeds = (0..<3).map { "\(address.host):\(17379 + $0)" }
+                // The nodes share the processors, and a silent node cannot be told from a node that waits for its turn.
+                settings += [
+                    "LOCKSTEP_FABRIC=tcp", "LOCKSTEP_SECURITY=plaintext", "LOCKSTEP_FAILURE_TIMEOUT=2s",
+                    "LOCKSTEP_LISTEN=\(seeds[number])", "LOCKSTEP_SEEDS=\(seeds.joined(separator: ","))",
+                ]
+            }
+            let command = [program, "store", "--data", folder, "--bind", address.host, "--port", "\(address.port)"]
+            return ["env"] + settings + command
         }
     }
 

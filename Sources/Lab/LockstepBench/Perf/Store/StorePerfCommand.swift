@@ -5,6 +5,7 @@ import Lockstep
 import LockstepConsole
 import LockstepFleet
 import LockstepTesting
+import Synchronization
 
 /// Measures the store through its Redis port, beside Valkey or Redis.
 struct StorePerfCommand: ParsableCommand {
@@ -18,6 +19,8 @@ struct StorePerfCommand: ParsableCommand {
 
     /// The connections and the length of the pipelines of each load of writes, and the least ratio to the peer's rate.
     private static let writeLoads = [(50, 16, 3.0), (50, 1, 1.5), (1, 1, 1.5)]
+    /// The connections and the length of the pipelines of each load of reads.
+    private static let readLoads = [(50, 16), (50, 1), (1, 1)]
     private static let value = String(repeating: "v", count: 64)
 
     @Option(
@@ -34,6 +37,15 @@ struct StorePerfCommand: ParsableCommand {
     @Option(help: ArgumentHelp("The folder in which the servers keep their data.", valueName: "path"))
     var directory: String?
 
+    @Flag(
+        help:
+            "Let the nodes talk by TCP, as between hosts, and not by shared memory. The peer's replicas always use TCP."
+    )
+    var tcp = false
+
+    @Flag(help: "Leave out the failover, the memory and the snapshot.")
+    var ratesOnly = false
+
     @OptionGroup var output: ReportOutput
 
     private var keyCount: Int { min(values, 100_000) }
@@ -46,17 +58,22 @@ struct StorePerfCommand: ParsableCommand {
     func run() throws {
         Interruption.watch()
         var report = GoalReport()
-        let store = try Servers.store(in: directory)
+        let store = try Servers.store(usesTCP: tcp, in: directory)
         try fill(store, upTo: keyCount)
         try measureWrites(store, &report)
         let lone = try peer.map { try Servers.peer($0, isReplicated: false, in: directory) }
         try lone.map { try fill($0, upTo: keyCount) }
-        let reads = batches(of: 16) { $0.add(["GET", $1], lines: 2) }
-        try compare(
-            "GET, pipelines of 16", atLeast: 0.6, (store.addresses[1], reads), lone.map { ($0.addresses[0], reads) },
-            50, 16, &report)
-        try measureFailover(store, &report)
-        try measureMemory(store, lone, &report)
+        for (connections, length) in Self.readLoads {
+            let reads = batches(of: length) { $0.add(["GET", $1], lines: 2) }
+            try compare(
+                "GET, \(connections) × \(length)", atLeast: 0.6, (store.addresses[1], reads),
+                lone.map { ($0.addresses[0], reads) }, connections, length, &report)
+        }
+        if !ratesOnly {
+            try measureFailover(store, &report)
+            try measureMemory(store, lone, &report)
+        }
+        withExtendedLifetime((store, lone)) {}
         try output.write(report)
     }
 
@@ -146,8 +163,13 @@ struct StorePerfCommand: ParsableCommand {
         }
         if own.count == 2 { report.goals.append(Goal("memory without code / peer", own[0], to: own[1], atMost: 1.5)) }
         let (saving, address, writes) = (DispatchGroup(), store.addresses[0], writes(of: 1))
-        DispatchQueue.global().async(group: saving) { try? RedisLoad(address).run([RedisLoad.Batch([["SAVE"]])]) }
+        let saved = Mutex<Result<Void, any Error>?>(nil)
+        DispatchQueue.global().async(group: saving) {
+            let result = Result<Void, any Error> { try RedisLoad(address).run([RedisLoad.Batch([["SAVE"]])]) }
+            saved.withLock { $0 = result }
+        }
         let times = try RedisLoad(address).run(writes) { saving.wait(timeout: .now()) == .timedOut }
+        try saved.withLock { $0 }?.get()
         report.add("writes during a snapshot", UInt64(times.count))
         report.goals.append(
             Goal("milliseconds of the longest write in a snapshot", times.reduce(0, max), to: 1_000_000, atMost: 20))

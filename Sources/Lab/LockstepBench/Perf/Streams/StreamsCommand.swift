@@ -9,8 +9,9 @@ struct StreamsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "streams", abstract: "Measure the latency and the durable rate of streams beside NATS JetStream.",
         discussion: """
-            Records have 100 bytes, and each system has three replicas. The latency is that from a producer to a consumer in memory, one \
-            record at a time. The rate is that of durable records, of which 256 are on their way, each in a request of its own.
+            Records have 100 bytes, and each system has three replicas that talk by TCP. The latency is that from a producer to a \
+            consumer in memory, one record at a time. The rate is that of durable records, \
+            of which 256 are on their way, each in a request of its own.
             """)
 
     @Option(
@@ -46,14 +47,13 @@ struct StreamsCommand: ParsableCommand {
             for rank in [50, 99] { report.add("\(system.name), p\(rank) in ns", system.latency[rank]) }
             report.add("\(system.name), durable records a second", system.rate)
         }
-        for (system, bound) in zip(ours, [0.1, 1]) {
-            guard let theirs else { break }
-            report.goals +=
-                [50, 99].map {
-                    Goal(
-                        "p\($0), \(system.name) / JetStream", system.latency[$0], to: theirs.latency[$0], atMost: bound)
-                }
-                + [Goal("durable rate, \(system.name) / JetStream", system.rate, to: theirs.rate, atLeast: 5)]
+        // Only the Kafka port has clients, as JetStream has. Swift members save the way to a server and back.
+        if let theirs, let port = ours.last {
+            for rank in [50, 99] {
+                report.goals.append(
+                    Goal("p\(rank), \(port.name) / JetStream", port.latency[rank], to: theirs.latency[rank], atMost: 1))
+            }
+            report.goals.append(Goal("durable rate, \(port.name) / JetStream", port.rate, to: theirs.rate, atLeast: 5))
         }
         if let plot {
             try Self.drawing(of: ours + [theirs].compactMap(\.self)).write(
@@ -63,8 +63,10 @@ struct StreamsCommand: ParsableCommand {
     }
 
     private func measureLockstep() throws -> [Measured] {
+        let seed = "127.0.0.1:\(try PlainSocket.listening().port())"
         let members = try SteppedMembers(
-            StreamsMember.name, ["milliseconds": "\(Int(seconds * 1000) + 1)"], in: directory,
+            StreamsMember.name, ["milliseconds": "\(Int(seconds * 1000) + 1)", "fabric": "tcp", "seed": seed],
+            in: directory,
             patience: PerfLimits.answer + .seconds(seconds))
         let ports = try members.startAll()
         _ = try members.perform(StreamsStep.follow, on: 1..<2)

@@ -7,9 +7,6 @@ import LockstepTesting
 ///
 /// The namespaces are removed when the network is released, or else when this process ends, also by SIGKILL.
 final class HostNetwork {
-    /// The exit code which says that this user or this host cannot make such a network.
-    static let unavailable = ProgramExit(code: 77)
-
     private let prefix = "lockstep-\(getpid())"
     private let machines: [Int]
     private var cuts: [HostCut] = []
@@ -17,7 +14,7 @@ final class HostNetwork {
     /// The process that removes the namespaces if this process is killed.
     private var janitor: ChildProcess?
 
-    /// - Throws: ``unavailable``, after it has printed the reason.
+    /// - Throws: If this user or this host cannot make network namespaces.
     init(machines: [Int]) throws {
         self.machines = machines
         janitor = try ChildProcess(
@@ -38,9 +35,8 @@ final class HostNetwork {
                 """)
         } catch let failure as ProgramFailure {
             if let signal = Interruption.signal { throw ProgramExit(signal: signal) }
-            Terminal.writeError(
-                "Skipped: --hosts makes network namespaces, which needs root and `ip` of iproute2. \(failure)")
-            throw Self.unavailable
+            throw ProgramFailure(
+                "--hosts makes network namespaces, which needs root and `ip` of iproute2. \(failure)")
         }
     }
 
