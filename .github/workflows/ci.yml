@@ -16,7 +16,10 @@ jobs:
     name: Tests, demo and a short soak
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
-    container: swift:6.3-bookworm
+    container:
+      image: swift:6.3-bookworm
+      # The tests of mounts need FUSE.
+      options: --privileged
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
@@ -38,4 +41,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory '*'
+      # Valkey, PyTorch and kubectl come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: scripts/check

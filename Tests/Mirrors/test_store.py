@@ -43,7 +43,7 @@ def tcp_sockets(process):
             duplicate = libc.syscall(SYS_PIDFD_GETFD, handle.fileno(), int(number), 0)
             if duplicate < 0:
                 if ctypes.get_errno() != errno.EBADF:
-                    pytest.skip("The link cannot be shaped: pidfd_getfd is not available.")
+                    pytest.fail("The link cannot be shaped: pidfd_getfd is not available.")
             elif Path(f"/proc/self/fd/{duplicate}").is_socket():
                 with socket.socket(fileno=duplicate) as found:
                     if found.proto == socket.IPPROTO_TCP:

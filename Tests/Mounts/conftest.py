@@ -21,7 +21,7 @@ class Cluster(contextlib.ExitStack):
     def __init__(self, *options):
         super().__init__()
         if not os.access("/dev/fuse", os.R_OK | os.W_OK):
-            pytest.skip("FUSE is not available: /dev/fuse cannot be opened.")
+            pytest.fail("FUSE is not available: /dev/fuse cannot be opened.")
         self.store, self.processes = self.enter_context(Store(*options)), {}
 
     def start(self, *command):
@@ -36,9 +36,7 @@ class Cluster(contextlib.ExitStack):
             directory.mkdir()
             self.callback(subprocess.run, ["fusermount3", "-uzq", directory])
         process = self.processes[directory] = self.start(LOCKSTEP, "mount", directory, "--cluster", self.store.cluster, *options)
-        if "shows the files" not in process.stdout.readline():
-            assert process.wait() == os.EX_UNAVAILABLE, "The mount has failed."
-            pytest.skip("FUSE is not available: this process may not mount.")
+        assert "shows the files" in process.stdout.readline(), "The mount has failed."
         return directory
 
 

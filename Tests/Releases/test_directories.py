@@ -5,7 +5,6 @@ released version again.
 """
 
 import contextlib
-import os
 import subprocess
 import sys
 import tarfile
@@ -23,6 +22,7 @@ from harness import LOCKSTEP  # noqa: E402
 PARTS = ["snapshot", "log"]
 CONTENT = bytes(range(256)) * 200
 # For each type of value: a write, a read and its reply. The key is the second word of both commands.
+ARCHIVES = sorted(HERE.glob("*.tar.xz"))
 VALUES = {
     "string": (["SET", CONTENT], ["GET"], CONTENT),
     "expiry": (["SET", "a", "EXAT", 8_000_000_000], ["EXPIRETIME"], 8_000_000_000),
@@ -49,20 +49,22 @@ def mounted(store):
     (directory := Path(store.folder, "mount")).mkdir(exist_ok=True)
     with subprocess.Popen([LOCKSTEP, "mount", directory, "--cluster", store.cluster], stdout=subprocess.PIPE, text=True) as mount:
         try:
-            if "shows the files" not in mount.stdout.readline():
-                assert mount.wait() == os.EX_UNAVAILABLE, "The mount has failed."
-                pytest.skip("FUSE is not available.")
+            assert "shows the files" in mount.stdout.readline(), "The mount has failed."
             yield directory
         finally:
             mount.terminate()
 
 
-@pytest.fixture(scope="module", params=sorted(HERE.glob("*.tar.xz")), ids=lambda path: path.name)
+@pytest.fixture(scope="module", params=ARCHIVES, ids=lambda path: path.name)
 def store(request):
     store = new_store()
     subprocess.run(["tar", "--extract", "--file", request.param, "--directory", store.folder], check=True)
     with store:
         yield store
+
+
+def test_there_is_a_directory_of_a_release():
+    assert ARCHIVES
 
 
 @pytest.mark.parametrize("node", range(3))

@@ -155,7 +155,7 @@ def compare(ours, theirs, generator, count, has_shards):
         replies = [server(*command) for server in (ours, theirs)]
         if command[0] == "XINFO" and isinstance(replies[1], list):
             correct_lags(theirs, command[2], replies[1])
-        if command[0] == "EXEC" and all(isinstance(reply, list) for reply in replies):
+        if command[0] == "EXEC" and all(isinstance(reply, list) for reply in replies) and len(replies[0]) == len(replies[1]):
             results = [[canonical(inner, part, damaged) for (inner, damaged), part in zip(queued[1:], reply)] for reply in replies]
         else:
             results = [canonical(command, reply, is_damaged) for reply in replies]

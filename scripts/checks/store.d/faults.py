@@ -17,6 +17,7 @@ import subprocess
 import sys
 import threading
 import time
+import traceback
 
 from harness import LOCKSTEP, Error, Store
 
@@ -85,6 +86,9 @@ class Clients:
                 if connection and deaths == self.deaths[node] and deaths % 2 == 0:
                     self.faults.append(f"node {node} has lost a connection although it was not killed: {error}")
                 time.sleep(0.05)
+            except Exception:
+                self.faults.append(f"a client of node {node} has ended: {traceback.format_exc()}")
+                return
 
     def record(self, key, writes, call):
         """Records an operation. Its value is None, and it never ends, if its outcome is unknown."""
@@ -182,13 +186,17 @@ def main(options):
         store.start_all()
         connection = store.connect(0)
         for key, keys in [(key, [key]) for key in COUNTERS] + [("pair", PAIR)]:
+            recorded = len(clients.history[key])
             clients.record(key, False, lambda: connection("MGET", *keys))
+            if len(clients.history[key]) == recorded:
+                clients.faults.append(f"{key} cannot be read after the restart of all")
             clients.faults += itertools.islice(violations(key, clients.history[key]), 5)
         jobs = collections.Counter(int(job) for name in ("todo", "done") for job in connection("LRANGE", name, 0, -1))
         clients.faults += [f"job {job} is there {jobs[job]} times" for job in {*clients.pushed, *jobs} if jobs[job] != 1][:5]
         operations = list(itertools.chain(*clients.history.values()))
         print(f"{len(operations)} operations, {sum(each.value is None for each in operations)} with an unknown outcome; {dict(faults)}")
-        if clients.faults or len(operations) < 100:
+        has_progress = sum(each.value is not None for each in operations) >= 100 and clients.pushed
+        if clients.faults or not has_progress:
             sys.exit("\n".join(clients.faults[:20]) or "The clients have made no progress.")
 
 

@@ -43,6 +43,8 @@ def main(valkey, redis_py, *units):
             count, failures = run_unit(valkey, store.ports[index % 3], unit)
             print(f"{unit}: {count} passed, {len(failures)} failed", flush=True)
             passed += count
+            if count == 0:
+                sys.exit(f"No test of {unit} has passed.")
             for failure in failures:
                 if not any(name in failure.split("\n")[0] for name in named):
                     unexplained += 1

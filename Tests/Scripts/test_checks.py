@@ -1,0 +1,57 @@
+"""A check that cannot run must fail. These tests run a copy of the scripts, which installs and builds nothing."""
+
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+
+
+@pytest.fixture
+def scripts(tmp_path):
+    folder = shutil.copytree(ROOT / "scripts", tmp_path / "scripts")
+    for name in ["setup", "build-tests"]:
+        (folder / name).write_text("#!/bin/sh\n")
+    return folder
+
+
+def check(scripts, name):
+    """Runs a check on a machine that has only the basic tools."""
+    tools = scripts.with_name("bin")
+    tools.mkdir()
+    for tool in ["bash", "cut", "dirname", "grep", "head", "mkdir", "mktemp", "rm", "tail"]:
+        (tools / tool).symlink_to(shutil.which(tool))
+    return subprocess.run([scripts / "check", name], env={"PATH": str(tools)}, capture_output=True, text=True)
+
+
+@pytest.mark.parametrize("name", ["store", "python", "retrieval"])
+def test_a_check_fails_without_micromamba(scripts, name):
+    run = check(scripts, name)
+    assert run.returncode == 1
+    assert "micromamba is missing" in run.stderr
+
+
+@pytest.mark.parametrize("name", ["everything", "files", "fuzz", "namespaces"])
+def test_a_check_fails_without_its_tools(scripts, name):
+    assert f"These checks have failed: {name}" in check(scripts, name).stderr
+
+
+@pytest.mark.parametrize("code", [0, 1, 77])
+def test_only_the_exit_code_zero_passes(scripts, code):
+    (scripts / "checks/links").write_text(f"#!/bin/sh\nexit {code}\n")
+    assert (check(scripts, "links").returncode == 0) == (code == 0)
+
+
+def test_every_check_is_in_the_list(scripts):
+    listed = check(scripts, "unknown").stderr.partition("The names are:")[2].split()
+    assert sorted(listed) == sorted(path.name for path in (scripts / "checks").iterdir() if path.is_file())
+
+
+def test_the_workflow_builds_each_version_of_swift_that_is_claimed():
+    built = set(re.findall(r"swift:(\d+\.\d+)", (ROOT / ".github/workflows/ci.yml").read_text()))
+    search = ["git", "grep", "-hoE", r"Swift [0-9]+\.[0-9]+", "--", "*.md", "scripts", ":!findings"]
+    claimed = {line.split()[1] for line in subprocess.check_output(search, cwd=ROOT, text=True).splitlines()}
+    assert claimed == built
