@@ -166,3 +166,151 @@ def test_a_rank_that_dies_at_the_start_can_be_restarted_and_a_changed_rank_leave
     assert processes.python(dying, name).wait() == 0
     ranks.append(processes.python(BEGIN + source, f"lockstep://{name}", 2))
     assert [each.stdout.read() for each in ranks] == ["(0, 2)\n", "differs\n", "(0, 2)\n"]
+
+
+def test_each_option_gives_the_results_of_ddp_over_gloo(processes, tmp_path):
+    source = """
+        class Network(torch.nn.Module):
+            def __init__(self, has_unused):
+                super().__init__()
+                self.norm, self.head, self.rare = torch.nn.BatchNorm1d(2), torch.nn.Linear(2, 1), torch.nn.Linear(2, 1)
+                self.register_buffer("shift", torch.rand(2))
+                self.register_buffer("scale", torch.rand(2), persistent=False)
+                self.uses_rare = rank == 1 or not has_unused
+
+            def forward(self, inputs):
+                return self.head(self.norm(inputs) * self.scale + self.shift) + (self.rare(inputs) if self.uses_rare else 0)
+
+        def train(backend, number, options):
+            dist.destroy_process_group()
+            dist.init_process_group(backend, init_method=f"{sys.argv[1]}-{backend}-{number}", rank=rank, world_size=3)
+            torch.manual_seed(rank)
+            network = Network("find_unused_parameters" in options)
+            optimizer = torch.optim.SGD(network.parameters(), 0.1)
+            if backend == "gloo":
+                model = torch.nn.parallel.DistributedDataParallel(network, **options)
+            else:
+                model = lockstep.torch.ElasticDDP(network, optimizer, **options)
+            for _ in range(3):
+                optimizer.zero_grad()
+                model(torch.rand(4, 2)).square().mean().backward()
+                optimizer.step()
+            with torch.no_grad():
+                output = model.eval()(torch.ones(1, 2))
+            dist.all_reduce(total := torch.tensor(float(rank)), group=model.process_group)
+            dist.barrier()
+            return output, network.state_dict(), total / model.process_group.size()
+
+        cases = [
+            {"bucket_cap_mb": 0.00001, "gradient_as_bucket_view": True, "find_unused_parameters": True},
+            {"forward_sync_buffers": False},
+            {"broadcast_buffers": False},
+            {"broadcast_buffers": False, "forward_sync_buffers": True},
+        ]
+        assert set().union(*cases) == set(lockstep.torch._OPTIONS)
+        for number, options in enumerate(cases):
+            torch.testing.assert_close(train("lockstep", number, options), train("gloo", number, options))
+        dist.destroy_process_group()
+        """
+    ranks = [processes.python(BEGIN + source, f"file://{tmp_path}/store", rank) for rank in range(3)]
+    assert [each.wait() for each in ranks] == [0, 0, 0]
+
+
+def test_options_and_marks_that_would_be_ignored_are_refused(processes, name):
+    source = """
+        import datetime, sys, pytest, torch, torch.distributed as dist, lockstep.torch
+
+        def wrap(network, **options):
+            return lockstep.torch.ElasticDDP(network, torch.optim.SGD(network.parameters()), **options)
+
+        def refuses(text, function, *arguments, **options):
+            with pytest.raises((ValueError, TypeError), match=text):
+                function(*arguments, **options)
+
+        refuses("unknown part", dist.init_process_group, "lockstep", init_method=sys.argv[1] + "/2", rank=0, world_size=1)
+        dist.init_process_group("lockstep", init_method=sys.argv[1], rank=0, world_size=1)
+        network, marked = torch.nn.Linear(1, 1), torch.nn.Linear(1, 1)
+        for option in ["init_sync", "static_graph", "skip_all_reduce_unused_params"]:
+            refuses(option, wrap, network, **{option: option != "init_sync"})
+        refuses("delay", wrap, network, delay_all_reduce_named_params=[("bias", network.bias)], param_to_hook_all_reduce=network.weight)
+        lockstep.torch.ElasticDDP._set_params_and_buffers_to_ignore_for_model(marked, ["bias"])
+        refuses("ignore", wrap, marked)
+        refuses("sparse", wrap, torch.nn.Embedding(2, 2, sparse=True))
+        with torch._dynamo.config.patch(optimize_ddp="python_reducer"):
+            refuses("python_reducer", wrap, network)
+        refuses("static graph", wrap(network, device_ids=None, static_graph=False)._set_static_graph)
+        refuses("timeout", dist.barrier, timeout=datetime.timedelta(seconds=1))
+        refuses("type", dist.all_gather_single, torch.zeros(1, dtype=torch.int32), torch.ones(1))
+        refuses("one tensor", lambda: dist.group.WORLD.allreduce([torch.ones(1), torch.ones(1)]).wait())
+        dist.destroy_process_group()
+        """
+    assert processes.python(source, f"lockstep://{name}").wait() == 0
+
+
+def test_any_weight_learning_rate_or_object_that_differs_is_noticed(processes, name):
+    source = """
+        class Loader:
+            def __init__(self, seed):
+                self.generator = torch.Generator().manual_seed(seed)
+
+            def state_dict(self):
+                return {"random": self.generator, "labels": set("abcdefgh"), "order": __import__("numpy").arange(3)}
+
+        for fault in ["none", "seed", "position", "weight", "rate"]:
+            network = torch.nn.Sequential(torch.nn.Linear(1, 199), torch.nn.Linear(199, 199), torch.nn.Linear(199, 1))
+            optimizer = torch.optim.SGD(network.parameters())
+            loader = Loader(rank if fault == "seed" else 0)
+            try:
+                model = lockstep.torch.ElasticDDP(network, optimizer, loader)
+                if rank == 1 and fault == "weight":
+                    network[1].weight.data[-1, -1] += 1
+                if rank == 1 and fault == "rate":
+                    optimizer.param_groups[0]["lr"] /= 2
+                while model.step < 16:
+                    optimizer.zero_grad()
+                    model(torch.ones(1)).backward()
+                    optimizer.step()
+                    torch.rand(1 + rank if fault == "position" else 1, generator=loader.generator)
+                print("finished")
+            except lockstep.Mismatch as error:
+                print(error)
+            dist.barrier()
+            dist.destroy_process_group()
+            dist.init_process_group("lockstep", init_method=sys.argv[1], rank=rank, world_size=3)
+        """
+    ranks = [processes.python(BEGIN + source, f"lockstep://{name}", rank) for rank in range(3)]
+    for rank, process in enumerate(ranks):
+        none, seed, position, weight, rate = process.stdout.read().splitlines()
+        assert none == "finished"
+        assert "The Loader" in seed and "at step 0" in seed
+        assert "The Loader" in position and "at step 1." in position
+        assert ("its weights" if rank == 1 else "finished") in weight
+        assert ("its learning rates" if rank == 1 else "finished") in rate
+
+
+def test_two_runs_of_one_program_stay_apart(processes, name):
+    source = """
+        import os, sys, torch, torch.distributed as dist, lockstep.torch
+        name, run, rank = sys.argv[1], sys.argv[2], int(sys.argv[3])
+
+        def add_up(address):
+            dist.init_process_group("lockstep", init_method=address, rank=rank, world_size=2)
+            dist.all_reduce(total := torch.tensor(int(run)))
+            # No run ends before the other has formed.
+            print(total.item())
+            input()
+            dist.destroy_process_group()
+
+        for variable in ["TORCHELASTIC_RUN_ID", "MASTER_PORT", "SLURM_JOB_ID"]:
+            os.environ[variable] = run
+            add_up(f"lockstep://{name}")
+            del os.environ[variable]
+        os.environ["SLURM_JOB_ID"] = str(rank)
+        add_up(f"lockstep://{name}?run={run}")
+        """
+    ranks = [processes.python(source, name, run, rank) for run in (1, 100) for rank in range(2)]
+    for _ in range(4):
+        assert [each.stdout.readline() for each in ranks] == ["2\n", "2\n", "200\n", "200\n"]
+        for each in ranks:
+            print(file=each.stdin, flush=True)
+    assert [each.wait() for each in ranks] == [0, 0, 0, 0]

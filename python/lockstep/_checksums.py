@@ -1,0 +1,69 @@
+"""Checksums with which the ranks of a training compare their state."""
+
+from __future__ import annotations
+
+import copyreg
+import inspect
+import math
+import zlib
+from collections.abc import Iterable
+from typing import Any
+
+import torch
+from torch import Tensor
+
+# Every weight is compared within this number of steps.
+_WINDOWS = 16
+# A smaller window would save no time.
+_WINDOW_ELEMENTS_MIN = 1024
+
+
+def of_window(tensors: Iterable[Tensor], step: int) -> int:
+    """Returns a checksum of a part of each tensor. The part moves with the step."""
+    checksum = 0
+    for tensor in tensors:
+        flat = tensor.detach().reshape(-1)
+        if (count := flat.numel()) > _WINDOW_ELEMENTS_MIN:
+            size = max(math.ceil(count / _WINDOWS), _WINDOW_ELEMENTS_MIN)
+            start = step % math.ceil(count / size) * size
+            flat = flat[start : start + size]
+        checksum = zlib.crc32(_bytes(flat), checksum)
+    return checksum
+
+
+def of_state(state: Any, ancestors: tuple[int, ...] = ()) -> int:
+    """Returns a checksum of any value that can be pickled. The pickles themselves differ by addresses and by the order of sets."""
+    if id(state) in ancestors:
+        return ancestors.index(id(state))
+    ancestors = (*ancestors, id(state))
+    summary: object
+    if state is None or isinstance(state, int | float | str):
+        summary = state
+    elif isinstance(state, bytes | bytearray):
+        summary = zlib.crc32(state)
+    elif isinstance(state, Tensor):
+        dense = state.dequantize() if state.is_quantized else state.detach().to_dense().resolve_conj().resolve_neg()
+        summary = (state.dtype, state.shape, zlib.crc32(_bytes(dense)))
+    elif isinstance(state, list | tuple):
+        summary = [of_state(each, ancestors) for each in state]
+    elif isinstance(state, dict | set | frozenset):
+        summary = sorted(of_state(each, ancestors) for each in (state.items() if isinstance(state, dict) else state))
+    elif inspect.isclass(state) or inspect.isroutine(state):
+        summary = state.__qualname__
+    else:
+        summary = of_state(_contents(state), ancestors)
+    return zlib.crc32(repr(summary).encode())
+
+
+def _contents(value: Any) -> Any:
+    """Returns the parts of an object that its pickle would have."""
+    reducer = copyreg.dispatch_table.get(type(value))
+    # With a later protocol, an array would return a buffer in place of its bytes.
+    parts: Any = reducer(value) if reducer else value.__reduce_ex__(4)
+    if isinstance(parts, str):
+        return parts
+    return [*parts[:3], *(list(items or ()) for items in parts[3:5])]
+
+
+def _bytes(tensor: Tensor) -> Any:
+    return tensor.contiguous().as_strided((tensor.numel(),), (1,)).view(torch.uint8).numpy()
