@@ -52,6 +52,7 @@ private final class OpenHold: Resource {
 
     /// True if the hold has ended. It looks at the clock, because the watch of a process that was stopped runs late.
     var hasEnded: Bool {
+        // A hold whose grant has failed counts as ended. The operation that has asked for the hold reports the error.
         released.isAnswered || (try? granted.outcome(as: Grant.self))?.coordination.hasLostAll != false
     }
 

@@ -100,6 +100,7 @@ package func openQueue() -> UInt64 {
 
 @_cdecl("lockstep_notify")
 package func notifyQueue(_ handle: UInt64, _ queue: UInt64) {
+    // A queue that is not open has no reader to tell. The operation keeps its result for `lockstep_wait`.
     guard !Handles.areLost, let queue: CompletionQueue = try? Handles.opened(queue, as: "queue") else { return }
     if Handles[handle]?.notify(queue) == nil { queue.put(.ended(handle)) }
 }

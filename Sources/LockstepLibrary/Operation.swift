@@ -151,6 +151,7 @@ final class Operation: TaskExecutor {
     }
 
     private func closeInBackground() {
+        // The caller has freed the handle, so an error has no receiver. `lockstep_close` is the call that reports errors.
         if let opened = result?.outcome.opened { Task.detached { try? await opened.close() } }
     }
 }

@@ -16,6 +16,7 @@ private final class Collector: Resource {
 
     init(_ source: Source) { self.source = source }
 
+    /// Returns nil for a wrong handle. The functions without a result then do nothing, and `lockstep_collect` reports the mistake.
     static subscript(handle: UInt64) -> Collector? { Handles[handle]?.result?.outcome.opened as? Collector }
 
     func collect(until deadline: Int64) -> lockstep_items {

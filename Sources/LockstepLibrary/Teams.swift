@@ -64,6 +64,7 @@ private final class OpenTeam: Resource {
             contributors: contributors.map(\.name), participants: team.participants.map(\.name), rank: team.rank,
             sizes: sizes)
         let bytes = lastReport.withLock { last in
+            // A report has only texts and numbers, so encoding it cannot fail.
             if last?.report != report { last = (report, (try? WireWriter.bytes(of: report)) ?? []) }
             return last?.bytes ?? []
         }
@@ -79,6 +80,7 @@ private final class OpenTeam: Resource {
     static func begin(_ handle: UInt64, _ traits: Operation.Traits, _ prepare: () throws -> Work) -> UInt64 {
         guard !Handles.areLost else { return .max }
         var (open, traits) = (Result<OpenTeam, _> { try Handles.opened(handle, as: "team") }, traits)
+        // For a wrong handle, the operation below throws the error.
         if traits.isBrief { traits.executor = try? open.get().poller }
         let operation = Handles.begin(traits) {
             let (open, work) = (try open.get(), try prepare())
@@ -92,6 +94,7 @@ private final class OpenTeam: Resource {
                 }
             }
         }
+        // For a wrong handle, the operation has the error already.
         if let open = try? open.get() {
             open.lastOperation.store(operation, ordering: .sequentiallyConsistent)
             if open.isCutOff.load(ordering: .sequentiallyConsistent) { Handles[operation]?.cancel() }
@@ -105,6 +108,7 @@ private final class OpenTeam: Resource {
     ) -> UInt64 {
         guard !Handles.areLost else { return .max }
         let buffer = Result { try ElementBuffer(array) }
+        // For a wrong array, the operation throws the error.
         return begin(handle, .init(isBrief: (try? buffer.get().count) ?? 0 <= briefMax, borrows: true)) {
             try prepare(buffer.get())
         }

@@ -102,6 +102,7 @@ class _Answers:
             caller.free()
 
         if loop := reference():
+            # A closed loop reads nothing any more, and the handle is then freed with its last reference.
             with contextlib.suppress(RuntimeError):
                 loop.call_soon_threadsafe(remove, loop)
 

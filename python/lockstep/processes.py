@@ -62,6 +62,7 @@ class _Process:
     def _close(self) -> Steps[None]:
         """Leaves the cluster, which frees this process's locks. Nothing happens the second time."""
         _open_processes.discard(self)
+        # Closing fails only if there is nothing to close, as in a fork.
         yield library().lockstep_close(self._handle)
 
     def _lock(self, name: str, timeout: float | None) -> Handle:

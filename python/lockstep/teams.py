@@ -159,6 +159,7 @@ class _Team:
 
     def _leave(self) -> Steps[None]:
         """Leaves the team. The other participants go on as after a death, but without waiting."""
+        # Closing fails only if there is nothing to leave, as in a fork or after the handle was freed.
         yield library().lockstep_close(self._handle)
 
 

@@ -369,13 +369,24 @@ def _array(element: Codec, kind: Any) -> Codec:
     return Codec(write, lambda plain: kind(map(element.build, _elements(plain))))
 
 
+def _complete(built: Any, entries: Sequence[Any]) -> Any:
+    """Returns a set or a dictionary, unless it has merged some of its entries."""
+    if len(built) != len(entries):
+        raise DecodingError("Two keys of a set or a dictionary are equal in Python, such as two times within one microsecond.")
+    return built
+
+
 def _set(element: Codec, kind: Any) -> Codec:
     def write(output: bytearray, value: Any) -> None:
         if not isinstance(value, AbstractSet):
             raise _refuse(value, "a set")
         _write_sorted(output, _SET, [(_write_part(bytearray(), each, element, "{{{!r:.40}}}", each), bytearray()) for each in value])
 
-    return Codec(write, lambda plain: kind(_hashable(element.build(each)) for each in _elements(plain)))
+    def build(plain: Any) -> Any:
+        elements = list(_elements(plain))
+        return _complete(kind(_hashable(element.build(each)) for each in elements), elements)
+
+    return Codec(write, build)
 
 
 def _dictionary(keys: Codec, values: Codec) -> Codec:
@@ -388,7 +399,11 @@ def _dictionary(keys: Codec, values: Codec) -> Codec:
         ]
         _write_sorted(output, _MAP, entries)
 
-    return Codec(write, lambda plain: {_hashable(keys.build(key)): values.build(each) for key, each in _expect(plain, _Map)})
+    def build(plain: Any) -> Any:
+        entries = _expect(plain, _Map)
+        return _complete({_hashable(keys.build(key)): values.build(each) for key, each in entries}, entries)
+
+    return Codec(write, build)
 
 
 class _FrozenDict(dict[Any, Any]):
@@ -432,6 +447,7 @@ def _fields(cls: Any) -> Codec:
         output[start:start] = head
 
     def build(plain: Any) -> Any:
+        # A field that the class lacks is left out, as in Swift, so that a newer actor may add fields.
         given = {key: each for key, each in _expect(plain, _Map) if isinstance(key, str)}
         return cls(**{attribute: field.build(given.get(name)) for _, name, attribute, field in fields()})
 
@@ -513,6 +529,7 @@ def _date(seconds: float) -> datetime.datetime:
     try:
         return _DATE_ORIGIN + datetime.timedelta(seconds=seconds)
     except OverflowError:
+        # Such a date stands for "never" or "always", as Swift's `distantPast` does, and the limit keeps that meaning.
         return (datetime.datetime.min if seconds < 0 else datetime.datetime.max).replace(tzinfo=datetime.UTC)
 
 
@@ -521,6 +538,7 @@ def _duration(words: list[int]) -> datetime.timedelta:
     try:
         return ((high << 64) + low) // 10**12 * _MICROSECOND
     except OverflowError:
+        # A duration of millions of years stands for "no limit", and the limit of Python keeps that meaning.
         return datetime.timedelta.min if high < 0 else datetime.timedelta.max
 
 

@@ -1,4 +1,5 @@
 import contextlib
+import datetime
 import enum
 import re
 from pathlib import Path
@@ -107,3 +108,10 @@ def test_every_plain_value_comes_back(value):
 def test_damaged_bytes_give_a_value_or_a_decoding_error(data, annotation):
     with contextlib.suppress(wire.DecodingError):
         wire.decode(bytes(data), annotation)
+
+
+def test_keys_that_python_cannot_tell_apart_are_refused_and_not_merged():
+    with pytest.raises(wire.DecodingError, match="Two keys"):
+        wire.decode(wire.encode({1.0: 1, 1.0000001: 2}, dict[float, int]), dict[datetime.datetime, int])
+    with pytest.raises(wire.DecodingError, match="Two keys"):
+        wire.decode(wire.encode({1.0, 1.0000001}, set[float]), set[datetime.datetime])

@@ -38,6 +38,7 @@ final class Mailboxes: Sendable {
     func put(_ contribution: Contribution, from contributor: Int, among roster: [Seat]) {
         state.withLock { state in
             for (place, seat) in roster.enumerated() {
+                // A participant without a mailbox is in another process, or has left.
                 guard let index = state.mailboxes.index(forKey: seat.participant.id) else { continue }
                 if state.mailboxes.values[index].shares.isEmpty {
                     state.mailboxes.values[index].shares = Array(repeating: nil, count: roster.count)

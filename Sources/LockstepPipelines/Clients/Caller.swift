@@ -36,6 +36,7 @@ struct CallerState: Role {
 
     mutating func takeDeferredPacket(at time: Int64) -> Packet? {
         while let request = unsent.popFirst() {
+            // A withdrawn request needs no answer, and `tick` answers a request that is past its deadline.
             guard let (arguments, deadline) = unanswered[request], deadline > time else { continue }
             return Packet(.submit(request, deadline - time), arguments)
         }
@@ -58,6 +59,7 @@ struct CallerState: Role {
                     answers.append((request, value))
                 }
             }
+        // A dispatcher sends the other messages only to workers and launchers.
         default: break
         }
     }

@@ -75,6 +75,7 @@ final class Fetcher: Sendable {
         }
         guard !wanted.isEmpty else { return values }
         return state.withLock { state in
+            // The worker reports a value that it has not fetched as lost, and the request begins again.
             guard let links = state.links ?? (try? Links(Channels(credentials))) else { return values }
             (state.links, state.silent) = (links, state.silent.filter { $0.value > now() - Self.shunNanoseconds })
             var (values, awaited) = (values, [Peer: ChannelAddress]())

@@ -48,6 +48,7 @@ struct WorkerState: Role {
         case .batch(let isSuspect, let mayKeep):
             batch = Batch(inputs: packet.values, isSuspect: isSuspect, mayKeep: mayKeep)
         case .release(let numbers): shelf.remove(numbers)
+        // A dispatcher sends the other messages only to callers and launchers.
         default: break
         }
     }

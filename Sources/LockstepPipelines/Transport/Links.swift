@@ -131,6 +131,7 @@ final class Links {
     }
 
     private func send(_ frame: Frame, with descriptor: Descriptor? = nil, to peer: Peer) {
+        // The frame is not just dropped: after a connection has ended, its requests are sent again or time out.
         guard let bytes = try? WireWriter.bytes(of: frame), bytes.count <= Channels.messageBytesMax else {
             return close(peer)
         }
@@ -154,6 +155,7 @@ final class Links {
                         events.append((peer, .packet(packet)))
                     }
                 } catch {
+                    // The peer has broken the protocol. Its requests are handled as after any other end of a connection.
                     broken.insert(peer)
                     close(peer)
                 }
@@ -178,6 +180,7 @@ final class Links {
                 // The kernel drops a descriptor for which this process has no room.
                 link.buffers.append(.lost)
             } else {
+                // Without memory the value arrives as `lost`, so its request begins again or fails.
                 (link.missingBytes, link.writer) = (count, try? BufferPool.Writer(count: count))
             }
         case .part(let bytes):

@@ -23,6 +23,7 @@ _prctl = ctypes.CDLL(None).prctl
 
 def say(text: str) -> None:
     """Writes one line, which the lines of other processes cannot split."""
+    # A closed output must not end the service, and leaves no place to report that.
     with contextlib.suppress(OSError):
         sys.stderr.write(text + "\n")
         sys.stderr.flush()
@@ -51,6 +52,7 @@ def start(name: str, body: Callable[[], int | None]) -> int:
     except BaseException as error:
         report(error)
     finally:
+        # The fork must reach `_exit` even with a closed output, or it would run its parent's code.
         with contextlib.suppress(Exception):
             sys.stdout.flush()
         os._exit(code)
@@ -80,6 +82,7 @@ def end(process: int) -> None:
 
 
 def _end_group(process: int) -> None:
+    # The group is empty already, or has only processes of another user, which this process cannot end.
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(process, signal.SIGKILL)
 
@@ -88,6 +91,7 @@ def descriptors() -> dict[int, str]:
     """Returns the target of each open descriptor."""
     found = {}
     for name in os.listdir("/proc/self/fd"):
+        # The descriptor of the listing itself is closed by now.
         with contextlib.suppress(FileNotFoundError):
             found[int(name)] = os.readlink(f"/proc/self/fd/{name}")
     return found
@@ -110,6 +114,7 @@ def obstacle(known: dict[int, str]) -> str | None:
     # Nothing waits for the thread of a progress bar, and jemalloc prepares for a fork.
     harmless = {str(thread.native_id) for thread in threading.enumerate() if type(thread).__name__ == "TMonitor"} | {str(os.getpid())}
     for thread in set(os.listdir("/proc/self/task")) - harmless:
+        # A thread that has just ended is no obstacle.
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             if not Path("/proc/self/task", thread, "comm").read_text().startswith("jemalloc"):
                 return "has started a thread"
