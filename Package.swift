@@ -234,7 +234,10 @@ let package = Package(
             swiftSettings: swiftSettings),
         .target(
             name: "LockstepPipelines",
-            dependencies: ["CLockstep", "Lockstep", .product(name: "DequeModule", package: "swift-collections")],
+            dependencies: [
+                "CLockstep", "Lockstep", .product(name: "DequeModule", package: "swift-collections"),
+                .product(name: "Logging", package: "swift-log"),
+            ],
             swiftSettings: swiftSettings),
         .target(
             name: "LockstepFiles", dependencies: ["Lockstep", "LockstepCollections"], swiftSettings: swiftSettings),

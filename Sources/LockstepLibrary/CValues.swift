@@ -93,7 +93,8 @@ extension Graph {
                 options: options)
         }
         try self.init(
-            name: String(text: graph.name), encoding: String(text: graph.encoding), argumentCount: graph.argument_count,
+            name: String(text: graph.name), version: String(text: graph.version),
+            encoding: String(text: graph.encoding), argumentCount: graph.argument_count,
             stages: stages)
     }
 }
@@ -101,6 +102,7 @@ extension Graph {
 extension [Value] {
     /// Copies the caller's pieces. A mistake gives one failure.
     init(pieces start: UnsafePointer<lockstep_piece>?, count: Int) {
+        // The failure below stands for the error, which can only be a wrong address or length.
         guard let pieces = try? [lockstep_piece](start, count: count),
             pieces.allSatisfy({ (0..<1 << 40).contains($0.size) && ($0.size == 0 || $0.data != nil) })
         else {
@@ -197,6 +199,7 @@ final class CResult: @unchecked Sendable {
             if let (type, bytes) = (error as? LockstepError)?.encodedError {
                 (fields.error_type, value) = (UnsafePointer(strdup(type)), bytes)
             } else if let call = (error as? LockstepError)?.callID {
+                // The ID of a call is plain data, so encoding it cannot fail.
                 value = (try? WireWriter.bytes(of: call)) ?? []
             }
         }

@@ -19,13 +19,13 @@ extension Client {
     /// Runs the stages of a pipeline until the task is cancelled. The workers come and go without a view change.
     ///
     /// - Parameters:
-    ///   - pipeline: The pipeline. All its workers must have the same graph.
+    ///   - pipeline: The pipeline. All its workers must have the same version and the same graph.
     ///   - stages: The names of the stages that this process runs; nil for all.
     ///   - workers: The number of workers for each stage, from 1 to 1024. They share the memory that the stage's closure has captured.
     ///   - host: A name or an address at which other hosts reach this process, on any port. With it, workers fetch large results from
     ///     this process. Without it, large results between two hosts pass through the dispatcher.
     /// - Throws: `CancellationError` at the end; ``PipelineError`` with ``PipelineError/Code/mismatch`` if the pipeline runs with another
-    ///   graph; `LockstepError` if the client is closed.
+    ///   version or graph; `LockstepError` if the client is closed.
     public func serve<Input, Output>(
         _ pipeline: Pipeline<Input, Output>, stages: [String]? = nil, workers: Int = 1, listeningAt host: String? = nil
     ) async throws {

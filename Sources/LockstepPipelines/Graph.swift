@@ -14,14 +14,22 @@ package struct Graph: Sendable, Hashable, Codable {
     }
 
     package let name: String
+    /// The identity of the stages' code. All workers must have the same, so that no request runs through two versions.
+    package let version: String
     /// The name of the format of the values, such as "pickle". All workers and callers must use the same.
     package let encoding: String
     package let argumentCount: Int
     /// Each stage comes after the stages whose results it takes.
     package var stages: [Stage]
 
-    package init(name: String, encoding: String, argumentCount: Int, stages: [Stage]) throws(PipelineError) {
-        (self.name, self.encoding, self.argumentCount, self.stages) = (name, encoding, argumentCount, stages)
+    package init(name: String, version: String, encoding: String, argumentCount: Int, stages: [Stage])
+        throws(PipelineError)
+    {
+        self.name = name
+        self.version = version
+        self.encoding = encoding
+        self.argumentCount = argumentCount
+        self.stages = stages
         try check()
     }
 
@@ -30,7 +38,7 @@ package struct Graph: Sendable, Hashable, Codable {
 
     /// Returns true if the graphs differ at most in their options.
     func fits(_ other: Graph) -> Bool {
-        (encoding, argumentCount) == (other.encoding, other.argumentCount)
+        (version, encoding, argumentCount) == (other.version, other.encoding, other.argumentCount)
             && stages.elementsEqual(other.stages) { $0.name == $1.name && $0.inputs == $1.inputs }
     }
 
@@ -47,6 +55,9 @@ package struct Graph: Sendable, Hashable, Codable {
             guard condition else { throw PipelineError(.invalid, "The pipeline \"\(name)\" \(sentence())") }
         }
         try Self.check(name: name)
+        try require(
+            (1...64).contains(version.utf8.count),
+            "has a version of \(version.utf8.count) bytes; the version must have 1 to 64 bytes.")
         try require(
             (1...16).contains(argumentCount) && (1...48).contains(stages.count),
             "has \(argumentCount) arguments and \(stages.count) stages; it must have 1 to 16 arguments and 1 to 48 stages."

@@ -1,4 +1,5 @@
 import Lockstep
+import Logging
 import Synchronization
 
 /// A member's part in the pipelines of its cluster.
@@ -18,12 +19,23 @@ package struct PipelineService: Sendable {
         let keeper = Task { [weak first] in
             defer { thread.withLock { $0 = nil } }
             weak var served = first
+            var hasWarned = false
+            // The sleep throws only when the task is cancelled.
             while (try? await Task.sleep(for: .milliseconds(250))) != nil {
                 guard case let present = node.membership, present !== served else { continue }
-                thread.withLock { thread in
-                    thread = nil
-                    thread = try? DispatcherLoop.start(on: node, board)
-                    if thread != nil { served = present }
+                do {
+                    try thread.withLock { thread in
+                        thread = nil
+                        thread = try DispatcherLoop.start(on: node, board)
+                    }
+                    served = present
+                    hasWarned = false
+                } catch {
+                    if !hasWarned {
+                        node.logger.warning(
+                            "This member cannot route the requests of pipelines, and keeps trying: \(error)")
+                    }
+                    hasWarned = true
                 }
             }
         }

@@ -1,4 +1,6 @@
+import CLockstep
 import Lockstep
+import Synchronization
 
 /// A function over a batch of requests.
 ///
@@ -36,7 +38,9 @@ public struct Stage<Output: Codable & Sendable, each Input: Codable & Sendable>:
     public func callAsFunction(_ inputs: repeat Flow<each Input>) -> Flow<Output> {
         var sources: [Source] = []
         for input in repeat each inputs { sources.append(input.source) }
-        return Flow(source: Source(function, inputs: sources))
+        let result = Source(function, inputs: sources)
+        Trace.current?.sources.withLock { $0.append(result) }
+        return Flow(source: result)
     }
 }
 
@@ -61,6 +65,13 @@ private final class Source: Sendable {
     init(_ function: StageFunction?, inputs: [Source]) { (self.function, self.inputs) = (function, inputs) }
 }
 
+/// The uses of stages in the closure that builds a pipeline.
+private final class Trace: Sendable {
+    @TaskLocal static var current: Trace?
+
+    let sources = Mutex<[Source]>([])
+}
+
 /// A graph of stages, with branches and joins. See <doc:LockstepPipelines>.
 ///
 /// ```swift
@@ -72,8 +83,14 @@ public struct Pipeline<Input: Codable & Sendable, Output: Codable & Sendable>: S
 
     /// Builds a pipeline from the stages that `body` calls. The closure runs once, and no stage runs for it.
     ///
-    /// - Throws: ``PipelineError`` with ``PipelineError/Code/invalid`` if a name or an option is out of bounds, or a stage is used twice.
-    public init(_ name: String, _ body: (Flow<Input>) -> Flow<Output>) throws(PipelineError) {
+    /// - Parameters:
+    ///   - name: The name by which workers and callers find each other.
+    ///   - version: The identity of the stages' code and models, in 1 to 64 bytes. A worker is refused while workers of another version
+    ///     run. The default identifies the build of this program.
+    ///   - body: The closure that passes the argument through the stages.
+    /// - Throws: ``PipelineError`` with ``PipelineError/Code/invalid`` if a name or an option is out of bounds, a stage is used twice,
+    ///   or a stage does not lead to the result.
+    public init(_ name: String, version: String? = nil, _ body: (Flow<Input>) -> Flow<Output>) throws(PipelineError) {
         let argument = Source(nil, inputs: [])
         var (sources, stages, functions) = ([argument], [Graph.Stage](), [StageFunction]())
         func number(of source: Source) -> Int {
@@ -86,8 +103,20 @@ public struct Pipeline<Input: Codable & Sendable, Output: Codable & Sendable>: S
             sources.append(source)
             return sources.count - 1
         }
-        _ = number(of: body(Flow(source: argument)).source)
-        graph = try Graph(name: name, encoding: swiftEncoding, argumentCount: 1, stages: stages)
+        let trace = Trace()
+        let result = Trace.$current.withValue(trace) { body(Flow(source: argument)) }
+        _ = number(of: result.source)
+        let unused = trace.sources.withLock { $0 }.last { traced in !sources.contains { $0 === traced } }
+        if let stage = unused?.function {
+            throw PipelineError(
+                .invalid,
+                """
+                The pipeline "\(name)" does not use the result of the stage "\(stage.name)", so that stage would never run. Pass the \
+                result to a later stage.
+                """)
+        }
+        let version = version ?? versionOfBuild
+        graph = try Graph(name: name, version: version, encoding: swiftEncoding, argumentCount: 1, stages: stages)
         self.functions = functions
     }
 
@@ -108,6 +137,12 @@ public struct Pipeline<Input: Codable & Sendable, Output: Codable & Sendable>: S
         return try values[values.count - 1].decode()
     }
 }
+
+/// The default version of a pipeline. A program without a build ID differs from all others.
+private let versionOfBuild: String = {
+    let build = lockstep_build_id() == 0 ? UInt64.random(in: 1 ... .max) : lockstep_build_id()
+    return "build-\(String(build, radix: 16))"
+}()
 
 /// The name of the encoding of Swift's values.
 let swiftEncoding = "lockstep"

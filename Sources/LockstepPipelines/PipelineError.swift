@@ -12,7 +12,7 @@ public struct PipelineError: Error, Sendable, Hashable, Codable, CustomStringCon
         case overloaded
         /// The request had no result at its deadline.
         case timedOut
-        /// This process and the running pipeline have different graphs, numbers of arguments or encodings.
+        /// This process and the running pipeline have different versions, graphs, numbers of arguments or encodings.
         case mismatch
         /// A name, an option or the size of a value is out of bounds.
         case invalid

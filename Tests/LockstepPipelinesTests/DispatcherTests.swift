@@ -1,4 +1,5 @@
 import Lockstep
+import Synchronization
 import Testing
 
 @testable import LockstepPipelines
@@ -17,7 +18,8 @@ private final class Bench {
 
     init(_ options: StageOptions, workers: [Peer]) throws {
         graph = try Graph(
-            name: "p", encoding: "", argumentCount: 1, stages: [.init(name: "s", inputs: [0], options: options)])
+            name: "p", version: "1", encoding: "", argumentCount: 1,
+            stages: [.init(name: "s", inputs: [0], options: options)])
         for worker in workers { add(worker) }
         send(.hello(.caller(pipeline: "p", encoding: "")), from: 1)
     }
@@ -152,7 +154,7 @@ struct DispatcherTests {
         arguments: [1, 33_000])
     func largeResults(firstBytes: Int) throws {
         let stages = (0..<3).map { Graph.Stage(name: "s\($0)", inputs: [$0], options: StageOptions(workers: 1...1)) }
-        let graph = try Graph(name: "p", encoding: "", argumentCount: 1, stages: stages)
+        let graph = try Graph(name: "p", version: "1", encoding: "", argumentCount: 1, stages: stages)
         let route = Route(graph, loadMax: .init(bytes: 15 << 20, buffers: 0), Outbox(), at: 0)
         let workers = (0..<3).map { Pool.Worker(Peer($0), nil, at: 0) }
         for (pool, worker) in zip(route.pools, workers) {
@@ -267,11 +269,39 @@ struct DispatcherTests {
         #expect(bench.answers.count == 41 && !bench.answers.values.contains(.timedOut))
     }
 
+    @Test("Another version of the code is refused while the pipeline has workers, and never continues a request")
+    func versions() throws {
+        let bench = try Bench(StageOptions(), workers: [10])
+        let next = try Graph(name: "p", version: "2", encoding: "", argumentCount: 1, stages: bench.graph.stages)
+        bench.submit(1...2)
+        bench.send(.hello(.worker(next, stage: 0, nil)), from: 11)
+        bench.send(.hello(.launcher(next, stages: [0], id: 8)), from: 12)
+        bench.kill(10)
+        bench.send(.hello(.worker(next, stage: 0, nil)), from: 13)
+        bench.send(.ready, from: 13)
+        #expect(bench.refusals == [11, 12])
+        #expect(bench.batches.isEmpty)
+        // The caller connects again, and sends its requests from their beginning.
+        #expect(Array(bench.dispatcher.connected) == [13])
+    }
+
+    @Test("A report that has failed is sent again, although the figures have not changed")
+    func failedReport() async {
+        let attempts = Atomic(0)
+        let reporter = Reporter { _ in
+            if attempts.add(1, ordering: .relaxed).newValue == 1 { throw CancellationError() }
+        }
+        for _ in 0..<3 { await reporter.offer([])?.value }
+        let count = attempts.load(ordering: .relaxed)
+        #expect(count == 2)
+    }
+
     @Test("Another graph or encoding is refused while the pipeline has workers, and replaces the graph afterwards")
     func mismatch() throws {
         let bench = try Bench(StageOptions(), workers: [10])
         let other = try Graph(
-            name: "p", encoding: "", argumentCount: 1, stages: [.init(name: "t", inputs: [0], options: .init())])
+            name: "p", version: "1", encoding: "", argumentCount: 1,
+            stages: [.init(name: "t", inputs: [0], options: .init())])
         bench.send(.hello(.worker(other, stage: 0, nil)), from: 11)
         bench.send(.hello(.caller(pipeline: "p", encoding: "pickle")), from: 2)
         bench.kill(2)

@@ -61,7 +61,7 @@ private final class Simulation {
             options.shrinkAfter = .seconds(1)
             return Graph.Stage(name: "s\(stage)", inputs: inputs, options: options)
         }
-        graph = try Graph(name: "p", encoding: "", argumentCount: 1, stages: stages)
+        graph = try Graph(name: "p", version: "1", encoding: "", argumentCount: 1, stages: stages)
         (self.random, self.flaw) = (random, flaw)
         callers = (0..<2).map { _ in Process(CallerState(pipeline: "p", encoding: "")) }
         for stage in stages.indices { for _ in 0..<self.random.pick(1...3) { workers.append(makeWorker(stage)) } }

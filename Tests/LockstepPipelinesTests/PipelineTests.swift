@@ -74,6 +74,34 @@ struct PipelineTests {
         }
     }
 
+    @Test("A stage that does not lead to the result is refused")
+    func unusedStage() {
+        let error = #expect(throws: PipelineError.self) {
+            try Pipeline<String, String>("chat") { text in
+                let answer = shout(text)
+                _ = words(answer)
+                return answer
+            }
+        }
+        #expect(error?.message.contains("the stage \"words\"") == true)
+    }
+
+    @Test("A worker with another version is refused, and the running version goes on")
+    func otherVersion() async throws {
+        try await withCluster(of: 1) { nodes in
+            try await host(on: nodes)
+            let client = try await connect(to: nodes[0])
+            let running = try Pipeline<String, String>("loud") { shout($0) }
+            let next = try Pipeline<String, String>("loud", version: "2") { shout($0) }
+            let serving = Task { try await client.serve(running) }
+            defer { serving.cancel() }
+            let remote = try client.pipeline(running)
+            #expect(try await remote("a") == "A")
+            #expect(await code { try await client.serve(next) } == .mismatch)
+            #expect(try await remote("b") == "B")
+        }
+    }
+
     @Test("Requests are answered while workers end, and while the dispatcher is cut off, comes back and crashes")
     func failover() async throws {
         try await withTestCluster(of: 3) { cluster in

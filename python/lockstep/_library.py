@@ -102,6 +102,7 @@ class Graph(ctypes.Structure):
 
     _fields_ = (
         ("name", c_char_p),
+        ("version", c_char_p),
         ("encoding", c_char_p),
         ("argument_count", c_size_t),
         ("stages", POINTER(StageFields)),
@@ -164,6 +165,7 @@ def library() -> ctypes.CDLL:
     """Loads the library at its first use, so that a process may fork until then. ctypes releases the GIL during each call."""
     path = binary("libLockstepLibrary.so")
     # A process has one C++ runtime. If that were the system's, a later import of a conda package might find it too old.
+    # A Python without a runtime of its own uses the system's.
     with contextlib.suppress(OSError):
         ctypes.CDLL(str(Path(sys.base_prefix, "lib/libstdc++.so.6")))
     try:

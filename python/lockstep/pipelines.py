@@ -18,6 +18,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import ctypes
 import dataclasses
 import functools
@@ -30,6 +31,9 @@ from ._library import count, seconds, text
 from ._values import ENCODING
 
 P = ParamSpec("P")
+
+# The results of the stages that the function of a pipeline has called so far; None outside such a function.
+_trace: contextvars.ContextVar[list[_Flow] | None] = contextvars.ContextVar("trace", default=None)
 
 
 @dataclasses.dataclass(eq=False)
@@ -56,12 +60,26 @@ class Stage:
         runner = asyncio.Runner()
         return lambda *inputs: runner.run(function(*inputs))
 
+    def _results(self, *inputs: list[Any]) -> list[Any]:
+        """Runs a batch, and returns one result for each request."""
+        results = self.loaded(*inputs)
+        if not isinstance(results, list):
+            # Other iterables give callers wrong results: a generator may reuse a buffer, and a tuple or a table may hold columns.
+            has_rows = hasattr(results, "__dlpack__") and getattr(results, "ndim", 0) > 0
+            if not has_rows:
+                raise TypeError(
+                    f'The stage "{self.name}" has returned a {type(results).__name__}. '
+                    "Return a list with one result for each request, or an array or a tensor with one row for each."
+                )
+            results = list(results)
+        return results
+
     def __call__(self, *inputs: Any) -> Any:
         """In the function of a pipeline, stands for this stage's result. Anywhere else, runs the stage on lists in this process."""
-        if not any(isinstance(value, _Flow) for value in inputs):
+        if (trace := _trace.get()) is None:
             return self.loaded(*inputs)
-        if not all(isinstance(value, _Flow) for value in inputs):
-            raise TypeError(f'The stage "{self.name}" can take only arguments of the pipeline and results of stages, and no constant.')
+        if not inputs or not all(isinstance(value, _Flow) for value in inputs):
+            raise TypeError(f'The stage "{self.name}" can take only arguments of the pipeline and results of stages, and no other value.')
         try:
             # The method of a class takes the instance first.
             function = self.function.__call__ if isinstance(self.function, type) else self.function
@@ -71,7 +89,8 @@ class Stage:
             raise TypeError(f'The stage "{self.name}" does not take {len(inputs)} inputs: {error}.') from None
         except ValueError:
             pass  # A built-in function may have no signature.
-        return _Flow(self, inputs)
+        trace.append(_Flow(self, inputs))
+        return trace[-1]
 
 
 @overload
@@ -105,9 +124,10 @@ def stage(
 ) -> Any:
     """Makes a stage of a function, or of a class whose `__init__` loads a model and whose `__call__` is the function.
 
-    The function gets one list for each input, and returns one result for each request, in the same order. It may run more than once for
-    a request, and only one result counts. If it raises, the halves of the batch run again until the request that has caused the exception
-    is alone. It may also return an exception in place of a request's result.
+    The function gets one list for each input, and returns a list with one result for each request, in the same order. An array or a
+    tensor counts as the list of its rows. The function may run more than once for a request, and only one result counts. If it raises, the
+    halves of the batch run again until the request that has caused the exception is alone. It may also return an exception in place of a
+    request's result.
 
     Args:
         name: The name on the live page and in errors. The default is the name of the function.
@@ -172,10 +192,20 @@ class Pipeline(Generic[P]):
                 numbers[id(flow)] = len(numbers)
             return numbers[id(flow)]
 
-        result = function(*traced.args, **traced.kwargs)
+        called: list[_Flow] = []
+        token = _trace.set(called)
+        try:
+            result = function(*traced.args, **traced.kwargs)
+        finally:
+            _trace.reset(token)
         if not isinstance(result, _Flow) or not result._stage:
             raise TypeError(f'The pipeline "{name}" must return the result of one stage. Combine several results in a last stage.')
         number(result)
+        if unused := [flow._stage.name for flow in called if flow._stage and id(flow) not in numbers]:
+            raise TypeError(
+                f'The pipeline "{name}" does not use the result of the stage "{unused[-1]}", so that stage would never run. '
+                "Pass the result to a later stage."
+            )
 
     def arguments(self, *arguments: P.args, **keywords: P.kwargs) -> Sequence[Any]:
         """Returns the arguments of a call in the order of the parameters, with the defaults."""
@@ -184,16 +214,18 @@ class Pipeline(Generic[P]):
         return list(bound.arguments.values())
 
     def __call__(self, *arguments: P.args, **keywords: P.kwargs) -> Any:
-        """Runs the stages in this process, one after the other, for one request."""
+        """Runs the stages in this process, one after the other, for one request. In the function of another pipeline, adds the stages."""
+        if _trace.get() is not None:
+            return self.function(*arguments, **keywords)
         values = list(self.arguments(*arguments, **keywords))
         for stage, inputs in zip(self.stages, self._inputs, strict=True):
-            (result,) = stage.loaded(*([values[number]] for number in inputs))
+            (result,) = stage._results(*([values[number]] for number in inputs))
             if isinstance(result, Exception):
                 raise result
             values.append(result)
         return values[-1]
 
-    def _graph(self) -> _library.Graph:
+    def _graph(self, version: str) -> _library.Graph:
         stages = [
             _library.StageFields(
                 text(stage.name, "name"),
@@ -208,7 +240,9 @@ class Pipeline(Generic[P]):
             for stage, inputs in zip(self.stages, self._inputs, strict=True)
         ]
         array = (_library.StageFields * len(stages))(*stages)
-        return _library.Graph(text(self.name, "name"), ENCODING, len(self.signature.parameters), array, len(stages))
+        return _library.Graph(
+            text(self.name, "name"), text(version, "version"), ENCODING, len(self.signature.parameters), array, len(stages)
+        )
 
 
 @overload
@@ -219,6 +253,7 @@ def pipeline(function: Callable[P, Any] | None = None, /, *, name: str | None = 
     """Makes a pipeline of a function that passes its arguments through stages.
 
     The function runs once, to find the graph. Stages that take the same value run side by side, and a stage with several inputs is a join.
+    Every stage that the function calls must lead to its result.
 
     Args:
         name: The name of the pipeline in its cluster. The default is the name of the function.

@@ -82,11 +82,11 @@ class Served:
         self.process = processes.start([*COMMAND, "serve", folder / "app.py", f"--port={self.port}", *options], **variables)
         assert "runs in the cluster" in self.process.stdout.readline()
 
-    def post(self, body, **headers):
+    def post(self, body, query="", **headers):
         headers = {"Content-Type": "application/json"} | {key.replace("_", "-"): value for key, value in headers.items()}
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
         try:
-            response = urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{self.port}/", data, headers), timeout=60)
+            response = urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{self.port}/{query}", data, headers), timeout=60)
         except urllib.error.HTTPError as error:
             response = error
         with response:
@@ -143,6 +143,116 @@ def test_a_pipeline_runs_in_this_process_and_refuses_logic_between_its_stages():
     for wrong in [lambda a: a, lambda a: add(a, 1), lambda a: double(a) if a else a, lambda a: double(a[0]), lambda *a: double(a)]:
         with pytest.raises(TypeError, match=r"stage|parameter"):
             lockstep.pipeline(wrong)
+
+
+def test_a_stage_that_would_never_run_is_refused():
+    check, answer = (lockstep.stage(name=name)(lambda texts: texts) for name in ("check", "answer"))
+    inner = lockstep.pipeline(lambda text: check(text))
+    for wrong in [
+        lambda text: (check(text), answer(text))[1],
+        lambda text: (result := answer(text), check(result))[0],
+        lambda text: (check([text]), answer(text))[1],
+        lambda text: (inner(text), answer(text))[1],
+    ]:
+        with pytest.raises(TypeError, match='stage "check"'):
+            lockstep.pipeline(wrong)
+    assert lockstep.pipeline(lambda text: answer(inner(text))).stages == [check, answer]
+
+
+def test_the_results_of_a_batch_are_a_list_or_the_rows_of_an_array(processes, tmp_path):
+    source = """
+        import lockstep, numpy
+
+        @lockstep.stage(workers=1)
+        def make(kinds):
+            return {"list": [[1]], "array": numpy.ones((1, 1)), "generator": ([1] for _ in kinds), "tuple": ([1],)}[kinds[0]]
+
+        app = lockstep.pipeline(name="app")(lambda kind: make(kind))
+        """
+    served = Served(processes, tmp_path, source)
+    assert served.post({"kind": "list"}) == served.post({"kind": "array"}) == (200, [1])
+    for kind in ["generator", "tuple"]:
+        status, answer = served.post({"kind": kind})
+        assert status == 500 and f"has returned a {kind}" in answer["message"]
+    lazy = lockstep.stage(lambda values: iter(values))
+    with pytest.raises(TypeError, match="Return a list"):
+        lockstep.pipeline(lambda value: lazy(value))(1)
+
+
+VOCABULARY_APP = """
+import lockstep
+
+@lockstep.stage(workers=1)
+def look_up(numbers):
+    from language import tables
+    return [tables.WORDS[number] for number in numbers]
+
+app = lockstep.pipeline(name="app")(lambda number: look_up(number))
+"""
+
+
+def write_vocabulary(folder, word):
+    (folder / "language").mkdir(parents=True, exist_ok=True)
+    (folder / "language/tables.py").write_text("from .words import WORDS")
+    (folder / "language/words.py").write_text(f"WORDS = [{word!r}]")
+    return folder
+
+
+def test_a_host_with_other_code_is_refused_unless_it_names_the_running_version(processes, tmp_path):
+    first = Served(processes, write_vocabulary(tmp_path / "first", "yes"), VOCABULARY_APP)
+    Served(processes, write_vocabulary(tmp_path / "same", "yes"), VOCABULARY_APP, "--client", LOCKSTEP_CLUSTER=first.cluster)
+    commented = VOCABULARY_APP + "# A comment."
+    for word, source in [("no", VOCABULARY_APP), ("yes", commented)]:
+        folder = write_vocabulary(tmp_path / word, word)
+        (folder / "app.py").write_text(source)
+        command = [*COMMAND, "serve", folder / "app.py", "--client", "--no-http"]
+        ended = subprocess.run(command, env=os.environ | {"LOCKSTEP_CLUSTER": first.cluster}, capture_output=True, text=True)
+        assert ended.returncode == 1
+        version = re.search(r'runs with the version "(\w+)"', ended.stderr)[1]
+    named = Served(processes, folder, commented, "--client", f"--pipeline-version={version}", LOCKSTEP_CLUSTER=first.cluster)
+    assert first.post({"number": 0}) == named.post({"number": 0}) == (200, "yes")
+
+
+def test_a_worker_never_imports_a_file_that_has_changed_since_the_start(processes, tmp_path):
+    served = Served(processes, write_vocabulary(tmp_path, "yes"), VOCABULARY_APP)
+    write_vocabulary(tmp_path, "no")
+    status, answer = served.post({"number": 0})
+    assert status == 500 and 'words.py" has changed' in answer["message"]
+    write_vocabulary(tmp_path, "yes")
+    assert served.post({"number": 0}) == (200, "yes")
+
+
+def test_http_drops_no_field_of_a_request_and_no_entry_of_a_result(processes, tmp_path):
+    source = """
+        from __future__ import annotations
+        import lockstep, typing
+
+        @lockstep.stage(workers=1)
+        def show(*inputs):
+            (value,) = [values[0] for values in inputs if values[0] is not None]
+            return [{1: "a", "1": "b"} if value == "clash" else repr(value)]
+
+        @lockstep.pipeline
+        def app(pages: typing.Sequence[bytes] = None, pair: tuple[int, str] = None, named: dict[int, bytes] = None, count: int = None,
+                plain=None):
+            return show(pages, pair, named, count, plain)
+        """
+    served = Served(processes, tmp_path, source)
+
+    def form(name, *files):
+        parts = [f'--x\r\nContent-Disposition: form-data; name="{name}"; filename="a"\r\n\r\n{each}\r\n' for each in files]
+        return served.post("".join([*parts, "--x--\r\n"]).encode(), Content_Type="multipart/form-data; boundary=x")
+
+    assert form("pages", "a", "b", "c") == (200, "[b'a', b'b', b'c']")
+    assert form("pages", "hi") == served.post({"pages": ["aGk="]}) == (200, "[b'hi']")
+    assert served.post(b"pair=1&pair=2", Content_Type="application/x-www-form-urlencoded") == (200, "(1, '2')")
+    assert served.post({"named": {"1": "aGk="}}) == (200, "{1: b'hi'}")
+    for wrong in [("plain", "a", "b"), ("count", 1, 2), ("count", 1.5), ("pair", 1)]:
+        assert form(*wrong)[0] == 400
+    assert served.post(b'{"count": 1, "count": 2}')[0] == 400
+    assert served.post({"plain": 1}, "?count=2")[0] == 400
+    status, answer = served.post({"plain": "clash"})
+    assert status == 500 and "two keys" in answer["message"]
 
 
 def test_a_bad_request_fails_alone_with_the_traceback_of_its_worker(served):
@@ -373,10 +483,12 @@ def test_forks_read_a_file_from_their_own_positions(processes, tmp_path):
         ("", [], "Define one with", os.EX_CONFIG),
         (APP, ["--bind=0.0.0.0"], "needs a token", os.EX_CONFIG),
         (APP, ["--stages=other"], "the stages of the pipeline are", os.EX_CONFIG),
+        (APP, ["--no-http", "--timeout=1s"], "--timeout has no effect", os.EX_CONFIG),
+        (APP, ["--client", "--monitoring=127.0.0.1:1"], "--monitoring has no effect", os.EX_CONFIG),
         (APP.replace("batch=8", "batch=0"), [], "`batch` is 0", 1),
         (APP.replace("self.loader = os.getpid()", "open('missing.model')"), [], "missing.model", 1),
     ],
-    ids=["no pipeline", "no token", "wrong stage", "wrong option", "no model"],
+    ids=["no pipeline", "no token", "wrong stage", "no HTTP", "no member", "wrong option", "no model"],
 )
 def test_the_command_ends_with_the_cause_if_it_cannot_start(tmp_path, source, options, text, code):
     (tmp_path / "app.py").write_text(source)

@@ -303,6 +303,8 @@ typedef struct {
 /// A pipeline. Each stage comes after those whose results it takes, and the result of the last stage is the answer.
 typedef struct {
     const char *name;
+    /// The identity of the stages' code, in 1 to 64 bytes. A worker or a launcher is refused while another version runs.
+    const char *version;
     /// Any name for the format of the values. All workers and callers of a pipeline must have the same.
     const char *encoding;
     size_t argument_count;

@@ -62,6 +62,7 @@ final class Dispatcher {
             route.finish(worker, of: stage, with: .failure(error), at: time)
             guard route.pools[stage].takesForSpoiled(worker, at: time) else { break }
             retire(worker, of: stage, at: time)
+        // A worker is dismissed only while it is idle, so its messages have no results.
         case (_, .dismissed): break
         default: outbox.closings.append(peer)
         }
@@ -144,6 +145,14 @@ final class Dispatcher {
                 return known
             }
             guard known.pools.allSatisfy(\.workers.isEmpty), !launchers.contains(where: { $0.route === known }) else {
+                guard known.graph.version == graph.version else {
+                    throw PipelineError(
+                        .mismatch,
+                        """
+                        The pipeline "\(graph.name)" runs with the version "\(known.graph.version)" of its code, and this process has \
+                        the version "\(graph.version)". Stop all its workers first, or give the new pipeline another name.
+                        """)
+                }
                 throw PipelineError(
                     .mismatch,
                     """

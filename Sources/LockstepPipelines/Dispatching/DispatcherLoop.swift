@@ -6,25 +6,18 @@ import Lockstep
 final class DispatcherLoop {
     private let links: Links
     private let board: Group<PipelineBoard>
-    private let reporter: AsyncStream<[PipelineStatus]>.Continuation
+    private let reporter: Reporter
     private let dispatcher: Dispatcher
     private var (tickedAt, reportedAt) = (now(), now())
-    /// Nil if the board may show the report of another dispatcher.
-    private var report: [PipelineStatus]?
 
     /// Starts the loop on a thread of its own.
     static func start(on node: Node, _ board: PipelineBoard.Handle) throws -> LinkThread {
-        let (reports, reporter) = AsyncStream.makeStream(
-            of: [PipelineStatus].self, bufferingPolicy: .bufferingNewest(1))
+        let reporter = Reporter { try await board.report($0) }
         nonisolated(unsafe) let loop = DispatcherLoop(Links(try node.acceptChannels()), board.group, reporter)
-        Task { for await report in reports { try? await board.report(report) } }
         return try LinkThread("lockstep-route", waking: loop.links.channels.wake) { loop.turn() }
     }
 
-    deinit { reporter.finish() }
-
-    private init(_ links: Links, _ board: Group<PipelineBoard>, _ reporter: AsyncStream<[PipelineStatus]>.Continuation)
-    {
+    private init(_ links: Links, _ board: Group<PipelineBoard>, _ reporter: Reporter) {
         (self.links, self.board, self.reporter) = (links, board, reporter)
         let descriptors = max(sysconf(Int32(_SC_OPEN_MAX)), 64)
         dispatcher = Dispatcher(loadMax: Route.Load(bytes: 1 << 30, buffers: min(descriptors / 4, 8192)))
@@ -67,13 +60,13 @@ final class DispatcherLoop {
         }
         guard appointed?.id == links.channels.address?.id else {
             dispatcher.outbox.closings += dispatcher.connected
-            report = nil
+            reporter.forget()
             return
         }
         dispatcher.tick(at: time)
         guard time >= reportedAt + 1_000_000_000 else { return }
         let seconds = Double(time - exchange(&reportedAt, with: time)) / 1e9
         let statuses = dispatcher.routes.values.map { $0.takeStatus(seconds: seconds) }.sorted { $0.name < $1.name }
-        if exchange(&report, with: statuses) != statuses { reporter.yield(statuses) }
+        reporter.offer(statuses)
     }
 }

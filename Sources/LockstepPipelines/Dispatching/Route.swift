@@ -167,9 +167,12 @@ final class Route {
 
     /// Takes a worker's results, or the error of its whole batch.
     func finish(_ worker: Pool.Worker, of stage: Int, with outcome: Result<[Value], PipelineError>, at time: Int64) {
-        guard let count = worker.batch?.requests.count, (try? outcome.get().count) ?? count == count,
-            let requests = pools[stage].free(worker, at: time)?.requests
-        else { return outbox.closings.append(worker.peer) }
+        // A worker that breaks the protocol is disconnected, and other workers then run its batch.
+        guard let count = worker.batch?.requests.count else { return outbox.closings.append(worker.peer) }
+        if case .success(let values) = outcome, values.count != count { return outbox.closings.append(worker.peer) }
+        guard let requests = pools[stage].free(worker, at: time)?.requests else {
+            return outbox.closings.append(worker.peer)
+        }
         switch outcome {
         case .failure where count > 1: pools[stage].bisect(requests)
         case .failure(let error):

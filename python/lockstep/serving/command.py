@@ -24,7 +24,7 @@ from typing import Any
 from .._library import library
 from ..pipelines import Pipeline
 from ..processes import _given_settings
-from . import forking
+from . import forking, sources
 from .front import serve_front
 from .plan import Outline, Plan
 from .workers import CANNOT_SHARE, serve_forks
@@ -61,7 +61,8 @@ def _parser() -> argparse.ArgumentParser:
     add("--client", action="store_true", help="be no member, and add workers to the running cluster LOCKSTEP_CLUSTER")
     add("--stages", metavar="NAMES", help="the stages that run on this host, separated by commas (default: all)")
     add("--announce", metavar="HOST", help="a name of this host, at which workers of other hosts fetch large results directly")
-    add("--outline", help=argparse.SUPPRESS)
+    add("--pipeline-version", metavar="NAME", help="the version, which must be the same on all hosts (default: a hash of the code)")
+    add("--outline", type=int, help=argparse.SUPPRESS)
     return parser
 
 
@@ -83,20 +84,28 @@ def _import(target: str) -> Pipeline[...]:
     return found[name] if name else next(iter(found.values()))
 
 
-def _outline(options: argparse.Namespace) -> tuple[str, list[Outline]]:
-    """Returns the name and the stages of the pipeline. If the import makes this process unfit for forks, it starts again without one."""
-    if options.outline:
-        name, outlines = json.loads(options.outline)
-        return name, [Outline(title, shares_memory or False, starts_empty) for title, shares_memory, starts_empty in outlines]
+def _outline(options: argparse.Namespace) -> tuple[str, list[Outline], sources.Sources]:
+    """Returns the name, the stages and the sources of the pipeline.
+
+    If the import makes this process unfit for forks, it starts again without one. `--outline` is then a descriptor with the result.
+    """
+    if options.outline is not None:
+        with open(options.outline) as file:
+            name, outlines, code = json.load(file)
+        return name, [Outline(title, shares_memory or False, starts_empty) for title, shares_memory, starts_empty in outlines], code
     known, pipeline = forking.descriptors(), _import(options.file)
     if library.cache_info().currsize:
         raise _Failure(f'"{options.file}" connects to a cluster when it is imported. Move that code below `if __name__ == "__main__":`.')
     outlines = [Outline(stage.name, stage.shares_memory, stage.workers[0] + stage.standby == 0) for stage in pipeline.stages]
+    code = sources.find(pipeline, Path(options.file.partition(":")[0]).resolve())
     if obstacle := forking.obstacle(known):
         forking.say(f'Importing "{options.file}" {obstacle}, so each worker imports the file and loads its own model.')
         sys.stdout.flush()
-        os.execv(sys.executable, [*sys.orig_argv, "--outline", json.dumps([pipeline.name, outlines])])
-    return pipeline.name, outlines
+        with open(os.memfd_create("outline", flags=0), "w") as file:
+            json.dump([pipeline.name, outlines, code], file)
+            file.seek(0)
+            os.execv(sys.executable, [*sys.orig_argv, "--outline", str(file.fileno())])
+    return pipeline.name, outlines, code
 
 
 def _listen(options: argparse.Namespace, token: str | None) -> socket.socket:
@@ -122,7 +131,16 @@ def _tls(options: argparse.Namespace) -> ssl.SSLContext | None:
     return context
 
 
+def _refuse_options_without_effect(options: argparse.Namespace) -> None:
+    if options.client and options.monitoring:
+        raise _Failure("--monitoring has no effect with --client, because only a member has a live page. Leave one of them out.")
+    for name in ("bind", "token_file", "tls_certificate", "tls_key", "timeout"):
+        if options.no_http and getattr(options, name) != _parser().get_default(name):
+            raise _Failure(f"--{name.replace('_', '-')} has no effect with --no-http. Leave one of them out.")
+
+
 def _plan(options: argparse.Namespace) -> Plan:
+    _refuse_options_without_effect(options)
     if not 0 < options.timeout <= 86400 or not 0 < options.port < 65535:
         raise _Failure("--timeout must be positive and at most a day, and --port must be from 1 to 65534.")
     settings = _given_settings()
@@ -135,7 +153,9 @@ def _plan(options: argparse.Namespace) -> Plan:
     if token is not None and not (token := token.strip()):
         raise _Failure("The token is empty. Choose a long one.")
     listener, tls = None if options.no_http else _listen(options, token), _tls(options)
-    title, outlines = _outline(options)
+    title, outlines, code = _outline(options)
+    version = sources.version(code) if options.pipeline_version is None else options.pipeline_version
+    sys.meta_path.insert(0, sources.Guard(code))
     names = [outline.name for outline in outlines]
     chosen = names if options.stages is None else [name for name in options.stages.split(",") if name]
     if unknown := set(chosen) - set(names):
@@ -143,17 +163,29 @@ def _plan(options: argparse.Namespace) -> Plan:
     member: dict[str, Any] = {"monitoring": options.monitoring or settings.get("LOCKSTEP_MONITORING", f"127.0.0.1:{options.port + 1}")}
     # A member that is given a name is meant to join others, and must not found a cluster of its own by mistake.
     if not {"LOCKSTEP_NAME", "LOCKSTEP_SEEDS"} & set(settings):
+        if not options.client and settings.get("LOCKSTEP_EXPECTING", "1") != "1":
+            raise _Failure(f"LOCKSTEP_EXPECTING is {settings['LOCKSTEP_EXPECTING']}, so each member needs a name. Set LOCKSTEP_NAME.")
         member |= {"name": "serve", "expecting": 1}
     stages = {number: outline for number, outline in enumerate(outlines) if outline.name in chosen}
     cluster = settings.get("LOCKSTEP_CLUSTER", f"serve-{options.port}")
     pipeline = functools.partial(_import, options.file)
     return Plan(
-        title, pipeline, stages, cluster, None if options.client else member, options.announce, listener, tls, token, options.timeout
+        title,
+        version,
+        pipeline,
+        stages,
+        cluster,
+        None if options.client else member,
+        options.announce,
+        listener,
+        tls,
+        token,
+        options.timeout,
     )
 
 
 def _greeting(plan: Plan) -> str:
-    text = f'The pipeline "{plan.name}" runs in the cluster "{plan.cluster}" (process {os.getpid()}).'
+    text = f'The pipeline "{plan.name}" runs in the cluster "{plan.cluster}" (process {os.getpid()}). Its version is "{plan.version}".'
     if plan.listener:
         host, port = plan.listener.getsockname()[:2]
         text += f" Send requests to {'https' if plan.tls else 'http'}://{f'[{host}]' if ':' in host else host}:{port}/."

@@ -23,6 +23,7 @@ async def serve_front(plan: Plan) -> None:
     async with contextlib.AsyncExitStack() as stack:
         if task := asyncio.current_task():
             asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, task.cancel)
+        # The cancellation is that signal, and so is the regular end.
         stack.enter_context(contextlib.suppress(asyncio.CancelledError))
         if plan.member is not None:
             member = await stack.enter_async_context(await join_async(plan.cluster, **plan.member))
@@ -50,7 +51,7 @@ async def _end_without_quorum(plan: Plan, member: AsyncMember) -> None:
 
 async def _follow_orders(plan: Plan, client: AsyncClient) -> None:
     stages = (ctypes.c_size_t * len(plan.stages))(*plan.stages)
-    launcher = library().lockstep_launcher(client._handle, plan.pipeline()._graph(), stages, len(stages), plan.launcher)
+    launcher = library().lockstep_launcher(client._handle, plan.pipeline()._graph(plan.version), stages, len(stages), plan.launcher)
     await run_async(finish(launcher))
     while True:
         operation = library().lockstep_orders(launcher)
@@ -58,6 +59,7 @@ async def _follow_orders(plan: Plan, client: AsyncClient) -> None:
             plan.wanted[order["stage"]] = order["count"]
             connected = plan.connected[order["stage"]]
             connected[:] = array("I", (order["connected"] + [0] * len(connected))[: len(connected)])
+            # The pipe fills only while no fork server reads it, and the workers of a dead fork server have ended with it.
             with contextlib.suppress(BlockingIOError):
                 os.write(plan.dismissals[order["stage"]][1], array("i", order["dismissed"]))
         plan.has_joined[0] = 1

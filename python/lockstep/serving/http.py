@@ -12,7 +12,6 @@ import hmac
 import json
 import math
 import os
-import re
 import socket
 import time
 import uuid
@@ -24,12 +23,11 @@ from aiohttp import web
 from ..calling import AsyncRemotePipeline
 from ..errors import LockstepError, StageFailed
 from .forking import say
+from .parameters import Parameters
 from .plan import Plan
 
 _BODY_BYTES_MAX = 64 << 20
 _STATUS = {"overloaded": 503, "timedOut": 504}
-# The values that JSON may have for a parameter with one of these annotations.
-_JSON_TYPES: dict[str, Any] = {"str": str, "bytes": str, "int": int, "float": int | float, "bool": bool, "list": list, "dict": dict}
 
 
 def _plain(value: Any) -> Any:
@@ -45,6 +43,8 @@ def _plain(value: Any) -> Any:
     if dataclasses.is_dataclass(value):
         return {field.name: _plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
     if hasattr(value, "to_dict"):
+        if not all(getattr(axis, "is_unique", True) for axis in getattr(value, "axes", ())):
+            raise TypeError("a table has the same label twice, and JSON would keep only one of the entries")
         # The tables of pandas would lose their labels as lists.
         return _plain(value.to_dict())
     if hasattr(value, "tolist"):
@@ -52,7 +52,10 @@ def _plain(value: Any) -> Any:
     if hasattr(value, "model_dump"):
         return _plain(value.model_dump(mode="json"))
     if isinstance(value, Mapping):
-        return {_plain(key): _plain(entry) for key, entry in value.items()}
+        entries = {_key(key): _plain(entry) for key, entry in value.items()}
+        if len(entries) != len(value):
+            raise TypeError("two keys of a dictionary are the same text in JSON")
+        return entries
     if isinstance(value, list) and set(map(type, value)) == {float} and math.isfinite(sum(value)):
         # This is many times faster for the long rows of an array.
         return value
@@ -65,10 +68,11 @@ def _plain(value: Any) -> Any:
     raise TypeError(f"JSON has no form for a {type(value).__name__}")
 
 
-def _type_name(annotation: Any) -> str:
-    """Returns the name of a type, without `| None`. An annotation is a text in a module with `from __future__ import annotations`."""
-    text = annotation.__name__ if isinstance(annotation, type) else str(annotation)
-    return re.sub(r"^(?:typing\.)?Optional\[(.*)]$|^(.*) \| None$", r"\1\2", text)
+def _key(key: Any) -> str:
+    plain = _plain(key)
+    if isinstance(plain, list | dict):
+        raise TypeError(f"a key in JSON cannot be a {type(key).__name__}")
+    return plain if isinstance(plain, str) else json.dumps(plain)
 
 
 def _error(status: int, code: str, message: str) -> web.Response:
@@ -79,9 +83,7 @@ def _error(status: int, code: str, message: str) -> web.Response:
 class _Handler:
     def __init__(self, plan: Plan, pipeline: AsyncRemotePipeline[...]) -> None:
         self._plan, self._pipeline, self.open_requests = plan, pipeline, 0
-        parameters = plan.pipeline().signature.parameters.values()
-        self._types = {p.name: _type_name(p.annotation) for p in parameters}
-        self._nullable = {p.name for p in parameters if p.default is None or re.search("None|Optional", str(p.annotation))}
+        self._parameters = Parameters(plan.pipeline())
 
     async def explain(self, request: web.Request) -> web.Response:
         return _error(405, "invalid", "Send a POST request with a JSON object or a form, which has a field for each parameter.")
@@ -111,7 +113,7 @@ class _Handler:
         try:
             arguments = self._plan.pipeline().arguments(**await self._arguments(request))
         except (ValueError, TypeError, LookupError, RecursionError) as error:
-            return _error(400, "invalid", f"The request does not fit the parameters {list(self._types)}: {error}")
+            return _error(400, "invalid", f"The request does not fit the parameters {list(self._parameters.annotations)}: {error}")
         except web.HTTPRequestEntityTooLarge:
             return _error(413, "invalid", f"The request has more than {_BODY_BYTES_MAX} bytes. Call the pipeline from Python.")
         try:
@@ -128,38 +130,19 @@ class _Handler:
             return _error(500, "invalid", f"The result cannot be sent: {error}. Return plain data from the last stage.")
 
     async def _arguments(self, request: web.Request) -> Mapping[str, Any]:
+        if request.query_string and (misplaced := self._parameters.annotations.keys() & request.query.keys()):
+            raise TypeError(f"{sorted(misplaced)} must be in the body, and not in the URL")
         if request.content_type == "application/json":
-            fields = json.loads(await request.read())
-            if not isinstance(fields, dict):
-                raise TypeError("the JSON must be an object with a key for each parameter")
-            return {name: self._from_json(name, value, self._types.get(name, "")) for name, value in fields.items()}
+            return self._parameters.from_json(await request.read())
         if request.content_type not in ("multipart/form-data", "application/x-www-form-urlencoded"):
             raise TypeError("its Content-Type must be application/json, or that of a form")
-        return {name: self._from_form(name, value) for name, value in (await request.post()).items()}
-
-    def _from_json(self, name: str, value: Any, kind: str) -> Any:
-        if value is None and name in self._nullable:
-            return None
-        outer, _, inner = kind[:-1].partition("[") if kind.endswith("]") and "|" not in kind else (kind, "", "")
-        if not isinstance(value, _JSON_TYPES.get(outer, object)) or (isinstance(value, bool) and outer in ("int", "float")):
-            raise TypeError(f'"{name}" must be of the type {kind}, and is of the type {type(value).__name__}')
-        if kind == "list[float]" and set(map(type, value)) <= {int, float}:
-            # This is many times faster for a long vector.
-            return value
-        if outer == "list" and inner:
-            return [self._from_json(f"{name}[{index}]", element, inner) for index, element in enumerate(value)]
-        return base64.b64decode(value, validate=True) if kind == "bytes" else value
-
-    def _from_form(self, name: str, field: Any) -> Any:
-        if isinstance(field, web.FileField):
-            with field.file:
-                field = field.file.read()
-        kind = self._types.get(name)
-        if kind == "bytes":
-            return field.encode() if isinstance(field, str) else bytes(field)
-        if kind == "str" and not isinstance(field, str):
-            return field.decode()
-        return json.loads(field) if kind in ("int", "float", "bool") else field
+        fields: dict[str, list[str | bytes]] = {}
+        for name, field in (await request.post()).items():
+            if isinstance(field, web.FileField):
+                with field.file:
+                    field = field.file.read()
+            fields.setdefault(name, []).append(field if isinstance(field, str) else bytes(field))
+        return self._parameters.from_form(fields)
 
 
 @contextlib.asynccontextmanager

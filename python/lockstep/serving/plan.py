@@ -29,6 +29,8 @@ class Outline(NamedTuple):
 @dataclasses.dataclass
 class Plan:
     name: str
+    # The identity of the stages' code.
+    version: str
     # Imports the user's file, unless this process or its parent has done so.
     pipeline: Callable[[], Pipeline[...]]
     # The stages that run on this host, by their numbers.

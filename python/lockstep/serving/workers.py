@@ -84,7 +84,7 @@ def _work(plan: Plan, number: int, *, is_alone: bool) -> int:
         _ = stage.loaded
         client = connect(plan.cluster)
         host = plan.announced_host and text(plan.announced_host, "--announce")
-        worker = library().lockstep_worker(client._handle, pipeline._graph(), number, plan.launcher, host)
+        worker = library().lockstep_worker(client._handle, pipeline._graph(plan.version), number, plan.launcher, host)
         run(finish(worker))
     except Exception as error:
         forking.report(error)
@@ -102,9 +102,8 @@ def _run_batch(stage: Stage, input_count: int, worker: Endpoint) -> None:
         return
     try:
         values: list[Any] = [decode(content) for _, content in items]  # type: ignore[arg-type]
-        results = stage.loaded(values) if input_count == 1 else stage.loaded(*(values[first::input_count] for first in range(input_count)))
-        if type(results) is not list and (isinstance(results, str | bytes | dict | set) or not hasattr(results, "__iter__")):
-            raise TypeError(f"It has returned a {type(results).__name__}. Return a list with one result for each request.")
+        inputs = [values] if input_count == 1 else [values[first::input_count] for first in range(input_count)]
+        results = stage._results(*inputs)
         pieces = Pieces()
         for result in results:
             if isinstance(result, Exception):
@@ -129,6 +128,7 @@ def _run_batch(stage: Stage, input_count: int, worker: Endpoint) -> None:
 def _describe(error: Exception) -> bytes:
     """Returns one paragraph for the error, and the traceback as a second."""
     sentence = type(error).__name__
+    # If the `__str__` of the exception raises, its type and its traceback must do.
     with contextlib.suppress(Exception):
         sentence = " ".join(f"{sentence}: {error}"[:2000].split())
     trace = "".join(traceback.format_exception(error))[-5000:].rstrip()
