@@ -457,7 +457,10 @@ let package = Package(
             swiftSettings: swiftSettings),
         .testTarget(
             name: "LockstepShardsTests",
-            dependencies: ["Lockstep", "LockstepLog", "LockstepShards", "LockstepSimulation", "LockstepTesting"],
+            dependencies: [
+                "Lockstep", "LockstepLog", "LockstepShards", "LockstepSimulation", "LockstepTesting",
+                .product(name: "Logging", package: "swift-log"),
+            ],
             swiftSettings: swiftSettings),
         .testTarget(
             name: "LockstepStoreTests",

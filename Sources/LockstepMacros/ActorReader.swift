@@ -72,6 +72,7 @@ struct ActorReader {
         actor.migrations = members.migrations
         checkAccess()
         checkLevel()
+        checkMigratedMaps()
         if actor.isSharded { for mistake in KeyedMistakes(declaration).all { report(mistake) } }
     }
 
@@ -205,7 +206,7 @@ extension ActorReader {
         let property = PropertyDescription(
             name: name.text, oldName: variable.attributes.renamedFrom, index: propertyCount, place: place(name),
             isConstant: variable.isConstant,
-            isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap)
+            isObserved: binding.accessorBlock != nil, isKeyedMap: binding.isKeyedMap, migrations: variable.migrations)
         let isRenamed = property.oldName != nil
         if let other = labels.updateValue(isRenamed, forKey: property.label), other || isRenamed {
             report(.sameLabel(property, at: name))

@@ -43,7 +43,8 @@ extension ActorDescription {
     private var schemaMember: String {
         var items =
             methods.flatMap { $0.lines(\.schemaItem) } + properties.flatMap { $0.lines { [$0.schemaItem] } }
-            + ofShards("LockstepShards.Shard.describe(to: &schema)")
+            + ofShards("LockstepShards.Shard.describe(Sharded.keyedMaps, to: &schema)")
+        items += migrations.flatMap { $0.lines { ["schema.add(migrationTo: \($0.level))"] } }
         items += effectDefaults.map(\.schemaItem)
         let body =
             ["\(items.isEmpty ? "let" : "var") schema = Lockstep.SchemaBuilder(Self.self\(levelArgument))"] + items

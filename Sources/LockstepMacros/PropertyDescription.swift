@@ -15,6 +15,8 @@ struct PropertyDescription {
     /// True if assigning it runs code of the user's.
     let isObserved: Bool
     let isKeyedMap: Bool
+    /// The migrations of a keyed map, the latest first.
+    let migrations: [MigratedDescription]
 
     /// The name in snapshots, as a string literal: that of the earliest release.
     var label: String { (oldName ?? name.withoutBackticks).quoted }

@@ -27,6 +27,7 @@ extension ActorDescription {
     /// The source of the method that restores a snapshot. It reads all properties before it assigns any.
     var readStateMember: String {
         let level = ["try reader.check(level: \(level))"]
+        let migratedMaps = ofShards("try self.lockstepShard.migrate(Sharded.keyedMaps, in: &reader)")
         let migrated = migrations.flatMap { migration in migration.lines { [$0.running] } }
         let read = properties.flatMap { property in property.lines { [$0.reading] } }
         // Observers may change other properties, so properties without observers come last.
@@ -36,7 +37,7 @@ extension ActorDescription {
         }
         let readShard = ofShards("let shard = try self.lockstepShard.readState(from: reader)")
         let restoreShard = ofShards("self.lockstepShard.restore(shard, in: self)")
-        let body = [level, migrated, read, readShard, observed, plain, restoreShard].flatMap(\.self)
+        let body = [level, migratedMaps, migrated, read, readShard, observed, plain, restoreShard].flatMap(\.self)
         return """
             /// Replaces the replicated properties by those of a snapshot, or throws and changes nothing.
             \(body.inBraces(after: "\(access)func readState(from reader: inout Lockstep.StateReader) throws"))

@@ -46,6 +46,7 @@ struct UpdateReader {
     private mutating func read(_ variable: VariableDeclSyntax) {
         guard runsOnReplicas(variable.modifiers) else { return }
         let mark = variable.modifiers.contains("distributed") ? "Query" : nil
+        for migration in variable.migrations { read(migration: migration.attribute, declaredIn: migration.attribute) }
         for binding in variable.bindings {
             if let accessors = binding.accessorBlock { read(code: accessors, marked: mark) }
             if let initial = binding.initializer, !variable.attributes.has("Local") {
@@ -73,9 +74,9 @@ struct UpdateReader {
     }
 
     /// Checks migration code, which runs without an update's context.
-    private mutating func read(migration code: some SyntaxProtocol, declaredIn function: FunctionDeclSyntax) {
+    private mutating func read(migration code: some SyntaxProtocol, declaredIn declaration: some SyntaxProtocol) {
         var names = names
-        names.addVariables(in: function)
+        names.addVariables(in: declaration)
         let visitor = UpdateVisitor(names)
         visitor.walk(code)
         mistakes += visitor.mistakes.map(\.inMigration)

@@ -23,3 +23,24 @@ public macro Keyed(by parameters: String...) = #externalMacro(module: "LockstepM
 /// The property is replicated within its shard. It does not move with any key, so a new shard begins with the initial value.
 @attached(peer)
 public macro PerShard() = #externalMacro(module: "LockstepMacros", type: "PerShardMacro")
+
+/// Marks a ``KeyedMap`` whose values had another type or meaning, under another name, before a level of the actor.
+///
+/// ```swift
+/// @Migrated(from: "euros", at: 2, up: { (euros: Int) in euros * 100 }, down: { $0 / 100 })
+/// private var cents = KeyedMap<String, Int>()
+/// ```
+///
+/// Each old value passes through `up`, whether it comes from a snapshot, from the log or from another shard. Keep the attribute in all
+/// later releases. A further migration is a further attribute, whose `up` takes the result of the earlier `up`.
+///
+/// - Parameters:
+///   - formerName: The map's name before the migration.
+///   - level: The level of the first release that has the new name.
+///   - up: Turns an old value into a new value. It must give the same result on every member.
+///   - down: The inverse of `up`. While a member runs an earlier release, entries travel in the old form. Without `down`, `host` refuses
+///     to run beside such a member, so the upgrade needs a restart of all members.
+@attached(peer)
+public macro Migrated<Old: Codable & Sendable, New: Codable & Sendable>(
+    from formerName: String, at level: Int, up: (Old) -> New, down: ((New) -> Old)? = nil
+) = #externalMacro(module: "LockstepMacros", type: "MigratedMacro")

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Simulated shards")
 struct ShardSimulationTests {
-    @Test("Calls by key are strictly serializable through moves, rebalancing and every fault")
+    @Test("Calls by key are strictly serializable through moves, upgrades, rebalancing and every fault")
     func keepsItsPromises() {
         var counts: [String: Int] = [:]
         for seed in 1...40 as ClosedRange<UInt64> {
@@ -12,7 +12,7 @@ struct ShardSimulationTests {
             #expect(result.violation == nil, "lockstep-lab sim --shards --replay \(seed)")
             counts.merge(result.counts, uniquingKeysWith: +)
         }
-        #expect(counts.count == 8 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
+        #expect(counts.count == 9 && counts.values.allSatisfy { $0 >= 20 }, "\(counts)")
     }
 
     @Test("The checkers notice each rule that is taken out", arguments: ShardFlaw.allCases)

@@ -2,7 +2,7 @@ import SwiftSyntax
 
 /// Finds the state of a sharded actor that could not move, and the keys that its methods use without naming them.
 ///
-/// It reads only the methods' own bodies. At run time a `KeyedMap` refuses the accesses that it misses.
+/// It reads the methods' own bodies, and follows the calls of handlers. At run time a `KeyedMap` refuses the accesses that it misses.
 struct KeyedMistakes {
     /// The methods that run as updates without being called.
     private static let handlers = ["viewChanged(_:)", "sessionEnded(_:)", "effectFailed(_:)", "effectSucceeded(_:)"]
@@ -18,8 +18,33 @@ struct KeyedMistakes {
         for variable in stored {
             for (name, binding) in variable.names where !binding.isComputed { read(name, binding, of: variable) }
         }
-        for function in members.compactMap({ $0.as(FunctionDeclSyntax.self) }) where !function.modifiers.isStatic {
-            read(function)
+        let functions = members.compactMap { $0.as(FunctionDeclSyntax.self) }.filter { !$0.modifiers.isStatic }
+        for function in functions { read(function) }
+        readCalls(ofHandlersAmong: functions)
+    }
+
+    /// Reports each call by which a handler reaches a keyed map. A handler has no caller that could be told at run time.
+    private mutating func readCalls(ofHandlersAmong functions: [FunctionDeclSyntax]) {
+        let needingKeys = namesNeedingKeys(among: functions).subtracting(maps)
+        for handler in functions where Self.handlers.contains(handler.fullName) {
+            for token in handler.membersUsedWithoutLocalKeys where needingKeys.contains(token.text.withoutBackticks) {
+                report(
+                    token,
+                    "'\(handler.fullName)' has no keys, so it cannot use a 'KeyedMap' through '\(token.text)'; call a keyed method with 'after(.zero)'"
+                )
+            }
+        }
+    }
+
+    /// Returns the names of the keyed maps, and of the methods whose overloads all use a keyed map, directly or through other methods.
+    private func namesNeedingKeys(among functions: [FunctionDeclSyntax]) -> Set<String> {
+        let overloads = Dictionary(grouping: functions, by: \.name.text.withoutBackticks)
+        let uses = overloads.mapValues { $0.map { $0.membersUsedWithoutLocalKeys.map(\.text.withoutBackticks) } }
+        var names = maps
+        while true {
+            let users = uses.filter { $0.value.allSatisfy { !names.isDisjoint(with: $0) } }.keys
+            if names.isSuperset(of: users) { return names }
+            names.formUnion(users)
         }
     }
 
@@ -108,7 +133,26 @@ private final class NameFinder: SyntaxVisitor {
     }
 }
 
+extension FunctionDeclSyntax {
+    /// The names in the body that may be members of the actor, apart from the names inside `withLocalKeys`.
+    fileprivate var membersUsedWithoutLocalKeys: [TokenSyntax] {
+        guard let body else { return [] }
+        let finder = NameFinder(viewMode: .sourceAccurate)
+        finder.walk(body)
+        let locals = finder.declared.union(innerNames)
+        let members = finder.uses.filter { $0.isOfSelf || !locals.contains($0.token.text.withoutBackticks) }
+        return members.filter { !$0.use.isInsideLocalKeys }.map(\.token)
+    }
+}
+
 extension ExprSyntax {
+    fileprivate var isInsideLocalKeys: Bool {
+        sequence(first: Syntax(self), next: \.parent).contains { node in
+            node.as(FunctionCallExprSyntax.self)?.calledExpression.lastToken(viewMode: .sourceAccurate)?.text
+                == "withLocalKeys"
+        }
+    }
+
     /// True if `=` follows the expression.
     fileprivate var isAssigned: Bool {
         guard let list = parent?.as(ExprListSyntax.self), list.first == self else { return false }

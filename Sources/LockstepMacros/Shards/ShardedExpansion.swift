@@ -33,6 +33,8 @@ extension ActorDescription {
                 { actor, visit in \(maps.joined(separator: "\n"))
                 }
             }
+
+            \(keyedMapsMember)
             """
         let outlet = """
             private let outlet: LockstepShards.KeyedOutlet
@@ -56,6 +58,23 @@ extension ActorDescription {
         return """
             /// The typed way to call the shards of ``\(name.withoutBackticks)`` by key.
             \(body.inBraces(after: "\(access)struct Sharded: LockstepShards.ShardedHandle"))
+            """
+    }
+
+    private var keyedMapsMember: String {
+        let items = properties.flatMap {
+            $0.lines { property in
+                guard property.isKeyedMap, !property.isConstant else { return [] }
+                let map =
+                    "LockstepShards.KeyedMapForm(\(property.label), { (actor: isolated \(name)) in actor.\(property.name) })"
+                let migrations = property.migrations.map { ".migrated(\($0.arguments(inside: name))\n)" }
+                return ["maps.add(\(map)\(migrations.joined()))"]
+            }
+        }
+        let body = ["\(items.isEmpty ? "let" : "var") maps = LockstepShards.KeyedMapList()"] + items + ["return maps"]
+        return """
+            /// The keyed maps, with their migrations.
+            \(body.inBraces(after: "\(access)static var keyedMaps: LockstepShards.KeyedMapList"))
             """
     }
 

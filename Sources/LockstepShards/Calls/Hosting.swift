@@ -38,9 +38,11 @@ extension Node {
         _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
     ) async throws -> Replica.Sharded where Replica.Sharded: ShardedHandle<Replica> {
         // The map cannot be asked while a mirror's fence is closed, and a shard that stays unhosted counts as dropped by the release.
-        let existing = {
+        let existing = { () async throws -> Int? in
             let begun = self.begunDurableGroups
-            return (1...ShardMap.shardsMax).last { begun.contains(name.shard($0 - 1).name) }
+            let indices = (0..<ShardMap.shardsMax).filter { begun.contains(name.shard($0).name) }
+            try await self.checkRelease(of: indices, in: name, make)
+            return indices.last.map { $0 + 1 }
         }
         let shards = try await Shards.host(
             name, count: shards, existing: existing, on: self, options, ShardTuning(), make
@@ -49,6 +51,20 @@ extension Node {
             try await self.host(group, placement: placement, options: options, performing: perform, make)
         }
         return Replica.Sharded(shards)
+    }
+
+    /// Checks the logs of all shards before any shard is hosted. Hosting raises a shard's level, so a release that only some shards
+    /// refused would lock the former release out of the other shards.
+    private func checkRelease<Replica: ReplicatedActor>(
+        of shards: [Int], in family: GroupID, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws where Replica.Sharded: ShardedHandle<Replica> {
+        _ = try await Shards<Replica>.concurrently(shards) { shard in
+            try await self.checkRelease(of: family.shard(shard)) { system in
+                let actor = try make(system)
+                Shard.attach(actor, to: family, at: shard, ShardTuning())
+                return actor
+            }
+        }
     }
 }
 
@@ -100,7 +116,8 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
     /// - Parameter existing: Returns the number of shards that are known to exist, which are hosted in place of the first `count`. It
     ///   runs after the map is hosted, because only then has the node erased the logs of deleted groups.
     package static func host(
-        _ name: GroupID, count: Int, existing: () -> Int? = { nil }, on host: some GroupHost, _ options: GroupOptions,
+        _ name: GroupID, count: Int, existing: () async throws -> Int? = { nil }, on host: some GroupHost,
+        _ options: GroupOptions,
         _ tuning: ShardTuning,
         _ make: @escaping Make,
         hostShard: @escaping @Sendable (GroupID, GroupOptions, @escaping Make) async throws -> Replica.Handle
@@ -163,6 +180,7 @@ extension Shards where Replica.Sharded: ShardedHandle<Replica> {
                         metadata: ["group": "\(map.group.id)", "reason": "\(error)"])
                 }
                 failures += 1
+                // The pause throws only if the task is cancelled.
                 guard (try? await sleep(for: .milliseconds(10 << min(failures, 9)))) != nil else { return }
             }
         }

@@ -198,6 +198,7 @@ final class ShardRouter: Sendable {
             } else {
                 // These calls bounce between two shards until the first part of their slot has arrived.
                 if let hops = calls.map(\.hops).min(), hops > 2 {
+                    // The task is detached, so nothing cancels the pause.
                     try? await sleep(for: .microseconds(100 * min(hops, 200)))
                 }
                 outcomes = await send(calls, forgetting: fetched, to: shard)
@@ -306,6 +307,7 @@ final class ShardRouter: Sendable {
             }
             for (reply, outcome) in finished { reply.answer(with: outcome) }
             if !finished.isEmpty { start = now() }
+            // The pause throws only if the task is cancelled.
             guard (try? await pause(since: start)) != nil else { return }
         }
     }

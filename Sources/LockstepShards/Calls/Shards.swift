@@ -262,6 +262,9 @@ public protocol ShardedHandle<Replica>: Sendable {
 
     /// Passes each ``KeyedMap`` of a replica to some work.
     static var visitMaps: (isolated Replica, inout KeyedMapVisit) -> Void { get }
+
+    /// The keyed maps of the actor, with their migrations.
+    static var keyedMaps: KeyedMapList { get }
 }
 
 extension ShardedHandle {

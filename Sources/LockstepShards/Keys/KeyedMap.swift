@@ -18,8 +18,8 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     public typealias Element = (key: Key, value: Value)
 
     @usableFromInline var entries = ReplicatedMap<Key, Value>()
-    /// True in a shard, whose entries only keyed methods may change.
-    @usableFromInline var isGuarded = false
+    /// Nil unless the map is in a shard, whose entries only keyed methods may change.
+    @usableFromInline var shardLog: ShardLog?
 
     /// Creates an empty map.
     @inlinable public init() {}
@@ -27,8 +27,14 @@ public struct KeyedMap<Key: ShardKey, Value: Codable & Sendable>: ReplicatedMapP
     /// Returns the digest of a key; nil if the running code may not use the key.
     @inlinable
     func permitted(_ key: Key, toChange: Bool) -> UInt64? {
+        // The scope fails the call for a key that cannot be encoded.
         let digest = try? key.digest
-        return KeyScope.permits(digest, name: { String(reflecting: key) }) ?? !(toChange && isGuarded) ? digest : nil
+        if let isPermitted = KeyScope.permits(digest, name: { String(reflecting: key) }) {
+            return isPermitted ? digest : nil
+        }
+        guard toChange, let shardLog else { return digest }
+        shardLog.noteRefusedWrite(of: String(reflecting: key))
+        return nil
     }
 
     /// The value of a key; nil if there is none. Assigning nil removes the key.

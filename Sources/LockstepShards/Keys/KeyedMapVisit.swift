@@ -31,14 +31,20 @@ public struct KeyedMapVisit {
     /// The digests of the chosen entries, in ascending order.
     @usableFromInline var chosen: [ClosedRange<UInt64>]
     @usableFromInline var (entriesLeft, bytesLeft) = (Int.max, Int.max)
+    /// The most entries of each map that the work takes, by the map's name; nil for no such limit.
+    @usableFromInline var entriesByMap: [String: Int]?
     /// The entries that are added after the work.
     var additions: [MapEntries] = []
+    /// The log that ``Work/protect`` gives to each map.
+    @usableFromInline var shardLog: ShardLog?
     /// The maps as they were before ``Work/show``.
     @usableFromInline var hidden: [Any] = []
 
     /// The number of chosen entries, and of all entries.
     @usableFromInline var (count, total) = (0, 0)
     var copied: [MapEntries] = []
+    /// The number of entries in each element of ``copied``.
+    var copiedCounts: [Int] = []
     /// False if a limit has stopped the work.
     @usableFromInline var isComplete = true
     /// The error of an entry that could not be encoded, and so was neither copied nor removed.
@@ -75,13 +81,15 @@ public struct KeyedMapVisit {
         case .showAll: if let all = hidden.removeFirst() as? ReplicatedMap<Key, Value> { map.entries = all }
         case .save: hidden.append(map.entries)
         case .check: if isComplete { check(map.entries, named: name) }
-        case .protect: map.isGuarded = true
+        case .protect: map.shardLog = shardLog
         }
         add(named: name) { try map.add(from: &$0) }
     }
 
     @inlinable
     mutating func extract<Key: ShardKey, Value>(from map: inout ReplicatedMap<Key, Value>, named name: String) {
+        if let entriesByMap { entriesLeft = entriesByMap[name, default: 0] }
+        let entriesBefore = entriesLeft
         var writer = WireWriter()
         for digests in chosen {
             let ranks = map.ranks(ofDigests: digests)
@@ -104,7 +112,7 @@ public struct KeyedMapVisit {
                 }
             }
         }
-        if writer.count > 0 { note(writer.bytes, named: name) }
+        if writer.count > 0 { note(writer.bytes, count: entriesBefore - entriesLeft, named: name) }
     }
 
     @inlinable
@@ -177,7 +185,8 @@ public struct KeyedMapVisit {
     }
 
     @usableFromInline
-    mutating func note(_ bytes: [UInt8], named name: String) {
+    mutating func note(_ bytes: [UInt8], count: Int, named name: String) {
+        copiedCounts.append(count)
         copied.append(MapEntries(name: name, bytes: bytes))
         bytesLeft -= bytes.count
     }

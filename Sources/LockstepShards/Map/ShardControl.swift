@@ -25,7 +25,7 @@ package struct ShardControl: Sendable {
         self.map = map
         links = ShardGroups<DynamicActor>(map: map, openMap: { map }) { shard in
             var builder = SchemaBuilder(DynamicActor.self)
-            Shard.describe(to: &builder)
+            Shard.describe(KeyedMapList(), to: &builder)
             let common = builder.schema
             let schema = ActorSchema(type: try await map.shardType(), methods: common.methods, types: common.types)
             return try await client.open(family.shard(shard), schema, through: .key(family.shard(shard).name))

@@ -16,6 +16,8 @@ public final class Shard {
         /// The calls and the messages that have come before their epoch.
         var earlyCalls: [Errand] = []
         var earlyMessages: [ShardMessage] = []
+        /// The messages of shards that have a higher level than this shard; nil if there is none.
+        var awaitingLevel: [ShardMessage]?
         /// The number of messages to and from each shard.
         var sent: [Int: Int] = [:]
         var received: [Int: Int] = [:]
@@ -53,6 +55,8 @@ public final class Shard {
     /// Nil unless the actor is hosted in shards.
     @exclusivity(unchecked) private(set) var place: (family: GroupID, index: Int)?
     private(set) var tuning = ShardTuning()
+    private(set) var keyedMaps = KeyedMapList()
+    private(set) var log: ShardLog?
     @exclusivity(unchecked) var state = State()
     /// The outcomes that their callers have not fetched yet, by ticket. A ticket is at least the time at which its call was accepted.
     var outcomes = ReplicatedSortedMap<Int64, KeptOutcome>()
@@ -71,7 +75,10 @@ public final class Shard {
         func attach(_ actor: isolated Actor) {
             let shard = Actor.Sharded.shardOf(actor)
             (shard.place, shard.tuning) = ((family, index), tuning)
-            shard.update(of: actor)?.visit(KeyedMapVisit(.protect))
+            shard.keyedMaps = Actor.Sharded.keyedMaps
+            shard.log = ShardLog(actor.actorSystem.logger, of: family.shard(index))
+            actor.actorSystem.protocolMethods = Set(ShardMethod.ofProtocol.map(\.number))
+            shard.update(of: actor)?.protectMaps()
         }
         actor.inIsolationOfItsMaker(attach)
     }
@@ -147,6 +154,9 @@ public final class Shard {
             let result = try update.run(method, try call.argument() as [UInt8])
             if let result { call.reply { result } } else { call.reply {} }
         } catch {
+            if ShardMethod.ofProtocol.contains(method) {
+                log?.error("a message between shards has failed", because: "\(error)")
+            }
             call.fail(error)
         }
     }
@@ -159,8 +169,9 @@ public final class Shard {
             visitMaps: { Actor.Sharded.visitMaps(actor, &$0) })
     }
 
-    /// Adds the methods of a shard to the schema of its actor.
-    public static func describe(to schema: inout SchemaBuilder) {
+    /// Adds the methods and the keyed maps of a shard to the schema of its actor.
+    public static func describe(_ maps: KeyedMapList, to schema: inout SchemaBuilder) {
+        maps.describe(to: &schema)
         for method in ShardMethod.allCases {
             schema.add(
                 method.number, method.rawValue, kind: method.isQuery ? .query : .update, taking: [[UInt8].self],
@@ -187,12 +198,19 @@ public final class Shard {
         writer.write(outcomes, named: Self.outcomesName)
     }
 
+    /// Migrates the keyed maps of a snapshot, and keeps the actor's other migrations from writing the maps of a shard.
+    public func migrate(_ maps: KeyedMapList, in reader: inout StateReader) throws {
+        try maps.migrate(&reader)
+        if place != nil { reader.keyedMaps = Set(maps.presentNames.keys) }
+    }
+
     /// Reads the shard's state from a snapshot, and changes nothing yet.
     public func readState(from reader: StateReader) throws -> Saved {
         let state = try reader.read(Self.stateName, or: self.state)
         if let check = reader.callCheck {
             let waiting: [Errand] = state.holds.values.flatMap(\.queue)
-            for errand in waiting + state.earlyCalls + state.earlyMessages.flatMap(\.errands) {
+            let messages = state.earlyMessages + (state.awaitingLevel ?? [])
+            for errand in waiting + state.earlyCalls + messages.flatMap(\.errands) {
                 try check.require(errand.call.method, errand.call.arguments, of: "a call that waits in a shard")
             }
         }
@@ -203,7 +221,7 @@ public final class Shard {
     public func restore<Actor: ReplicatedActor>(_ saved: Saved, in actor: isolated Actor)
     where Actor.Sharded: ShardedHandle<Actor> {
         (state, outcomes) = (saved.state, saved.outcomes)
-        update(of: actor)?.visit(KeyedMapVisit(.protect))
+        update(of: actor)?.protectMaps()
     }
 }
 

@@ -18,6 +18,12 @@ package enum ShardFlaw: String, CaseIterable, Sendable {
     case backToLender = "back-to-lender"
     /// A pipelined call does not wait for an earlier call that names the same slot among others.
     case pipeline
+    /// A new release does not migrate the entries that it receives.
+    case noMigration = "no-migration"
+    /// A new release sends migrated entries while members of the old release remain.
+    case newFormEarly = "new-form-early"
+    /// Each replica removes the entries of its own part, whichever replica's part is sent.
+    case ownParts = "own-parts"
 }
 
 /// The settings of shards that only tests and simulations change.

@@ -18,14 +18,14 @@ struct Errand: Codable, Sendable {
     /// The digests of the keys that are not borrowed yet, in ascending order.
     var keys: [UInt64]
     var borrowed: [Loan] = []
-    var borrowedBytes = 0
+    var borrowedBytes: Unhashed<Int> = Unhashed(0)
 }
 
 /// The entries of some keys in one slot.
 @Wire
 struct Loan: Codable, Sendable {
     let keys: [UInt64]
-    var entries: [MapEntries]
+    var entries: Unhashed<[MapEntries]>
 
     var slot: Int { Slot.of(digest: keys[0]) }
 }
@@ -52,6 +52,8 @@ struct MoveOrder: Codable, Sendable {
     /// True if the source stops before a slot with an entry that cannot travel. Nil in the logs of version 0.1.0, whose moves must
     /// be replayed as they have happened.
     var checksEntries: Bool?
+    /// The slots that the source gives up next, by the last ``PartReceipt``.
+    var nextSlots: Range<Int>?
 }
 
 /// A shard's answer to the question whether the entries of some slots can move.
@@ -76,6 +78,20 @@ struct MovePart: Codable, Sendable {
     var holds: [Int: SlotHold]?
     var entries: [MapEntries] = []
     var isLast = false
+    /// The receipt that the target sends back. Nil in the moves of version 0.1.0.
+    var receipt: PartReceipt?
+}
+
+/// The extent of a part, and of the part after it.
+///
+/// The extent depends on the number and the size of the entries, in which two releases may differ. Only the part of one replica is sent,
+/// so all replicas of the source, and each later replay, follow the receipt that comes back with that part.
+@Wire
+struct PartReceipt: Codable, Sendable {
+    /// The number of entries in the part, by the name of their map. They are the first entries of the part's slots.
+    let entryCounts: [String: Int]
+    let isLast: Bool
+    let nextSlots: Range<Int>?
 }
 
 /// A message to a shard, from another shard or from the map. The outbox delivers the messages of one sender once, and in order.
@@ -91,7 +107,9 @@ struct ShardMessage: Codable, Sendable {
         /// The outcome of a ticket, with a loan that takes the same way.
         case outcome(ticket: Int64, EncodedOutcome, Loan?)
         case part(MovePart)
+        /// Confirms a part that has no ``MovePart/receipt``.
         case receipt
+        case received(PartReceipt)
         /// Asks a shard to compare its count of the messages to the sender with the sender's count, and to answer.
         case ping(survey: Int, received: Int)
         case pong(survey: Int)
@@ -108,6 +126,8 @@ struct ShardMessage: Codable, Sendable {
     /// The number of the message among those of this sender, receiver and epoch, from 1.
     let sequence: Int
     let content: Content
+    /// The level that the receiver's group needs to understand the content; nil for any level.
+    var level: Int?
 
     /// The calls of the actor that travel in the message.
     var errands: [Errand] {
@@ -148,6 +168,8 @@ enum ShardMethod: String, CaseIterable {
     case read = "lockstep.read(_:)"
     /// Ends the pause of a move in an epoch.
     case resume = "lockstep.resume(_:)"
+    /// Takes the messages that have waited for a higher level.
+    case retry = "lockstep.retry(_:)"
     /// Drops the outcomes of some tickets.
     case forget = "lockstep.forget(_:)"
     /// Returns the outcomes of those of some tickets that have one.
@@ -156,6 +178,9 @@ enum ShardMethod: String, CaseIterable {
     case ask = "lockstep.ask(_:)"
     /// Returns a ``MoveCheck`` for a range of slots.
     case checkMove = "lockstep.checkMove(_:)"
+
+    /// The methods that no task calls, and without which other shards would wait for ever.
+    static let ofProtocol: [ShardMethod] = [.receive, .resume, .retry]
 
     private static let numbers = allCases.map { (method: $0, number: ActorSchema.number(of: $0.rawValue)) }
 

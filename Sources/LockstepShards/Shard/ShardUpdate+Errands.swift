@@ -77,40 +77,56 @@ extension ShardUpdate {
                 return try send(.visit(errand), to: owner)
             }
             let keys = Array(errand.keys.prefix { Slot.of(digest: $0) == slot })
-            let copy = visit(KeyedMapVisit(.copy, keys: keys))
+            let copy = extractForTravel(.copy, keys)
             if let error = copy.failure {
                 return try finish(errand, with: Self.notEncoded(error, hasRun: false), &released)
             }
-            errand.borrowedBytes += copy.copied.reduce(0) { $0 + $1.bytes.count }
-            guard errand.borrowedBytes <= Self.loanBytesMax else {
+            errand.borrowedBytes.value += copy.copied.reduce(0) { $0 + $1.bytes.count }
+            guard errand.borrowedBytes.value <= Self.loanBytesMax else {
                 return try finish(errand, with: Self.tooLarge, &released)
             }
             shard.state.holds[slot, default: SlotHold()].isLent = true
             errand.keys.removeFirst(keys.count)
-            errand.borrowed.append(Loan(keys: keys, entries: copy.copied))
+            errand.borrowed.append(Loan(keys: keys, entries: Unhashed(copy.copied)))
         }
         let outcome = run(&errand)
         try finish(errand, with: outcome, &released)
     }
 
+    /// Copies or takes the entries of some keys, in the form in which they travel.
+    private func extractForTravel(_ work: KeyedMapVisit.Work, _ keys: [UInt64]) -> KeyedMapVisit {
+        var extracted = visit(KeyedMapVisit(work, keys: keys))
+        do {
+            extracted.copied = try outgoing(extracted.copied)
+        } catch {
+            extracted.failure = error
+        }
+        return extracted
+    }
+
     /// Runs the method with the borrowed entries in the maps, and takes them out again. This is the commit.
     private func run(_ errand: inout Errand) -> EncodedOutcome {
+        if let error = system.skipError { return EncodedOutcome(.failure(error)) }
         let received = errand.borrowed
         let saved = received.isEmpty ? nil : visit(KeyedMapVisit(.save))
         var failure: (any Error)?
         shard.borrowed = received
         defer { shard.borrowed = [] }
         // This shard may have the lent entries too, if it owns their slot or takes part in its move.
-        let own = errand.borrowed.map { visit(KeyedMapVisit(.take, keys: $0.keys, adding: $0.entries)) }
+        let own = errand.borrowed.map { visit(KeyedMapVisit(.take, keys: $0.keys, adding: $0.entries.value)) }
         let isComplete = own.allSatisfy(\.unreadable.isEmpty)
         shard.mode = .errand
         let outcome = isComplete ? runCall(errand.call) : Self.notDecoded
         shard.mode = .delivery
         for (place, former) in own.enumerated() {
             let keys = errand.borrowed[place].keys
-            let changed = visit(KeyedMapVisit(.take, keys: keys))
+            let changed = extractForTravel(.take, keys)
             failure = failure ?? changed.failure ?? changed.excess
-            if isComplete, changed.failure == nil { errand.borrowed[place].entries = changed.copied }
+            if isComplete, changed.failure == nil {
+                // The entries of a map that only a later release has go back as they came.
+                let unknown = received[place].entries.value.filter { shard.keyedMaps.presentNames[$0.name] == nil }
+                errand.borrowed[place].entries.value = changed.copied + unknown
+            }
             if changed.failure != nil || !former.copied.isEmpty {
                 visit(KeyedMapVisit(.remove, keys: keys, adding: former.copied))
             }
@@ -150,7 +166,7 @@ extension ShardUpdate {
             shard.state.holds[slot]?.returned = loan
             return
         }
-        visit(KeyedMapVisit(.remove, keys: loan.keys, adding: loan.entries))
+        visit(KeyedMapVisit(.remove, keys: loan.keys, adding: loan.entries.value))
         shard.state.holds[slot]?.isLent = false
         released.append(slot)
     }

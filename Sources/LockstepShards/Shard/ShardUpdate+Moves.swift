@@ -25,7 +25,36 @@ extension ShardUpdate {
 
     func begin(_ order: MoveOrder) throws {
         shard.state.orders.append(order)
-        if shard.state.orders.count == 1 { try send(.part(MovePart()), to: order.to) }
+        if shard.state.orders.count == 1 { try sendEmptyPart(of: order) }
+    }
+
+    private func sendEmptyPart(of order: MoveOrder) throws {
+        var part = MovePart()
+        if usesReceipts(order) { part.receipt = PartReceipt(entryCounts: [:], isLast: true, nextSlots: nextSlots) }
+        try send(.part(part), to: order.to)
+    }
+
+    /// The slots that this replica proposes to give up next.
+    private var nextSlots: Range<Int>? { shard.state.orders.first?.slots.first.map(firstChunk(of:)) }
+
+    /// Returns false for an order of version 0.1.0, whose source has removed the entries of a part when it sent the part.
+    private func usesReceipts(_ order: MoveOrder) -> Bool { order.checksEntries == true && flaw != .ownParts }
+
+    /// Removes the entries that the target has received, and goes on with the move.
+    func follow(_ receipt: PartReceipt) throws {
+        guard !shard.state.orders.isEmpty else { return }
+        shard.state.orders[0].nextSlots = receipt.nextSlots
+        if let leaving = shard.state.leaving {
+            var removal = KeyedMapVisit(.remove, slots: [leaving])
+            if receipt.isLast {
+                shard.state.leaving = nil
+            } else {
+                let counts = receipt.entryCounts.map { (shard.keyedMaps.presentNames[$0.key] ?? $0.key, $0.value) }
+                removal.entriesByMap = Dictionary(counts, uniquingKeysWith: +)
+            }
+            visit(removal)
+        }
+        try noteReceipt()
     }
 
     /// Sends the next part, after the order's pause unless calls wait for that part.
@@ -36,8 +65,8 @@ extension ShardUpdate {
         let (epoch, due) = (
             try WireWriter.bytes(of: shard.state.epoch), system.context.now + .microseconds(order.pause)
         )
-        let timer = try? Outlet(system, due: due).leave(ShardMethod.resume.number) { try $0.add(epoch) }
         // A shard that has no room for another timer goes on at once.
+        let timer = try? Outlet(system, due: due).leave(ShardMethod.resume.number) { try $0.add(epoch) }
         if timer == nil { try sendNextPart() }
     }
 
@@ -47,7 +76,7 @@ extension ShardUpdate {
         if let leaving = shard.state.leaving {
             part.slots = leaving
         } else if let slots = order.slots.first {
-            part.slots = firstChunk(of: slots)
+            part.slots = order.nextSlots ?? firstChunk(of: slots)
             // An entry may have grown since the check before the resize. It cannot change once its slot is given up.
             if order.checksEntries == true, !canMove(part.slots) {
                 try map.noteStopped(order.number, keeping: order.slots, inEpoch: shard.state.epoch)
@@ -59,18 +88,29 @@ extension ShardUpdate {
             try map.noteMoved(order.number, inEpoch: shard.state.epoch)
             return try beginNextOrder()
         }
-        var work = KeyedMapVisit(.take, slots: [part.slots])
-        (work.entriesLeft, work.bytesLeft) = (shard.tuning.partEntries, Self.partBytes)
-        work = visit(work)
-        (part.entries, part.isLast, shard.state.leaving) = (
-            work.copied, work.isComplete, work.isComplete ? nil : part.slots
-        )
+        try addEntries(to: &part, of: order)
         try send(.part(part), to: order.to)
+    }
+
+    private func addEntries(to part: inout MovePart, of order: MoveOrder) throws {
+        shard.state.leaving = part.slots
+        var work = KeyedMapVisit(usesReceipts(order) ? .copy : .take, slots: [part.slots])
+        work.entriesLeft = shard.tuning.partEntries
+        work.bytesLeft = Self.partBytes
+        work = visit(work)
+        part.entries = try outgoing(work.copied)
+        part.isLast = work.isComplete
+        if usesReceipts(order) {
+            let counts = Dictionary(zip(part.entries.map(\.name), work.copiedCounts), uniquingKeysWith: +)
+            part.receipt = PartReceipt(entryCounts: counts, isLast: part.isLast, nextSlots: nextSlots)
+        } else if part.isLast {
+            shard.state.leaving = nil
+        }
     }
 
     private func beginNextOrder() throws {
         shard.state.orders.removeFirst()
-        if let next = shard.state.orders.first { try send(.part(MovePart()), to: next.to) }
+        if let next = shard.state.orders.first { try sendEmptyPart(of: next) }
     }
 
     private func canMove(_ slots: Range<Int>) -> Bool {
@@ -98,7 +138,7 @@ extension ShardUpdate {
     }
 
     func take(_ part: MovePart, from source: Int) throws {
-        try send(.receipt, to: source)
+        try send(part.receipt.map { .received($0) } ?? .receipt, to: source)
         guard !part.slots.isEmpty else { return }
         if let holds = part.holds {
             shard.state.pointers.assign(part.slots, to: index)

@@ -14,16 +14,30 @@ struct ShardUpdate {
 
     @discardableResult
     func visit(_ work: consuming KeyedMapVisit) -> KeyedMapVisit {
+        upgradeAdditions(of: &work)
         visitMaps(&work)
-        if !work.unreadable.isEmpty { shard.state.unreadable += work.unreadable }
+        for entries in work.unreadable {
+            shard.state.unreadable.append(entries)
+            shard.log?.error(
+                "entries of another shard cannot be decoded",
+                because: "Check that the keys and values of \"\(entries.name)\" decode all that they encode.")
+        }
         if !work.conflicting.isEmpty { shard.state.conflicting += work.conflicting }
         return work
+    }
+
+    /// Lets only keyed methods change the maps.
+    func protectMaps() {
+        var work = KeyedMapVisit(.protect)
+        work.shardLog = shard.log
+        visit(work)
     }
 
     /// Runs a method of the shard itself, and returns the encoded result of a query.
     func run(_ method: ShardMethod, _ argument: [UInt8]) throws -> [UInt8]? {
         switch method {
-        case .receive: try receive(WireReader.value(in: argument))
+        case .receive: try receiveAtItsLevel(WireReader.value(in: argument))
+        case .retry: try retryMessages()
         case .read:
             let query: OrderedQuery = try WireReader.value(in: argument)
             try shard.checkRunning()
@@ -51,14 +65,15 @@ struct ShardUpdate {
 
     func send(_ content: ShardMessage.Content, to target: Int) throws {
         let sequence = shard.state.sent[target, default: 0] + 1
-        let message = ShardMessage(from: index, epoch: shard.state.epoch, sequence: sequence, content: content)
+        let message = ShardMessage(
+            from: index, epoch: shard.state.epoch, sequence: sequence, content: content, level: messageLevel)
         try system.leave(ShardMethod.receive.call(message), toRuntimeOf: family.shard(target))
         shard.state.sent[target] = sequence
     }
 
     var map: ShardMap.Deferred { ShardMap.Deferred(Outlet(system, toRuntimeOf: family)) }
 
-    private func receive(_ message: ShardMessage) throws {
+    func receive(_ message: ShardMessage) throws {
         if case .begin(let layout) = message.content, message.epoch > shard.state.epoch {
             return try begin(message.epoch, layout)
         }
@@ -92,6 +107,7 @@ struct ShardUpdate {
             if let loan { try takeBack(loan) }
         case .part(let part): try take(part, from: message.from)
         case .receipt: try noteReceipt()
+        case .received(let receipt): try follow(receipt)
         case .move(let order): try begin(order)
         }
     }
@@ -102,7 +118,8 @@ struct ShardUpdate {
     private func begin(_ epoch: Int, _ layout: SlotLayout) throws {
         let former = shard.state
         shard.state = Shard.State(
-            epoch: epoch, pointers: layout, received: [ShardMessage.map: 1], lastTicket: former.lastTicket,
+            epoch: epoch, pointers: layout, awaitingLevel: former.awaitingLevel, received: [ShardMessage.map: 1],
+            lastTicket: former.lastTicket,
             unreadable: former.unreadable, conflicting: former.conflicting)
         visit(KeyedMapVisit(.remove, slots: RangeSet(Slot.all).subtracting(layout.slots(of: index)).ranges))
         for errand in former.earlyCalls { try carry(errand) }

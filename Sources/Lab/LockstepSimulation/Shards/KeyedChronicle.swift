@@ -4,8 +4,6 @@ import LockstepShards
 /// The actor of a simulation of shards. Each key has the list of the calls that have named it, in the order in which they have run.
 @Replicated
 distributed actor KeyedChronicle {
-    static let family: GroupID = "keyed"
-
     private var lists = KeyedMap<String, [UInt64]>()
 
     /// Adds a call to the lists of its keys, and returns its position in each.
@@ -23,7 +21,7 @@ distributed actor KeyedChronicle {
         if byTimer {
             try after(.milliseconds(5)).add(number, to: keys)
         } else {
-            try call(ShardedReference<KeyedChronicle>(Self.family)).add(number, to: keys)
+            try call(ShardedReference<KeyedChronicle>(ShardWorkload.family)).add(number, to: keys)
         }
     }
 
@@ -31,4 +29,63 @@ distributed actor KeyedChronicle {
     distributed func read(_ keys: [String]) -> [[UInt64]] { keys.map { lists[$0] ?? [] } }
 
     @Query distributed func keys() -> [String] { Array(lists.keys) }
+}
+
+/// The release to which a simulation upgrades its nodes.
+enum SecondRelease {
+    /// The chronicle with each list in the reverse order. Both forms have one encoding, so only the checkers notice a missed migration.
+    @Replicated(level: 2)
+    distributed actor KeyedChronicle {
+        @Migrated(from: "lists", at: 2, up: Self.reversed, down: Self.reversed)
+        private var latestFirst = KeyedMap<String, [UInt64]>()
+
+        private static func reversed(_ calls: [UInt64]) -> [UInt64] { calls.reversed() }
+
+        @Keyed(by: "keys")
+        distributed func add(_ call: UInt64, to keys: [String]) -> [Int] {
+            keys.map { key in
+                latestFirst[key, default: []].insert(call, at: 0)
+                return latestFirst[key, default: []].count - 1
+            }
+        }
+
+        @Keyed(by: "entry")
+        distributed func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool) throws {
+            if byTimer {
+                try after(.milliseconds(5)).add(number, to: keys)
+            } else {
+                try call(ShardedReference<KeyedChronicle>(ShardWorkload.family)).add(number, to: keys)
+            }
+        }
+
+        @Keyed(by: "keys") @Query
+        distributed func read(_ keys: [String]) -> [[UInt64]] { keys.map { Self.reversed(latestFirst[$0] ?? []) } }
+
+        @Query distributed func keys() -> [String] { Array(latestFirst.keys) }
+    }
+}
+
+/// The handle of either release.
+protocol ChronicleHandle: ShardedHandle where Replica.Sharded == Self, Replica.Effect == Never {
+    nonisolated(nonsending) func beginAdding(_ call: UInt64, to keys: [String]) async throws -> Call<[Int]>
+    nonisolated(nonsending) func addLater(_ number: UInt64, to keys: [String], from entry: String, byTimer: Bool)
+        async throws
+    nonisolated(nonsending) func read(_ keys: [String]) async throws -> [[UInt64]]
+    nonisolated(nonsending) func keysOfAllShards() async throws -> [[String]]
+}
+
+extension KeyedChronicle.Sharded: ChronicleHandle {
+    nonisolated(nonsending) func beginAdding(_ call: UInt64, to keys: [String]) async throws -> Call<[Int]> {
+        try await pipeline.add(call, to: keys)
+    }
+
+    nonisolated(nonsending) func keysOfAllShards() async throws -> [[String]] { try await all.keys() }
+}
+
+extension SecondRelease.KeyedChronicle.Sharded: ChronicleHandle {
+    nonisolated(nonsending) func beginAdding(_ call: UInt64, to keys: [String]) async throws -> Call<[Int]> {
+        try await pipeline.add(call, to: keys)
+    }
+
+    nonisolated(nonsending) func keysOfAllShards() async throws -> [[String]] { try await all.keys() }
 }

@@ -5,7 +5,7 @@ import LockstepTesting
 
 /// A run of a sharded actor through every fault, while it is resized and its replicas are balanced, decided by a seed alone.
 ///
-/// Half of the runs are durable, and go through a crash of all nodes.
+/// Half of the runs are durable, and go through a crash of all nodes. Half of the runs migrate the entries to a second release.
 package struct ShardSimulation: Sendable {
     private let seed: UInt64
     private let faults: ClusterFaults
@@ -25,6 +25,7 @@ package struct ShardSimulation: Sendable {
             return ClusterSimulation(seed: seed, rules: .all, isTraced: isTraced) { random in
                 var scenario = ClusterScenario.drawForCoordination(&random, faults: faults)
                 scenario.shardSizes = [setup.replicas]
+                if setup.upgrade == .rolling { scenario.restartFoundersInTurn() }
                 return scenario
             } workload: {
                 ShardWorkload($0, setup, ShardBook())
@@ -48,6 +49,7 @@ package struct ShardSimulation: Sendable {
                     start: time)
             }
             scenario.firstIncarnation = incarnation
+            if setup.upgrade == .rolling, time == 0 { scenario.restartFoundersInTurn() }
             let world = ClusterWorld(scenario, rules: .all, random: random, trace: trace) {
                 ShardWorkload($0, setup, book)
             }
@@ -81,6 +83,15 @@ package struct ShardSimulation: Sendable {
 
 /// The choices of a simulation of shards that stay the same through all restarts.
 struct ShardSetup: Sendable {
+    /// The way in which the nodes come to run ``SecondRelease``.
+    enum Upgrade {
+        /// Each process that starts after the founders runs the second release.
+        case rolling
+        /// All nodes run the second release after they have crashed together.
+        case atRestart
+    }
+
+    let upgrade: Upgrade?
     let firstCount: Int
     let replicas: Int
     /// Nil for shards in memory.
@@ -91,6 +102,8 @@ struct ShardSetup: Sendable {
         firstCount = random.pick(1...ShardWorkload.shardsMax)
         durable = random.oneIn(2) ? DurableSetup(&random) : nil
         replicas = min(random.pick([2, 2, 3]), durable?.nodeCount ?? .max)
+        let way: Upgrade = durable != nil && random.oneIn(2) ? .atRestart : .rolling
+        upgrade = random.oneIn(2) ? way : nil
         (tuning.partEntries, tuning.partSlots, tuning.flaw) = (1, 16_384, flaw)
         if random.oneIn(3) { tuning.obstaclesOneIn = 5 }
     }
@@ -101,6 +114,19 @@ struct ShardSetup: Sendable {
         var options = durable?.options ?? GroupOptions()
         options.ringBytes = 4096
         return options
+    }
+}
+
+extension ClusterScenario {
+    /// Lets one founder after the other leave and start again, beside the other events.
+    fileprivate mutating func restartFoundersInTurn() {
+        let interval: Int64 = 20_000
+        for node in 0..<founderCount {
+            let time = Int64(node + 1) * interval
+            events.append(Timed(time, .leave(node: node)))
+            events.append(Timed(time + interval / 2, .start(node: node)))
+            healTime = max(healTime, time + interval)
+        }
     }
 }
 

@@ -7,7 +7,8 @@ import LockstepTesting
 final class ShardWorkload: Workload, @unchecked Sendable {
     /// The most shards. Their rings fill the memory of a simulated node.
     static let shardsMax = 4
-    static let allGroups = [KeyedChronicle.family] + (0..<shardsMax).map { GroupID("\(KeyedChronicle.family)/\($0)") }
+    static let family: GroupID = "keyed"
+    static let allGroups = [family] + (0..<shardsMax).map { GroupID("\(family)/\($0)") }
     /// Keys in all quarters of the slots. Those with a hash tag share a slot, which takes several parts to move.
     static let keys = ["b", "c", "d", "a", "{c}1", "{a}1", "{a}2", "{a}3"]
 
@@ -27,6 +28,15 @@ final class ShardWorkload: Workload, @unchecked Sendable {
     func begin(in world: ClusterWorld) { supervise() }
 
     func makeProgram(on engine: ClusterEngine) -> any Program { ShardProgram(engine, self) }
+
+    /// Returns true if a process runs the second release.
+    func isUpgraded(_ process: ClusterProcess) -> Bool {
+        switch setup.upgrade {
+        case nil: false
+        case .rolling: process.record.incarnation > world.scenario.founderCount
+        case .atRestart: world.scenario.firstIncarnation > 1
+        }
+    }
 
     /// Balances the replicas, and restarts the nodes of a durable cluster.
     private func supervise() {
@@ -81,13 +91,25 @@ private final class ShardProgram: Program, @unchecked Sendable {
     func dissolve() { isDissolved = true }
 
     private func run() async {
+        var tuning = workload.setup.tuning
+        guard workload.isUpgraded(engine.process) else {
+            return await run(KeyedChronicle.Sharded.self, tuning) { KeyedChronicle(actorSystem: $0) }
+        }
+        book.count("upgraded nodes")
+        // The parts of a release with smaller entries end elsewhere.
+        tuning.partEntries = 2
+        await run(SecondRelease.KeyedChronicle.Sharded.self, tuning) { SecondRelease.KeyedChronicle(actorSystem: $0) }
+    }
+
+    private func run<Handle: ChronicleHandle>(
+        _: Handle.Type, _ tuning: ShardTuning, _ make: @escaping @Sendable (LockstepSystem) -> Handle.Replica
+    ) async {
         let (setup, member) = (workload.setup, engine.member)
         do {
-            let shards = try await Shards<KeyedChronicle>.host(
-                KeyedChronicle.family, count: setup.firstCount, on: member, setup.options, setup.tuning,
-                { KeyedChronicle(actorSystem: $0) }
+            let shards = try await Shards<Handle.Replica>.host(
+                ShardWorkload.family, count: setup.firstCount, on: member, setup.options, tuning, make
             ) { try await member.host($0, placement: setup.placement, options: $1, $2) }
-            let handle = KeyedChronicle.Sharded(shards)
+            let handle = Handle(shards)
             await withDiscardingTaskGroup { tasks in
                 for _ in 0..<2 { tasks.addTask { await self.call(handle) } }
             }
@@ -103,7 +125,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
         }
     }
 
-    private func call(_ handle: KeyedChronicle.Sharded) async {
+    private func call(_ handle: some ChronicleHandle) async {
         while isAlive, !world.isHealed {
             do {
                 switch world.random.pick(0...15) {
@@ -127,13 +149,13 @@ private final class ShardProgram: Program, @unchecked Sendable {
     }
 
     /// Begins some updates in a pipeline, and then awaits them.
-    private func add(_ handle: KeyedChronicle.Sharded, count: Int) async throws {
+    private func add(_ handle: some ChronicleHandle, count: Int) async throws {
         var begun: [(number: UInt64, call: Call<[Int]>)] = []
         for _ in 0..<count where isAlive {
             let keys = someKeys()
             let number = book.begin(keys, after: begun.last?.number)
             engine.process.note("makes call \(number) for \(keys)")
-            if let call = try await outcome(of: number, { try await handle.pipeline.add(number, to: keys) }) {
+            if let call = try await outcome(of: number, { try await handle.beginAdding(number, to: keys) }) {
                 begun.append((number, call))
             }
         }
@@ -144,7 +166,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
         }
     }
 
-    private func addLater(_ handle: KeyedChronicle.Sharded) async throws {
+    private func addLater(_ handle: some ChronicleHandle) async throws {
         let (keys, entry, byTimer) = (someKeys(), someKeys()[0], world.random.oneIn(2))
         let number = book.begin(keys)
         engine.process.note("leaves call \(number) for \(keys)")
@@ -172,20 +194,20 @@ private final class ShardProgram: Program, @unchecked Sendable {
         }
     }
 
-    private func read(_ keys: [String], _ handle: KeyedChronicle.Sharded) async throws {
+    private func read(_ keys: [String], _ handle: some ChronicleHandle) async throws {
         let least = book.lengths(of: keys)
         let lists = try await handle.read(keys)
         if isAlive { try book.note(lists, of: keys, least: least) }
     }
 
-    private func readAll(_ handle: KeyedChronicle.Sharded) async throws {
+    private func readAll(_ handle: some ChronicleHandle) async throws {
         // A lent slot shows its entries as they were, so only a key with an earlier call is certain to show.
         let known = zip(ShardWorkload.keys, book.lengths(of: ShardWorkload.keys)).filter { $1 > 1 }.map(\.0)
-        let keys = try await handle.all.keys()
+        let keys = try await handle.keysOfAllShards()
         if isAlive { try book.note(all: keys.flatMap(\.self), known: known) }
     }
 
-    private func resize(_ handle: KeyedChronicle.Sharded) {
+    private func resize(_ handle: some ChronicleHandle) {
         let count = world.random.pick(1...ShardWorkload.shardsMax)
         Task {
             try await handle.shards.resize(to: count)
@@ -194,7 +216,7 @@ private final class ShardProgram: Program, @unchecked Sendable {
     }
 
     /// Checks the shards after the faults.
-    private func verify(_ handle: KeyedChronicle.Sharded) async throws {
+    private func verify(_ handle: some ChronicleHandle) async throws {
         do {
             try await handle.shards.resize(to: handle.shards.count)
             try await read(ShardWorkload.keys, handle)

@@ -45,6 +45,8 @@ public final class LockstepSystem: DistributedActorSystem {
         var lastChanges = ChangeFeed.LastChanges()
         var phase = Phase.outside
         var origin = CallOrigin.task
+        var protocolMethods: Set<UInt32> = []
+        var skipError: LockstepError?
         var isReplaying = false
         /// The replicas of the group, and this node's place among them.
         var replicas: [View.Member]
@@ -150,9 +152,26 @@ public final class LockstepSystem: DistributedActorSystem {
         set { running.value.origin = newValue }
     }
 
+    /// The methods by which a shard talks to other shards. They run even in a skipped update, because other shards count on them.
+    package var protocolMethods: Set<UInt32> {
+        get { running.value.protocolMethods }
+        set { running.value.protocolMethods = newValue }
+    }
+
+    /// The error that replaces the actor's own methods while one of ``protocolMethods`` runs in a skipped update; otherwise nil.
+    package var skipError: LockstepError? {
+        get { running.value.skipError }
+        set { running.value.skipError = newValue }
+    }
+
+    /// The node's logger.
+    package var logger: Logger { registry.logger }
+
     /// Logs the error of a timer that a shard has postponed.
     package func noteTimer(_ outcome: EncodedOutcome) {
-        guard case .failure(let error) = outcome.answer, !isReplaying, place == 0 else { return }
+        guard case .failure(let error) = outcome.answer, skipError != nil || (!isReplaying && place == 0) else {
+            return
+        }
         registry.logger.error(
             "a timer's method has thrown", metadata: ["group": "\(context.group)", "error": "\(error.message)"])
     }

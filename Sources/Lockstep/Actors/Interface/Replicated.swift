@@ -145,6 +145,8 @@ public macro Since(_ level: Int) = #externalMacro(module: "LockstepMacros", type
 ///
 /// While members run both releases, each update must have the same effect whether a replica was migrated before or
 /// after it.
+///
+/// The function cannot write a `KeyedMap` of a sharded actor. `@Migrated` of `LockstepShards` migrates such a map.
 @attached(peer)
 public macro Migration(to level: Int) = #externalMacro(module: "LockstepMacros", type: "MigrationMacro")
 

@@ -8,6 +8,8 @@ public struct SchemaBuilder {
     private var methods: [ActorSchema.Method] = []
     private var properties: [String: String] = [:]
     private var effectDefaults = EffectDefaults()
+    private var keyedMaps: [KeyedMapNames] = []
+    private var migrationLevels: [Int] = []
 
     /// Creates an empty schema for an actor type at a level.
     public init(_ type: Any.Type, level: Int = 1) {
@@ -74,6 +76,15 @@ public struct SchemaBuilder {
         properties[name] = describer.describe(Value.self)
     }
 
+    /// Adds a ``Migration(to:)``.
+    public mutating func add(migrationTo level: Int) { migrationLevels.append(level) }
+
+    /// Adds the names of a keyed map. The map's former types count as properties, so they are compared with the earlier releases.
+    package mutating func add(keyedMap names: KeyedMapNames, formerTypes: [any Sendable.Type]) {
+        keyedMaps.append(names)
+        for (former, type) in zip(names.former, formerTypes) { properties[former.name] = describer.describe(type) }
+    }
+
     /// The schema collected so far.
     public var schema: ActorSchema {
         let change = change.map { describer.describe($0) }
@@ -83,6 +94,8 @@ public struct SchemaBuilder {
         (schema.change, schema.caseNames) = (change, describer.caseNames.isEmpty ? nil : describer.caseNames)
         schema.local = LocalSchema(
             references: describer.references, partialTypes: describer.partialTypes, effectDefaults: effectDefaults)
+        schema.keyedMaps = keyedMaps.isEmpty ? nil : keyedMaps
+        schema.migrationLevels = migrationLevels.isEmpty ? nil : migrationLevels
         return schema
     }
 }

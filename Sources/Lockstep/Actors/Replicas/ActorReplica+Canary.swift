@@ -64,12 +64,13 @@ extension ActorReplica {
             if inner.kind == .clientCall { reply?.fail(Self.skippedSession) }
         case .timer:
             if let timer: EffectID.Place = try? header.origin(of: payload) {
-                _ = system.withEffects { $0.timers.take(timer) }
+                skip(timer: timer, error, on: actor)
             }
         case .done:
             if let done: DoneEffect = try? header.content(of: payload) { remove(done) }
         case .forwarded:
             guard let origin: ForwardedCalls.Origin = try? header.origin(of: payload) else { break }
+            runProtocolCalls(header, payload, from: origin, error, on: actor)
             let outcomes = system.withEffects { $0.forwarded.skip(origin, because: error.message) }
             reply?.succeed(WireWriter.bytes(ofPlain: outcomes))
         case .session:
@@ -83,6 +84,39 @@ extension ActorReplica {
             let outcome = system.withEffects { $0.sessions.skip(id, with: EncodedOutcome(.failure(error)), at: now()) }
             if let outcome { reply?.succeed(ClientAnswer(version: system.version, outcome: outcome)) }
         }
+    }
+
+    private func skip(timer place: EffectID.Place, _ error: LockstepError, on actor: isolated Actor) {
+        guard let timer = system.withEffects({ $0.timers.take(place) }) else { return }
+        timer.call.withUnsafeBytes { payload in
+            guard let header = CallHeader(payload) else { return }
+            runIfOfProtocol(header.method, header.arguments(in: payload), error, on: actor)
+        }
+    }
+
+    /// Runs the messages of other shards among some skipped calls, unless these messages have run before.
+    private func runProtocolCalls(
+        _ header: CallHeader, _ payload: UnsafeRawBufferPointer, from origin: ForwardedCalls.Origin,
+        _ error: LockstepError,
+        on actor: isolated Actor
+    ) {
+        let last = system.withEffects { $0.forwarded.lastPlace(of: origin) }
+        var places = origin.places[...]
+        CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
+            guard let place = places.popFirst() else { return }
+            if let last, place <= last { return }
+            runIfOfProtocol(method, arguments, error, on: actor)
+        }
+    }
+
+    private func runIfOfProtocol(
+        _ method: UInt32, _ arguments: UnsafeRawBufferPointer, _ error: LockstepError, on actor: isolated Actor
+    ) {
+        guard system.protocolMethods.contains(method) else { return }
+        system.skipError = error
+        defer { system.skipError = nil }
+        // These methods have no result, and a shard logs their errors itself.
+        _ = actor.run(method, arguments)
     }
 
     /// The error for a skipped message of a client's session. The client sends that message again.

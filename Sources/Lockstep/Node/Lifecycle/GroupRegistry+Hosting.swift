@@ -146,6 +146,22 @@ extension GroupRegistry {
         return log
     }
 
+    /// Throws if another release has written a history of a group that this release cannot load. It hosts and writes nothing.
+    func checkRelease<Replica: ReplicatedActor>(
+        of group: GroupID, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws {
+        guard let node = pollers.log, let stored = node.store.manifest.groups[group.name]?.stored else { return }
+        let schema = Replica.schema
+        guard let former = stored.schema, former != schema else { return }
+        _ = try await NodeLog.read(within: node.loadTimeout) {
+            var reader = node.store.reader(of: group.name, sharingReads: GroupLog.pause)
+            var check = ReleaseCheck(CallCheck(schema, after: [former]), of: group, against: stored)
+            return try check.verify(&reader) {
+                try ActorReplica<Replica>.read($0.open(), into: make(LockstepSystem(self, hosting: group)))
+            }
+        }
+    }
+
     /// Returns the means to make replicas of an actor that run only logs.
     func replayedActor<Replica: ReplicatedActor>(
         of channel: CallChannel, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica

@@ -113,6 +113,13 @@ public final class Node: Sendable {
         )
     }
 
+    /// Throws the ``LockstepError/Code/schemaMismatch`` with which `host` would refuse this node's log of a group.
+    package func checkRelease<Replica: ReplicatedActor>(
+        of group: GroupID, _ make: @escaping @Sendable (LockstepSystem) throws -> Replica
+    ) async throws {
+        try await lifecycle.incarnation.registry.checkRelease(of: group, make)
+    }
+
     /// Takes part in a group whose messages are bytes. Every member does, with the same order; messages wait until all
     /// of them do.
     ///

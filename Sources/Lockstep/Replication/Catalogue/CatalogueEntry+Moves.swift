@@ -76,7 +76,7 @@ extension CatalogueEntry {
 
     private func mayTakeReplica(_ node: UInt64) -> Bool {
         guard let host = hosts[node] else { return false }
-        return !host.isLeaving && !host.hasRefused && audit.stopped[node] == nil
+        return !host.isLeaving && !host.hasRefused && audit.stopped[node] == nil && canReadState(host)
     }
 
     /// Returns true if a member has the state, and a durable group counts on its disk.

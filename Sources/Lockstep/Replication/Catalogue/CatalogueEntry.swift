@@ -353,8 +353,9 @@ struct CatalogueEntry: Codable, Sendable {
 
     private func request(for group: GroupID = "", in view: View, without stopped: Set<UInt64> = []) -> PlacementContext
     {
-        let members = view.members.filter {
-            hosts[$0.incarnation]?.isLeaving == false && !stopped.contains($0.incarnation)
+        let members = view.members.filter { member in
+            guard let host = hosts[member.incarnation] else { return false }
+            return !host.isLeaving && !stopped.contains(member.incarnation) && canReadState(host)
         }
         return PlacementContext(
             group: group, members: members, current: stage == .active ? members.filter(isReplica) : [])
@@ -409,6 +410,15 @@ struct CatalogueEntry: Codable, Sendable {
         return readable.isEmpty ? whole : readable
     }
 
+    /// Returns false for a spare that could not read the state, because only members of later releases have the state.
+    ///
+    /// Such a spare gets no replica during an upgrade. A placement on every member, or by the user's function, has no such choice.
+    func canReadState(_ host: Host) -> Bool {
+        guard host.status == .spare, plan.replicaCount != nil else { return true }
+        let sources = hosts.values.lazy.filter { $0.status == .whole }
+        return sources.isEmpty || sources.contains { $0.schema.level <= host.schema.level }
+    }
+
     /// True if a view has to begin for the group to have other replicas.
     func wantsView(in view: View) -> Bool {
         if stage == .searching { return canBegin(with: replicas) }
@@ -421,7 +431,7 @@ struct CatalogueEntry: Codable, Sendable {
         if plan.isCustom { return poll.planned != nil }
         // A spare gets a replica if the group has fewer than its plan asks for.
         return hosts.values.count { $0.status != .spare && !$0.isLeaving } < plan.replicaCount ?? .max
-            && hosts.contains { $1.status == .spare && !$1.isLeaving && audit.stopped[$0] == nil }
+            && hosts.contains { $1.status == .spare && !$1.isLeaving && audit.stopped[$0] == nil && canReadState($1) }
     }
 
     /// True if the replicas stay where they are.

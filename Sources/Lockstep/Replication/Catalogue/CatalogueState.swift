@@ -47,6 +47,8 @@ package struct CatalogueState: Codable, Sendable {
             if schema == registration.schema { break }
             let difference = registration.schema.difference(from: schema, here: node.name, there: other.name)
             if let difference { return .differs(difference) }
+            let loss = StateUpgrade.loss(running: registration.schema, on: node.name, beside: schema, on: other.name)
+            if let loss { return .differs(loss) }
         }
         guard entry.plan == registration.plan || entry.hosts.isEmpty else { return .placementDiffers("\(entry.plan)") }
         guard entry.partition == registration.partition else { return .pollerDiffers(entry.partition) }

@@ -5,6 +5,8 @@ public struct SavedState: Sendable {
     private let fields: [String: Range<Int>]
     /// The encoded values that replace properties, by name.
     private var written: [String: [UInt8]] = [:]
+    /// The names of a shard's keyed maps, which a migration must not write.
+    var keyedMaps: Set<String> = []
 
     /// Makes a state without properties.
     init() { (snapshot, fields) = ([], [:]) }
@@ -28,8 +30,16 @@ public struct SavedState: Sendable {
 
     /// Sets a property, which need not exist yet and may have had another type.
     ///
-    /// - Throws: Any error from encoding the value.
+    /// - Throws: ``LockstepError/Code/unsupported`` for a `KeyedMap` of a shard, or any error from encoding the value.
     public mutating func write(_ value: some Encodable, named name: String) throws {
+        guard !keyedMaps.contains(name) else {
+            throw LockstepError(
+                .unsupported,
+                """
+                A `@Migration` cannot write the keyed map "\(name)", because it would miss the entries that travel between \
+                shards. Give the map a new name, and mark it with `@Migrated(from:at:up:down:)`.
+                """)
+        }
         var writer = WireWriter()
         try writer.write(value)
         written[name] = writer.bytes

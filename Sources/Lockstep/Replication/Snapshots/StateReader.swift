@@ -11,6 +11,8 @@ public struct StateReader: Sendable {
     private var source: Source
     /// The level of the release that wrote the snapshot.
     private let level: Int
+    /// The names of a shard's keyed maps, which further migrations must not write.
+    package var keyedMaps: Set<String> = []
 
     private enum Source: Sendable {
         case saved(SavedState)
@@ -59,6 +61,7 @@ public struct StateReader: Sendable {
             case .saved(let saved): saved
             case .stream(let stream): try stream.gather()
             }
+        saved.keyedMaps = keyedMaps
         defer { source = .saved(saved) }
         do {
             try migration(&saved)

@@ -9,6 +9,10 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     public let methods: [Method]
     /// The types of the replicated properties, by the properties' names.
     public let properties: [String: String]
+    /// The names of the keyed maps; nil if the actor has none.
+    var keyedMaps: [KeyedMapNames]?
+    /// The levels to which a ``Migration(to:)`` leads; nil if the actor has none.
+    var migrationLevels: [Int]?
     /// The shapes of the types, by name.
     public let types: [String: TypeShape]
     /// True if the actor is ``ViewAware``, and so is told of view changes.

@@ -22,6 +22,7 @@ extension ActorSchema {
         let rules = TypeComparison.Rules(
             allowsMoreCasesHere: true, allowsMoreCasesThere: former.level > level, isOneWay: true)
         return difference(from: former, here: "this release", there: "the disk", rules)
+            ?? StateUpgrade.loss(reading: former, by: self)
     }
 
     private func rules(beside other: ActorSchema) -> TypeComparison.Rules {

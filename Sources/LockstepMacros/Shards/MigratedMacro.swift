@@ -1,0 +1,85 @@
+import SwiftSyntax
+import SwiftSyntaxMacros
+
+/// Marks a keyed map whose values had another form in an earlier release.
+struct MigratedMacro: MarkerMacro {
+    static func mistake(of attribute: AttributeSyntax, on declaration: DeclSyntax, isReplicated: Bool) -> Mistake? {
+        guard isReplicated, let variable = declaration.as(VariableDeclSyntax.self), variable.isReplicatedKeyedMap else {
+            return Mistake(
+                "migrated-other", at: attribute,
+                "'@Migrated' can only mark a 'KeyedMap' variable of a '@Replicated distributed actor'; use '@Migration' for other state"
+            )
+        }
+        guard MigratedDescription(attribute) == nil else { return nil }
+        return Mistake(
+            "migrated-unknown", at: attribute,
+            "'@Migrated' needs the former name as a string literal, and the level as an integer literal from 2 on")
+    }
+}
+
+/// A valid `@Migrated` attribute.
+struct MigratedDescription {
+    let attribute: AttributeSyntax
+    let formerName: String
+    let level: Int
+    private let arguments: LabeledExprListSyntax
+
+    init?(_ attribute: AttributeSyntax) {
+        guard attribute.isNamed("Migrated"), let arguments = attribute.arguments?.as(LabeledExprListSyntax.self),
+            let name = arguments.first?.expression.as(StringLiteralExprSyntax.self)?.representedText,
+            let literal = arguments.dropFirst().first?.expression.as(IntegerLiteralExprSyntax.self),
+            let level = Int(literal.literal.text.filter { $0 != "_" }), level >= 2
+        else { return nil }
+        self.attribute = attribute
+        self.formerName = name
+        self.level = level
+        self.arguments = arguments
+    }
+
+    /// Returns the source of the arguments, for a nested type in which `Self` is not the actor.
+    func arguments(inside actor: String) -> String {
+        arguments.tokens(viewMode: .sourceAccurate).map { token in
+            token.text == "Self" ? token.with(\.tokenKind, .identifier(actor)).description : token.description
+        }.joined()
+    }
+}
+
+extension VariableDeclSyntax {
+    /// The migrations of a keyed map, the latest first.
+    var migrations: [MigratedDescription] {
+        guard isReplicatedKeyedMap else { return [] }
+        return attributes.compactMap { $0.as(AttributeSyntax.self).flatMap(MigratedDescription.init) }.sorted {
+            $0.level > $1.level
+        }
+    }
+
+    fileprivate var isReplicatedKeyedMap: Bool {
+        !modifiers.isStatic && !isConstant && !isComputed && !attributes.has("Local")
+            && bindings.allSatisfy(\.isKeyedMap)
+    }
+}
+
+extension ActorReader {
+    /// Checks that each form of a keyed map has a name and a level of its own.
+    mutating func checkMigratedMaps() {
+        let properties = actor.properties.flatMap(\.elements)
+        var labels = Set(properties.map(\.label))
+        for property in properties {
+            var levels: Set<Int> = []
+            for migration in property.migrations {
+                if migration.level > actor.level {
+                    report(.levelAbove(migration.level, migration.attribute, attribute))
+                }
+                if !levels.insert(migration.level).inserted {
+                    let message = "'\(property.name)' has two migrations at level \(migration.level); merge them"
+                    report(Mistake("migrated-level", at: migration.attribute, message))
+                }
+                if !labels.insert(migration.formerName.quoted).inserted {
+                    let message =
+                        "the name '\(migration.formerName)' is in use; give each form of a keyed map a new name"
+                    report(Mistake("migrated-name", at: migration.attribute, message))
+                }
+            }
+        }
+    }
+}

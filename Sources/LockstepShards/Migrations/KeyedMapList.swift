@@ -1,0 +1,58 @@
+/// The keyed maps of an actor, with their migrations. Only the code that `@Replicated` generates uses this type.
+public struct KeyedMapList: Sendable {
+    /// The migrations of each map, the oldest first, by the map's present name.
+    private var migrations: [String: [any KeyedMigration]] = [:]
+    /// The present name for each name that a map has ever had.
+    private(set) var presentNames: [String: String] = [:]
+    /// The lowest level of a release that can read the entries that this release sends.
+    private(set) var leastReaderLevel = 1
+
+    /// Creates a list without maps.
+    public init() {}
+
+    /// Adds a map, by its oldest form.
+    public mutating func add<Key, Value>(_ oldest: KeyedMapForm<Key, Value>) {
+        let name = oldest.migrations.last?.name ?? oldest.name
+        migrations[name] = oldest.migrations
+        presentNames[name] = name
+        for former in oldest.migrations.map(\.former) {
+            presentNames[former.name] = name
+            if !former.isReversible { leastReaderLevel = max(leastReaderLevel, former.level) }
+        }
+    }
+
+    func describe(to schema: inout SchemaBuilder) {
+        for (name, migrations) in migrations.sorted(by: { $0.key < $1.key }) {
+            schema.add(
+                keyedMap: KeyedMapNames(name, former: migrations.map(\.former)),
+                formerTypes: migrations.map(\.formerType))
+        }
+    }
+
+    /// Brings the maps of a snapshot to their present forms.
+    func migrate(_ reader: inout StateReader) throws {
+        for migration in migrations.values.joined() {
+            try reader.migrate(to: migration.former.level, migration.name, migration.migrate)
+        }
+    }
+
+    /// Returns entries of any release in the present form of their map; nil if this release does not have their map.
+    func upgrade(_ entries: MapEntries) throws -> MapEntries? {
+        guard let name = presentNames[entries.name] else { return nil }
+        var entries = entries
+        for migration in migrations[name, default: []] where migration.former.name == entries.name {
+            entries = try migration.upgrade(entries)
+        }
+        return entries
+    }
+
+    /// Returns entries in the form that their map has at a level, or at ``leastReaderLevel`` if that is higher.
+    func downgrade(_ entries: MapEntries, to level: Int, noteLoss: (LockstepError) -> Void) throws -> MapEntries {
+        var result = entries
+        for migration in migrations[entries.name, default: []].reversed()
+        where migration.former.level > max(level, leastReaderLevel) {
+            result = try migration.downgrade(result, noteLoss: noteLoss)
+        }
+        return result
+    }
+}

@@ -1,0 +1,14 @@
+import Distributed
+import LockstepShards
+
+@Replicated
+distributed actor KeyedMapBehindHandler {
+    var balances = KeyedMap<String, Int>()
+
+    func effectFailed(_ failure: EffectFailure) { undo(failure.reason) }
+    // expected-error @-1 {{'effectFailed(_:)' has no keys, so it cannot use a 'KeyedMap' through 'undo'; call a keyed method with 'after(.zero)'}}
+
+    private func undo(_ account: String) { self.clear(account) }
+
+    private func clear(_ account: String) { balances[account] = nil }
+}

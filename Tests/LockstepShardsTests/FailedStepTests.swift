@@ -1,0 +1,127 @@
+import Distributed
+import Foundation
+import LockstepLog
+import LockstepShards
+import LockstepTesting
+import Logging
+import Synchronization
+import Testing
+
+@testable import Lockstep
+
+@Replicated
+distributed actor Bookings {
+    typealias Effect = String
+
+    private var seats = KeyedMap<String, Int>()
+    @PerShard private var charges: [EffectID: String] = [:]
+    @Local private var beforeMove: @Sendable (_ version: UInt64) throws -> Void
+
+    init(actorSystem: LockstepSystem, beforeMove: @escaping @Sendable (UInt64) throws -> Void = { _ in }) {
+        self.actorSystem = actorSystem
+        self.beforeMove = beforeMove
+    }
+
+    @Keyed(by: "guest")
+    distributed func book(for guest: String) throws {
+        charges[try perform(guest)] = guest
+        seats[guest, default: 0] += 1
+    }
+
+    @Keyed(by: "guest")
+    distributed func release(_ guest: String) { seats[guest, default: 0] -= 1 }
+
+    @Keyed(by: "giver", "taker")
+    distributed func move(from giver: String, to taker: String) throws {
+        try beforeMove(context.version)
+        seats[giver, default: 0] -= 1
+        seats[taker, default: 0] += 1
+    }
+
+    @Keyed(by: "guests") @Query
+    distributed func counts(of guests: [String]) -> [Int] { guests.map { seats[$0, default: 0] } }
+
+    func effectFailed(_ failure: EffectFailure) {
+        guard let guest = charges.removeValue(forKey: failure.id) else { return }
+        writeUnseenByTheMacro(guest)
+        do { try after(.zero).release(guest) } catch { Issue.record(error) }
+    }
+}
+
+extension Bookings {
+    private func writeUnseenByTheMacro(_ guest: String) { seats[guest] = 100 }
+}
+
+private final class ErrorLines: Sendable {
+    let lines = Mutex<[String]>([])
+
+    struct Handler: LogHandler {
+        let errors: ErrorLines
+        var logLevel = Logger.Level.error
+        var metadata: Logger.Metadata = [:]
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { metadata[key] }
+            set { metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) { errors.lines.withLock { $0.append("\(event.message)") } }
+    }
+}
+
+@Suite("A step that fails in a shard", .timeLimit(.minutes(2)))
+struct FailedStepTests {
+    @Test("A handler undoes a step through a keyed method, and its own write is refused aloud", arguments: [1, 3])
+    func compensation(shards: Int) async throws {
+        let errors = ErrorLines()
+        try await withTestCluster(of: 1, logger: Logger(label: "test") { _ in ErrorLines.Handler(errors: errors) }) {
+            cluster in
+            var options = GroupOptions()
+            options.effectAttemptsMax = 1
+            let bookings = try await cluster["a"].host(
+                "bookings", shards: shards, options: options, performing: { _, _ in throw Overdrawn(missing: 1) },
+                { Bookings(actorSystem: $0) })
+            try await bookings.book(for: "ann")
+            try await cluster.advanceClock(by: .seconds(1))
+            #expect(try await bookings.counts(of: ["ann"]) == [0])
+            while !errors.lines.withLock({ $0.contains("a write to a KeyedMap was refused") }) {
+                try await Task.sleep(for: .milliseconds(1))
+            }
+        }
+    }
+
+    /// The key "b" is in shard 0, and "a" in shard 1. A copy of the directory from inside the method is the directory that a trap leaves.
+    @Test("Skipping a call that has crashed with borrowed entries loses only that call")
+    func skippedTransfer() async throws {
+        try await withTestCluster(of: 1, durable: true) { cluster in
+            let directory = try #require(try cluster["a"].configuration.dataDirectory)
+            func host(beforeMove: @escaping @Sendable (UInt64) throws -> Void = { _ in }) async throws
+                -> Bookings.Sharded
+            {
+                try await cluster["a"].host(
+                    "bookings", shards: 2, options: GroupOptions(durability: .everyMember), performing: { _, _ in },
+                    { Bookings(actorSystem: $0, beforeMove: beforeMove) })
+            }
+            let first = try await host { version in
+                try FileManager.default.copyItem(atPath: directory, toPath: "\(directory)-crashed")
+                throw Overdrawn(missing: Int(version))
+            }
+            try await first.book(for: "b")
+            try await first.shards.verify()
+            try await cluster.advanceClock(by: .seconds(1))
+            let crash = try await #require(throws: Overdrawn.self) { try await first.move(from: "b", to: "a") }
+            try await cluster.crash(["a"])
+            try FileManager.default.removeItem(atPath: directory)
+            try FileManager.default.moveItem(atPath: "\(directory)-crashed", toPath: directory)
+            try Poison.skip(version: UInt64(crash.missing), of: "bookings/1", on: LocalDisk(directory), isForced: true)
+
+            for moves in 0..<2 {
+                try await cluster.restart()
+                let again = try await host()
+                #expect(try await again.counts(of: ["b", "a"]) == [1 - moves, moves])
+                try await again.move(from: "b", to: "a")
+                try await again.shards.verify()
+            }
+        }
+    }
+}
