@@ -1,3 +1,4 @@
+import LockstepFabric
 import Logging
 import Synchronization
 

@@ -1,3 +1,4 @@
+import LockstepFabric
 // This node's part in the decisions about replicas that differ. `docs/internals/divergence.md` has the rules.
 extension PollerLoop {
     /// Saves the state of a replica that the catalogue has just stopped, and plans its refill. The replica becomes a spare next.
