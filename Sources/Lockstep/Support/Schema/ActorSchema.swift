@@ -24,7 +24,7 @@ public struct ActorSchema: Sendable, Hashable, Codable {
     var local = LocalSchema()
 
     private enum CodingKeys: CodingKey {
-        case type, level, methods, properties, types, isViewAware, change, caseNames
+        case type, level, methods, properties, keyedMaps, migrationLevels, types, isViewAware, change, caseNames
     }
 
     /// Describes an actor.
