@@ -16,6 +16,7 @@ import signal
 import socket
 import ssl
 import sys
+import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -101,7 +102,8 @@ def _outline(options: argparse.Namespace) -> tuple[str, list[Outline], sources.S
     if obstacle := forking.obstacle(known):
         forking.say(f'Importing "{options.file}" {obstacle}, so each worker imports the file and loads its own model.')
         sys.stdout.flush()
-        with open(os.memfd_create("outline", flags=0), "w") as file:
+        with tempfile.TemporaryFile("w") as file:
+            os.set_inheritable(file.fileno(), True)
             json.dump([pipeline.name, outlines, code], file)
             file.seek(0)
             os.execv(sys.executable, [*sys.orig_argv, "--outline", str(file.fileno())])
