@@ -70,6 +70,7 @@ final class EffectDriver {
     private func sizeMax(for call: [UInt8]) -> Int {
         call.withUnsafeBytes { bytes in
             guard let header = CallHeader(bytes) else { return queue.payloadMax }
+            // The timer meets the same error when it runs, and reports it then.
             return (try? loggedArguments.check(header.arguments(in: bytes), of: header.method)) == nil
                 ? 0 : queue.payloadMax
         }

@@ -44,16 +44,19 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
         }
     }
 
+    /// The group's channel on this member; nil if the handle has no channel, which is the only error of `channel`.
+    var memberChannel: CallChannel? { try? channel }
+
     /// The executor of the group's poller; nil in a client.
     package var executor: (any TaskExecutor)? {
-        (try? channel).map { $0.registry.pollers.executor(of: $0.queue.poller) }
+        memberChannel.map { $0.registry.pollers.executor(of: $0.queue.poller) }
     }
 
     /// The node's logger; nil in a client.
-    package var logger: Logger? { try? channel.registry.logger }
+    package var logger: Logger? { memberChannel?.registry.logger }
 
     /// The present incarnation of this member; nil in a client.
-    package var incarnation: UInt64? { (try? channel)?.current.registry.view.me.incarnation }
+    package var incarnation: UInt64? { memberChannel?.current.registry.view.me.incarnation }
 
     /// The name of this node or client.
     package var processName: String {
@@ -74,7 +77,7 @@ public struct Group<Replica: ReplicatedActor>: Sendable {
     ///
     /// The code of an error cannot tell that: a node also leaves with `storageFailed` or `excluded`, and a relayed call can bring the
     /// error of another member.
-    package var hasLeft: Bool { (try? channel)?.registry.hasLeft() ?? false }
+    package var hasLeft: Bool { memberChannel?.registry.hasLeft() ?? false }
 
     /// Ends a client's session locally at once, even if no member can be reached. The group ends it when it has not
     /// heard from the client for ``ClientConfiguration/sessionTimeout``. Does nothing on a member.

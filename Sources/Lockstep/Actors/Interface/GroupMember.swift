@@ -51,7 +51,7 @@ extension Group {
     public func on(_ member: View.Member) -> GroupMember<Replica> { GroupMember(self, member) }
 
     /// The group at the next replica in rank order, wrapping around; nil if there is no other replica, and in a client.
-    public var next: GroupMember<Replica>? { (try? channel.next).map { GroupMember(self, $0) } }
+    public var next: GroupMember<Replica>? { memberChannel?.next.map { GroupMember(self, $0) } }
 
     fileprivate nonisolated(nonsending) func ask<Value: Sendable>(
         _ member: View.Member, _ method: UInt32, _ arguments: (inout CallArguments) throws -> Void,

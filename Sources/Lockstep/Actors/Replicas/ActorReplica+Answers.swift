@@ -19,6 +19,7 @@ extension ActorReplica {
     ) {
         guard let answer, let question = header.question(in: message.payload) else { return }
         // A question ends with its view. In a later one the asker's place may be another member's.
+        // A queue that refuses calls has no view.
         guard !system.isReplaying, epoch?.view.number == (try? queue.present())?.view else { return }
         let place = actor.actorSystem.place
         guard message.sender != place else {

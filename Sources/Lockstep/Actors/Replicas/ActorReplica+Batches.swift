@@ -26,6 +26,7 @@ extension ActorReplica {
         metrics.noteCalls(inOneUpdate: count)
         batch.pending?.succeed(outcomes)
         guard isEncoded else { return }
+        // The end of the list is one byte, which cannot throw.
         try? BatchOutcomes.write(nil, to: &encoded)
         batch.give(encoded: .success(encoded.bytes))
     }

@@ -52,6 +52,7 @@ extension ActorReplica {
         on actor: isolated Actor
     ) {
         let system = actor.actorSystem
+        // A malformed message changes nothing when it runs, so it leaves nothing to remove.
         switch header.kind {
         case .call, .askedUpdate, .askedQuery, .answer, .report, .tick, .search, .readPart, .descriptor: break
         case .part:

@@ -35,6 +35,7 @@ extension ActorReplica {
         CallList.forEach(of: header.method, in: header.arguments(in: payload)) { method, arguments in
             guard let place = places.popFirst(), last.map({ place > $0 }) != false else { return }
             guard method != RuntimeMethod.completion else {
+                // Only `complete(_:with:)` writes these bytes, and the user's result stays encoded inside them.
                 if let call: PlacedOutcome = try? WireReader.value(in: arguments) {
                     note(call.outcome, of: call.place, on: actor)
                 }

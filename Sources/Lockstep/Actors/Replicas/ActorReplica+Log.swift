@@ -66,6 +66,7 @@ extension ActorReplica: RunnerHost {
     }
 
     private func enter(_ entry: LogEntry, isSkipped: Bool) {
+        // An error is a broken invariant.
         guard let view: LoggedView = try? WireReader.value(in: entry.payload) else {
             preconditionFailure("a view with a valid checksum must be readable")
         }

@@ -238,6 +238,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     func use(_ other: Actor) { (actor, system) = (other, other.actorSystem) }
 
     func discardState() {
+        // Discarding only frees memory: a spare serves no call, and gets a new state before it is a replica again.
         guard let empty = try? makeAnother() else { return }
         // Freeing a large state takes long.
         BlockingThread.run(named: "lockstep-state") { [former = actor] in withExtendedLifetime(former) {} }
@@ -379,6 +380,7 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
         descriptor header: CallHeader, _ message: OrderedMulticast.Message, _ pending: PendingReply?,
         on actor: isolated Actor
     ) {
+        // The only error is the missing message, which fails the shard after this batch.
         guard let whole = try? queue.takeBulk(message.payload) else {
             damage = .missingMessage
             return restoring.value.interrupt()

@@ -63,6 +63,7 @@ extension ActorReplica {
 
     func followSearch(_ header: CallHeader, _ message: OrderedMulticast.Message, on actor: isolated Actor) {
         guard !system.isReplaying else { return }
+        // The search only adds a key to the report of a divergence, so a malformed step is passed over.
         switch try? header.content(of: message.payload) as KeySearch.Step {
         case .request(let property):
             guard audit.value.search == nil, let collection = collection(named: property) else { return }

@@ -58,6 +58,7 @@ public final class Client: Sendable {
     public func close() async {
         let reply = PendingReply(onCancel: .waitsOn)
         core.orders.give(.close(reply))
+        // The client is closed whatever the reply says.
         try? await reply.value(as: Void.self)
     }
 }
@@ -77,6 +78,7 @@ package final class ClientCore: Sendable {
     convenience init(_ configuration: ClientConfiguration, logger: Logger) throws {
         let identity = NodeIdentity(cluster: configuration.cluster, name: configuration.name)
         // A client that stays on this host needs no certificate.
+        // Without the network module it has no caller, and reaches the members over local sockets.
         let caller =
             configuration.seeds.isEmpty
             ? try? StreamCaller(.plaintext, of: identity, logger: logger)

@@ -50,6 +50,7 @@ final class ClientChanges: Sendable {
 
     /// Handles a received change. `bytes` is nil if changes up to `version` are missing.
     func take(_ version: UInt64, _ bytes: [UInt8]?) {
+        // A change that this release cannot decode reaches the reader as `lagged`.
         guard let bytes, let change = try? decode(bytes) else {
             state.withLock { state in
                 state.last = (version, .max)

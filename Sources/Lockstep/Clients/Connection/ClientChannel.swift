@@ -22,7 +22,7 @@ final class ClientChannel: Sendable {
         self.core = core
         self.group = group
         self.schema = schema
-        let bytes = (try? WireWriter.bytes(of: schema)) ?? []
+        let bytes = WireWriter.bytes(ofPlain: schema)
         session = ClientSession(group, policy, schema: bytes, changes: ClientChanges(changes, decode: decode))
     }
 
@@ -90,6 +90,7 @@ final class ClientChannel: Sendable {
             return begun.count >= Self.begunMax ? begun.first : nil
         }
         // In a task of its own, so that cancelling this one does not end that call.
+        // The caller of that update gets its error.
         if let first { await Task { _ = try? await first.value(as: ClientAnswer.self) }.value }
         let update = try send(method, within: timeout, arguments)
         begun.withLock { $0.append(update.reply) }

@@ -348,11 +348,13 @@ package final class ClientLoop: SocketLoop {
     private func makeSocket(to place: ClientPlace) -> (any ControlSocket)? {
         switch place {
         case .local(let address):
+            // A socket whose owner is unknown counts as another user's.
             guard case .success(let socket) = LocalSocket.connect(to: address.text),
                 let owner = try? socket.peer(), owner.user == getuid()
             else { return nil }
             return socket
         case .remote(let address):
+            // The loop tries again, and a call that reaches no member fails at its deadline.
             return try? connect(address)
         }
     }

@@ -84,6 +84,7 @@ extension NodeConfiguration {
     /// The NUMA node of the RDMA device that the node is going to use, if it will use one.
     var deviceNUMANode: Int? {
         let choice: RDMAChoice?
+        // The NUMA node is only a hint. Opening the fabric chooses the device again, and reports the error.
         switch fabric {
         case .verbs(let device, let port, _):
             choice = try? RDMAChoice(among: RDMAPort.all(), device: device, port: port, reachedAt: listen?.host)

@@ -98,6 +98,7 @@ extension MeshLoop {
         case .failure:
             plan.handler(.failed(node, .unreachable))
         case .success(let socket):
+            // A socket whose owner is unknown counts as another user's.
             guard (try? socket.peer().user) == getuid() else {
                 return plan.handler(.failed(node, .refused("The address of node \"\(node.name)\" is another user's.")))
             }

@@ -22,6 +22,7 @@ final class HostServer: Sendable {
         }
 
         fileprivate func serve(_ socket: LocalSocket) {
+            // A socket whose owner is unknown counts as another user's.
             guard (try? socket.peer())?.user == getuid() else { return }
             guard connections.wrappingAdd(1, ordering: .relaxed).newValue <= Self.connectionsMax else {
                 connections.wrappingSubtract(1, ordering: .relaxed)

@@ -33,6 +33,7 @@ package enum NodeOrder: Codable, Sendable {
 
     /// Receives an order, carries it out, and answers. Anything other than an order ends the connection.
     static func serve(_ socket: LocalSocket, _ body: (NodeOrder) async throws -> View) async {
+        // Without an answer, the command reports `noAnswer`.
         guard let bytes = await receive(from: socket), let order: NodeOrder = try? WireReader.value(in: bytes) else {
             return
         }
@@ -43,9 +44,7 @@ package enum NodeOrder: Codable, Sendable {
         } catch {
             refusal = (error as? LockstepError)?.message ?? "\(error)"
         }
-        if let bytes = try? WireWriter.bytes(of: Answer(refusal: refusal, members: members)) {
-            await StatusMessage.send(bytes, to: socket)
-        }
+        await StatusMessage.send(WireWriter.bytes(ofPlain: Answer(refusal: refusal, members: members)), to: socket)
     }
 
     private static func receive(from socket: LocalSocket) async -> [UInt8]? {
@@ -53,7 +52,7 @@ package enum NodeOrder: Codable, Sendable {
         while true {
             switch socket.receive() {
             case .message(let bytes, _): return bytes
-            case .nothing where now() < deadline: guard (try? await sleep(for: pause)) != nil else { return nil }
+            case .nothing where now() < deadline: guard await sleepUnlessCancelled(for: pause) else { return nil }
             case .nothing, .tooLong, .closed: return nil
             }
         }

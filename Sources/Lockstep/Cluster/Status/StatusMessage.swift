@@ -18,7 +18,7 @@ enum StatusMessage {
             if result == 0 {
                 rest = rest.dropFirst(partSize)
             } else if result == -EAGAIN, now() < deadline {
-                guard (try? await sleep(for: .milliseconds(5))) != nil else { return }
+                guard await sleepUnlessCancelled(for: .milliseconds(5)) else { return }
             } else {
                 return
             }

@@ -44,6 +44,7 @@ package class Connection<Message: ControlMessage> {
     init(_ socket: any ControlSocket, _ handshake: Handshake) {
         self.socket = socket
         self.handshake = handshake
+        // The process is 0 if the kernel does not name it. The peer's user and key are checked separately.
         process = (try? socket.peer().process) ?? 0
         if handshake.role == .caller { _ = send(.handshake(handshake.greeting)) }
     }

@@ -26,6 +26,7 @@ package final class OrderQueue<Order: Sendable>: Sendable {
     /// Gives an order that asks for the fill of the loop's buffers. Returns nil if the loop does not answer in a moment.
     func askForResources(_ order: (PendingReply) -> Order) async -> [ResourceUse]? {
         let reply = PendingReply(onCancel: .ends)
+        // The only errors are the timeout and a cancellation.
         return try? await reply.value(as: [ResourceUse].self, within: .milliseconds(100), or: "") { give(order(reply)) }
     }
 

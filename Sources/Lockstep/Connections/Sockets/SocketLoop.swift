@@ -119,6 +119,7 @@ extension SocketLoop {
     /// the key is rejected, which may be the new one.
     func admit(_ link: Link, limit: Int, among isCounted: (Link) -> Bool = { _ in true }) {
         add(link)
+        // A socket whose owner is unknown counts as another user's.
         guard (try? link.socket?.peer().user) == getuid() else {
             return reject(
                 link, .otherUser, "\(sockets.owner) belongs to user \(getuid()): run this process as that user.")

@@ -124,6 +124,7 @@ package final class Channels: SocketLoop {
 
     /// Begins to connect, on this host if the listener is there. Returns the number of the channel; nil if it cannot be reached.
     package func open(to address: ChannelAddress) -> UInt64? {
+        // A local socket whose owner is unknown is not used. The result reports a failure to connect.
         let socket: (any ControlSocket)? =
             if case .success(let socket) = LocalSocket.connect(to: address.text), (try? socket.peer().user) == getuid()
             {

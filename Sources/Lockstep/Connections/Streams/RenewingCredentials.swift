@@ -39,7 +39,7 @@ package final class RenewingCredentials: StreamCredentials {
     /// Looks at the files once in each interval, until the credentials are released.
     package func watch(every interval: Duration) {
         Task { [weak self] in
-            while (try? await sleep(for: interval)) != nil, let self {
+            while await sleepUnlessCancelled(for: interval), let self {
                 // A file system may hang, so each look has a thread of its own, and looks do not pile up.
                 guard !state.withLock({ exchange(&$0.isLooking, with: true) }) else { continue }
                 BlockingThread.run(named: "lockstep-disk") {

@@ -139,6 +139,7 @@ package struct ClientRequestHandler: Sendable {
     private func check(_ arguments: UnsafeRawBufferPointer, of method: UInt32, _ channel: CallChannel) throws {
         guard let described = channel.method(method), described.kind == .update else { throw Self.noUpdate(method) }
         // In a log, a call that cannot be decoded would keep every later build from loading it.
+        // The error below replaces that of the check.
         guard channel.options.durability != .inMemory, (try? described.parameters.check(arguments)) == nil else {
             return
         }

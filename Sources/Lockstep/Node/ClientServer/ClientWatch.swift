@@ -36,6 +36,7 @@ final class ClientWatch {
         case .wait(let reply):
             self.news = reply
             Task {
+                // The reply fails only when this watch has ended, or another watch has replaced it.
                 if (try? await reply.value(as: ChangeFeed.Position.self)) != nil { news(reply) }
             }
             return nil
@@ -45,6 +46,7 @@ final class ClientWatch {
     /// Records that a change may be available.
     func note(_ reply: PendingReply) {
         // The reply may belong to another watch of the session.
+        // A reply that has failed belongs to a watch that has ended.
         guard news === reply, let position = try? reply.outcome(as: ChangeFeed.Position.self) else { return }
         (self.position, news) = (position, nil)
     }
@@ -53,6 +55,7 @@ final class ClientWatch {
 extension ReplicatedActor {
     /// Encodes a published change. Returns nil if it cannot be sent; it then counts as missed.
     fileprivate static func bytes(ofChange change: any Sendable) -> [UInt8]? {
+        // The client's reader gets `lagged` in place of the change.
         guard let change = change as? Change, let bytes = try? WireWriter.bytes(of: change) else { return nil }
         return bytes.count <= ClientLimit.changeBytesMax ? bytes : nil
     }

@@ -165,7 +165,9 @@ final class Incarnation: Sendable {
     func finishCalls(within timeout: Duration) async {
         let deadline = timeout.deadline
         func wait(until isDone: () -> Bool) async {
-            while !isDone(), !membership.ended.isAnswered, now() < deadline { try? await sleep(for: .milliseconds(1)) }
+            while !isDone(), !membership.ended.isAnswered, now() < deadline {
+                await sleepUnlessCancelled(for: .milliseconds(1))
+            }
         }
         let (channels, clients) = (registry.hosted, clientServer.withLock { $0 }?.drain())
         for channel in channels where channel.actorType != nil {
@@ -186,6 +188,7 @@ final class Incarnation: Sendable {
         stopServing()
         await membership.leave()
         registry.pollers.runInOrder({ $0.stop(because: error) }, then: { [end] in end.succeed(()) })
+        // The reply never fails, and ignores a cancellation.
         try? await end.value(as: Void.self)
         registry.leave(because: error)
         stopWatching()

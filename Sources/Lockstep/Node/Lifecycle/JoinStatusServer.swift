@@ -29,6 +29,7 @@ extension JoinProgress {
     /// Asks a node of this host and user; nil unless it has a data directory and is joining. It blocks.
     package init?(at address: StatusAddress) {
         let bytes = StatusMessage.ask(at: address.joining)
+        // An answer is cut short if the node ends meanwhile. That node is not joining any more.
         guard !bytes.isEmpty, let progress = try? WireReader.value(in: bytes) as JoinProgress else { return nil }
         self = progress
     }

@@ -52,6 +52,7 @@ extension CallChannel {
     /// The condition of the group on this node; nil if the group has failed or the node has left.
     fileprivate var state: GroupReport.State? {
         get async {
+            // The poller throws only after the node has left.
             try? await onPoller { loop, shard in
                 loop.hasFailed(shard: shard)
                     ? nil : loop.shards.value[shard]?.value.state(in: loop.view, loop.catalogue.state).0

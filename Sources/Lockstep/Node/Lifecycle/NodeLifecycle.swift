@@ -62,6 +62,7 @@ final class NodeLifecycle: Sendable {
         let statuses = [false, true].map { hashingState in
             HostServer.Service(at: hashingState ? address.hashes : address.text) { [self] socket in
                 // Nothing is read, so that no process can harm the node by sending data.
+                // Without an answer, the command reports `noAnswer`.
                 guard let bytes = try? WireWriter.bytes(of: await incarnation.status(hashingState: hashingState)) else {
                     return
                 }
@@ -70,6 +71,7 @@ final class NodeLifecycle: Sendable {
         }
         let orders = HostServer.Service(at: address.orders) { [self] in await serveOrder(on: $0) }
         let problems = HostServer.Service(at: address.problems) { [monitor] socket in
+            // Without an answer, the command reports `noAnswer`.
             guard let bytes = try? WireWriter.bytes(of: await monitor.report().problems) else { return }
             await StatusMessage.send(bytes, to: socket)
         }
@@ -155,7 +157,7 @@ final class NodeLifecycle: Sendable {
         }
         let deadline = configuration.joinTimeout.deadline
         while incarnation === former, !state.withLock(\.isLeaving), now() < deadline {
-            guard (try? await sleep(for: .milliseconds(10))) != nil else { break }
+            guard await sleepUnlessCancelled(for: .milliseconds(10)) else { break }
         }
         return incarnation !== former
     }
@@ -168,6 +170,7 @@ final class NodeLifecycle: Sendable {
         await Task {
             let callTime = (timeout ?? configuration.leaveTimeout) / 5
             guard let timeout else { return await leaveInOrder(callTime: callTime) }
+            // Only a cancellation would throw, and this task is never cancelled.
             let done: Void? = try? await within(timeout) { await self.leaveInOrder(callTime: callTime) }
             if done == nil { await abandon(after: timeout) }
         }.value
@@ -233,7 +236,7 @@ final class NodeLifecycle: Sendable {
             } catch {
                 logger.error("this node has not come back yet", metadata: ["reason": "\(error)"])
                 // A node that has only waited in vain must be there when the others come.
-                if (error as? LockstepError)?.code != .joinTimedOut { try? await sleep(for: Self.pause) }
+                if (error as? LockstepError)?.code != .joinTimedOut { await sleepUnlessCancelled(for: Self.pause) }
             }
         }
         return nil
@@ -265,7 +268,7 @@ final class NodeLifecycle: Sendable {
                 logger.warning(
                     "a group is not hosted again yet",
                     metadata: ["group": "\(group.channel.group)", "reason": "\(error)"])
-                try? await sleep(for: .milliseconds(10))
+                await sleepUnlessCancelled(for: .milliseconds(10))
             } catch {
                 // The group's handles must not go on saying that the node will be back.
                 let failure =

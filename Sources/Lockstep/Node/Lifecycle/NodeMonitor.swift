@@ -61,6 +61,7 @@ package actor NodeMonitor {
         guard let ended = subject.incarnation?.membership.ended else {
             return (.joining, "The node is joining its cluster" + (subject.progress.map { ": \($0)" } ?? "."))
         }
+        // The reply never fails: the reason is its value.
         guard ended.isAnswered, let ending = try? ended.outcome(as: LockstepError.self) else {
             return (.member, subject.isLeaving ? "The node is leaving its cluster." : nil)
         }

@@ -51,6 +51,7 @@ struct Candidacy {
             let asks = looks % Self.looksPerQuestion == 0
             for other in current.members where !followed.contains(other.incarnation) {
                 guard let mirror = inbox.mirror(of: other.incarnation) else {
+                    // A malformed record has no address, so the join fails at its deadline.
                     if asks, let node = try? other.node { mesh.connect(to: node) }
                     continue
                 }
@@ -81,6 +82,7 @@ struct Candidacy {
     /// The error for a member that has answered under this node's name, and so lives. A former incarnation that has died answers
     /// nothing, and is soon out of the view: until then this node is not ready.
     private func nameTaken(by other: MemberRecord) -> LockstepError {
+        // The details only improve the message.
         let node = try? other.node
         return LockstepError(
             .nameTaken,

@@ -8,6 +8,7 @@ extension MemberRecord {
     }
 
     /// The name of the node, for messages.
+    /// A malformed record has its incarnation as its name.
     var name: String { (try? node.name) ?? "#\(incarnation)" }
 
     /// The node, as it introduced itself.

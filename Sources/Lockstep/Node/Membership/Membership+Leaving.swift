@@ -28,6 +28,7 @@ extension Membership {
                 }
             }
         }
+        // The node leaves however the handover has ended.
         try? await handedOver.value(as: Void.self)
         alarm.cancel()
         reports.cancel()
@@ -75,6 +76,7 @@ extension Membership {
 
     /// Waits until this node is out of the cluster, and returns the reason.
     nonisolated func waitForEnd() async -> LockstepError {
+        // The reply never fails: the reason is its value.
         (try? await ended.value(as: LockstepError.self)) ?? .hasLeft
     }
 

@@ -96,6 +96,7 @@ extension Membership {
     }
 
     private func renew(_ member: MemberRecord) {
+        // A malformed record has no address. Its member stays silent, and is excluded.
         guard let node = try? member.node else { return }
         logger.warning("the connection to a member ended and is being reopened", metadata: ["member": "\(node.name)"])
         rendezvous.mesh.renew(node)

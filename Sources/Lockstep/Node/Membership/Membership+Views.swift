@@ -86,6 +86,7 @@ extension Membership {
             if let memory = inbox.mirror(of: member.incarnation) {
                 tell { $0.connect(member, memory) }
             } else if let node = try? member.node {
+                // A malformed record has no address, so its member counts as unreachable.
                 rendezvous.mesh.connect(to: node)
             }
         }

@@ -91,7 +91,7 @@ final class GroupSurvey: Sendable {
         }
         // A sleeping poller first notices a lag when it is asked. A second look shows whether the lag lasts.
         if case let delayed = state.withLock({ $0.delayed }), !delayed.isEmpty {
-            try? await sleep(for: GroupReport.shortDelay)
+            await sleepUnlessCancelled(for: GroupReport.shortDelay)
             await ask(pollers) { [self] in read(delayed[...], in: $0, of: $1, isComplete: false) }
         }
         let (fresh, isAnswered) = state.withLock { state in
@@ -126,6 +126,7 @@ final class GroupSurvey: Sendable {
             return pollers.filter { state.begin(.poller($0.index)) }
         }
         guard !free.isEmpty else { return }
+        // The question of a poller that does not answer in time stays open, and the report uses its last figures.
         try? await finished.value(as: Void.self, within: Self.patience, or: "") {
             for poller in free { poller.run { question($0, poller) } }
         }

@@ -39,6 +39,7 @@ final class DiskSpace: Sendable {
     func read(at path: String) async -> [ResourceUse] {
         let reply = PendingReply(onCancel: .ends)
         guard !isReading.exchange(true, ordering: .relaxed) else { return [] }
+        // The only errors are the timeout and a cancellation.
         let uses = try? await reply.value(as: [ResourceUse].self, within: .milliseconds(100), or: "") {
             BlockingThread.run(named: "lockstep-disk") { [self] in
                 var system = statvfs()

@@ -94,6 +94,7 @@ final class BufferPool: Sendable {
             return nil
         }
         // Outside the lock, because backing 100 MB takes a twentieth of a second.
+        // A lack of memory counts as a pool that is used up.
         guard let block = buffer.block ?? (try? SharedMemoryBlock(name: "lockstep-buffer", size: buffer.size)) else {
             state.withLock { $0.buffers[slot] = nil }
             return nil
@@ -183,6 +184,7 @@ final class BufferPool: Sendable {
             buffer.use = (message, view, PeerSet(readers.map(\.peer)))
             let missing = readers.map(\.incarnation).filter { buffer.holders[$0] != true }
             guard !missing.isEmpty else { return .everywhere }
+            // Without a free descriptor, the update travels in parts.
             guard let descriptor = try? buffer.block?.descriptor.map(Descriptor.init(copying:)) else { return .refused }
             let offer = BufferMessage.offer(
                 buffer: buffer.id, size: buffer.size, slot: loan.slot, peer: me.peer.index, view: view)

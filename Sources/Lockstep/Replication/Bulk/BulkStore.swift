@@ -160,6 +160,7 @@ package final class BulkStore: Sendable {
     /// Returns the offset of the slots for a peer's frames; nil if the region has no room for them.
     func window(for peer: Peer) -> Int? {
         state.withLock { state in
+            // The only error is a full region, which the result reports.
             state.windows[peer] = state.windows[peer] ?? (try? region.allocate(BlockLink.windowBytes(layout)))
             return state.windows[peer]
         }
@@ -187,6 +188,7 @@ package final class BulkStore: Sendable {
         switch try? WireReader.value(in: bytes) as BufferMessage {
         case .offer(let id, let size, let slot, let peer, let view):
             guard (0..<layout.buffers).contains(slot), (0..<layout.peers).contains(peer), size > 0 else { return }
+            // A buffer that cannot be mapped is refused below, and the update travels in parts.
             let buffer = descriptor.flatMap { try? SharedMemoryBlock(mapping: $0.number, size: size) }.map {
                 MappedBuffer($0, of: node, in: view, releasingAt: layout.released(slot, of: Peer(peer)), of: region)
             }

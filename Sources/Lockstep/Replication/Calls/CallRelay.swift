@@ -18,6 +18,7 @@ enum CallRelay {
         from registry: GroupRegistry
     ) async throws -> [UInt8] {
         do {
+            // If this node does not host the target, another member relays the message.
             let local = (try? registry.channel(to: target))?.queue
             let sendsHere =
                 failures == 0 && local?.sends == true && local?.isDetoured.load(ordering: .relaxed) == false
@@ -76,6 +77,7 @@ enum CallRelay {
     /// Sends another member's message. Calls `reply` once.
     static func take(_ call: RelayedCall, in registry: GroupRegistry, reply: @escaping @Sendable (MemberReply) -> Void)
     {
+        // The refusal makes the caller try the next member.
         guard let channel = try? registry.channel(to: call.target), channel.queue.sends else {
             return reply(.refused("The member does not send in \"\(call.target)\"."))
         }

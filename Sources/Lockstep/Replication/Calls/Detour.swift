@@ -120,6 +120,7 @@ final class Detour: Sendable {
 
     private func sendAll() async {
         // The calls that went to this node's own replica come first.
+        // Only a cancellation would throw, and this task is never cancelled.
         try? await queue.finishCalls()
         while case let updates = takeNext(), !updates.isEmpty { await send(updates) }
     }
@@ -211,6 +212,7 @@ final class Detour: Sendable {
         state.withLock { ($0.session, $0.nextSequence) = (session, 0) }
         guard keepsSession else { return session }
         Task { [weak self] in
+            // After an error the session expires. The next update learns that before it runs, and opens a new session.
             repeat {
                 try await sleep(for: Self.sessionTimeout / 3)
             } while (try? await self?.order(

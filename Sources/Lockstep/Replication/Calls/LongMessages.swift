@@ -59,6 +59,7 @@ final class LongMessages: Sendable {
     /// Takes a part, and returns the message that it completes.
     func receive(_ message: [UInt8], from node: UInt64, over mesh: any MeshPort) -> (kind: UInt16, bytes: [UInt8])? {
         mesh.send(Self.receiptKind, [], with: nil, to: node)
+        // No correct node sends a malformed part. Its call fails at the deadline.
         guard let part: Part = try? WireReader.value(in: message),
             (0...ValueLimit.range.upperBound + ControlLimit.messageBytesMax).contains(part.size)
         else { return nil }

@@ -181,6 +181,7 @@ package final class MemberCalls: Sendable {
 
     /// Handles a message from the mesh; ignores any that no correct node would send.
     package func take(_ kind: UInt16, _ bytes: [UInt8], from node: UInt64) {
+        // A malformed message names no question to reply to, so its call fails at the deadline.
         switch kind {
         case MemberCallBytes.kind:
             guard let call = try? MemberCallBytes(checking: bytes) else { return }

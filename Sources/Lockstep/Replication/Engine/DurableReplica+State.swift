@@ -59,6 +59,7 @@ extension DurableReplica {
         guard let session, !awaitsSnapshot else { return body(.failure(StateInterruption.isNotReady)) }
         flush()
         let state = ReplicaSnapshot.State.logged { [log, isLive, requiredVerdict, end = open.end] request, open in
+            // The session has ended, or the disk has failed and ends the node. The receiver asks another member.
             guard (try? session.wait()) != nil else { throw StateInterruption.isNotReady }
             do {
                 try log.send(upTo: end, for: request, requiring: requiredVerdict, to: open)

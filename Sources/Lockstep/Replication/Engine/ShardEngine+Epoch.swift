@@ -153,6 +153,7 @@ extension ShardEngine {
         guard let active, hasState else { return request(nil) }
         guard !isHeld else { return stateRequests.append(request) }
         let position = active.value.core.delivered
+        // Without a snapshot the request is refused, and the receiver asks the next member.
         replica.takeSnapshot { result in request((try? result.get()).map { (position, $0) }) }
     }
 
@@ -171,6 +172,7 @@ extension ShardEngine {
         guard let active else { return }
         if active.value.core.delivered < position {
             // Taking a large update lets its sender use the buffer again.
+            // The state contains the update, so a missing buffer does no harm.
             try active.value.core.skip(to: position) { [queue] in _ = try? queue.takeBulk($0.payload) }
         }
         backlog?.noteState(at: position)

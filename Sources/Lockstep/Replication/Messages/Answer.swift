@@ -87,6 +87,7 @@ extension EncodedAnswer {
     /// Decodes the message of an answer; nil if it is malformed.
     static func read(_ payload: UnsafeRawBufferPointer) -> (rank: Int, answer: EncodedAnswer)? {
         let start = CallHeader.size + 8
+        // The caller gets `noAnswer` for a member whose answer is malformed.
         guard payload.count >= start,
             let outcome: EncodedOutcome = try? WireReader.value(in: UnsafeRawBufferPointer(rebasing: payload[start...]))
         else { return nil }

@@ -18,6 +18,7 @@ enum CallBaggage {
         InstrumentationSystem.instrument.inject(context, into: &pairs, using: Pairs())
         guard !pairs.isEmpty else { return nil }
         var writer = WireWriter()
+        // Strings can always be encoded. A trace that is too large must not fail its call.
         guard (try? writer.write(pairs)) != nil, writer.count <= sizeMax else { return nil }
         return writer.bytes
     }
@@ -25,6 +26,7 @@ enum CallBaggage {
     /// Runs a call with the context that came with it.
     static func with(_ bytes: UnsafeRawBufferPointer, _ body: () -> Void) {
         var reader = WireReader(bytes)
+        // An unreadable trace must not keep the call from running.
         guard let pairs = try? reader.read([String: String].self) else { return body() }
         var context = ServiceContext.topLevel
         InstrumentationSystem.instrument.extract(pairs, into: &context, using: Pairs())

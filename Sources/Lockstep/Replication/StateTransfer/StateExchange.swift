@@ -161,6 +161,7 @@ package final class StateExchange: Sendable {
     ) -> (shard: Int, view: UInt64, incoming: IncomingState)? {
         var block: SharedMemoryBlock?
         if let slots {
+            // Memory that cannot be mapped is refused below.
             block = descriptor.flatMap {
                 slots.isSound ? try? SharedMemoryBlock(mapping: $0.number, size: slots.bytes) : nil
             }
@@ -198,7 +199,7 @@ package final class StateExchange: Sendable {
         incoming?.end(because: .cannotBeGiven(reason ?? "The member that sent the state no longer has it."))
         guard let shard else { return }
         Task {
-            try? await sleep(for: pause)
+            await sleepUnlessCancelled(for: pause)
             askNext(shard)
         }
     }
@@ -284,7 +285,6 @@ package final class StateExchange: Sendable {
 extension MeshPort {
     /// Sends a message to a node. Without a connection to it, nothing happens.
     func send(_ message: ClusterMessage, with descriptor: Descriptor? = nil, to node: UInt64) {
-        guard let bytes = try? message.bytes else { return }
-        send(ClusterMessage.kind, bytes, with: descriptor, to: node)
+        send(ClusterMessage.kind, message.bytes, with: descriptor, to: node)
     }
 }

@@ -32,11 +32,13 @@ final class CrashNote: Sendable {
     func read() -> (entry: LogEntryID, isOfThisBuild: Bool)? {
         var note = lockstep_crash_note()
         let count = withUnsafeMutableBytes(of: &note) {
+            // Usually there is no note. An unreadable note lets the entry run again, which loses nothing.
             try? disk.open(name, forWriting: false, isDirect: false).read(into: $0, at: 0)
         }
         guard count == MemoryLayout.size(ofValue: note) else { return nil }
         return (LogEntryID(term: note.term, index: note.index), note.build == build)
     }
 
+    // Usually there is no note. A note that stays can only make a later start fail with an error that names the file.
     func remove() { try? disk.remove(name) }
 }

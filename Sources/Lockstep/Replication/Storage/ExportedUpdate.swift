@@ -57,6 +57,7 @@ extension ExportedUpdate {
         var calls: [(method: String, arguments: [Value]?)] = []
         header.forEachCall(in: message) { number, arguments in
             var reader = WireReader(arguments)
+            // The export shows the entry in any case, with nil for malformed arguments.
             calls.append((names[number] ?? ActorSchema.text(ofNumber: number), try? reader.readAllUntyped()))
         }
         guard calls.count != 1 else { return (method, arguments) = calls[0] }

@@ -39,7 +39,7 @@ extension GroupLog {
     func startSigning() {
         guard signer != nil else { return }
         Task { [weak self] in
-            while (try? await sleep(for: .seconds(1))) != nil, let self, node.ending == nil {
+            while await sleepUnlessCancelled(for: .seconds(1)), let self, node.ending == nil {
                 await sign(within: .seconds(3600))
             }
         }

@@ -394,6 +394,7 @@ package final class NodeLog: Sendable {
             // A task of its own, since a node often leaves because its task was cancelled.
             await Task { await log.sign(within: configuration.diskTimeout) }.value
         }
+        // After a timeout, the work that is still queued fails. No caller was told that it is durable.
         try? await closed.value(as: Void.self, within: configuration.diskTimeout, or: "") {
             if state.withLock(\.watch) == nil {
                 end(because: .hasLeft)

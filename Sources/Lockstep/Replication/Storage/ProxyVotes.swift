@@ -38,12 +38,13 @@ final class ProxyVotes: Sendable {
     private func serve(_ address: Address, beside node: NodeLog) async {
         var pause = Duration.milliseconds(1)
         while let requests = next(at: address), node.ending == nil {
+            // A vote counts only after it is written, so every error leads to another attempt.
             let given = try? await NodeLog.read(within: .seconds(3600)) {
                 try Self.write(requests.mapValues(\.vote), to: address, beside: node.store)
             }
             guard let given else {
                 // The process may still be ending, or another member may be leaving its votes there.
-                try? await sleep(for: pause)
+                await sleepUnlessCancelled(for: pause)
                 pause = min(pause * 2, .milliseconds(250))
                 continue
             }

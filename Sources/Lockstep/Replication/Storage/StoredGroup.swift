@@ -161,6 +161,7 @@ extension GroupHistory {
 }
 
 extension ManifestCoding {
+    // A copy that cannot be decoded is reported as damaged.
     package static let wire = Self(encode: { WireWriter.bytes(ofPlain: $0) }, decode: { try? WireReader.value(in: $0) })
 }
 
@@ -195,14 +196,6 @@ extension LogStore {
                 manifest[creating: group].stored = history.stored.awaiting(restored.owner.node)
             }
         }
-    }
-}
-
-extension WireWriter {
-    /// Encodes a value of Lockstep's own that consists of numbers and strings.
-    static func bytes(ofPlain value: some Encodable) -> [UInt8] {
-        guard let bytes = try? bytes(of: value) else { preconditionFailure("a plain value must have an encoding") }
-        return bytes
     }
 }
 

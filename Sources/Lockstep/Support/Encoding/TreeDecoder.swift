@@ -90,6 +90,7 @@ extension WireReader {
 
 extension TreeDecoder: SingleValueDecodingContainer {
     func decodeNil() -> Bool {
+        // This method cannot throw. Decoding the value then reports the damage.
         (try? reader.isNil()) ?? false
     }
 

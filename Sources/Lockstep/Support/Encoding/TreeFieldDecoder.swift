@@ -32,6 +32,7 @@ struct TreeFieldDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     var allKeys: [Key] {
         fields.compactMap { field in
             var name = reader.at(field.key.lowerBound)
+            // A key is a string or an integer, so an error means that the key is not of the type that was tried.
             if let text = try? name.read(String.self) {
                 return Key(stringValue: text) ?? Int(text).flatMap(Key.init(intValue:))
             }
@@ -88,6 +89,7 @@ extension TreeFieldDecoder {
 
     private func find(_ key: some WireWritable) -> WireReader? {
         var writer = WireWriter()
+        // The key is a string or an integer, and neither throws.
         guard (try? key.write(to: &writer)) != nil else { return nil }
         return writer.withBytes { find($0) }
     }

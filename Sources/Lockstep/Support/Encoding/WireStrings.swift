@@ -61,6 +61,7 @@ extension WireReader {
 
     private func string(_ text: UnsafeRawBufferPointer) throws -> String {
         // Several times faster than the initializer for any sequence and encoding.
+        // The error below replaces that of the validation.
         guard let valid = try? UTF8Span(validating: text.assumingMemoryBound(to: UInt8.self).span) else {
             throw WireError.malformed(offset: offset, reason: "a string is not UTF-8")
         }

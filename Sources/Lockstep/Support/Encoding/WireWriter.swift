@@ -77,6 +77,7 @@ public struct WireWriter: ~Copyable, Sendable {
     static func size(of value: some Encodable) -> Int {
         withUnsafeTemporaryAllocation(byteCount: 512, alignment: 8) { scratch in
             var writer = WireWriter(lent: scratch)
+            // The size is an estimate for a memory limit. Code that sends the value meets the error itself.
             try? writer.write(value)
             return writer.count
         }
@@ -202,5 +203,14 @@ extension WireWriter {
     @inlinable
     static func needsMark(_ first: UInt8) -> Bool {
         first == WireTag.absent.rawValue || first == WireTag.some.rawValue
+    }
+}
+
+extension WireWriter {
+    /// Encodes a value of Lockstep's own that consists of numbers and strings.
+    static func bytes(ofPlain value: some Encodable) -> [UInt8] {
+        // An error is a broken invariant.
+        guard let bytes = try? bytes(of: value) else { preconditionFailure("a plain value must have an encoding") }
+        return bytes
     }
 }

@@ -53,6 +53,7 @@ struct LogRelay: LogHandler {
             try await sleep(for: Self.patience)
             end.succeed(())
         }
+        // Only a cancellation throws, and the lines are still written then.
         try? await end.value(as: Void.self)
         alarm.cancel()
     }

@@ -31,6 +31,13 @@ package func sleep(for duration: Duration) async throws {
     try await process.sleep(for: duration)
 }
 
+/// Sleeps, and returns false as soon as the task is cancelled.
+@discardableResult
+func sleepUnlessCancelled(for duration: Duration) async -> Bool {
+    // A cancellation is the only error.
+    (try? await sleep(for: duration)) != nil
+}
+
 /// A number from the system, or from the seed of a simulation.
 package func randomNumber() -> UInt64 { simulatedSurroundings?.nextRandom() ?? .random(in: .min ... .max) }
 

@@ -80,7 +80,7 @@ struct NetworkDamageTests {
             case .state(_, _, _, _, let slots?) where slots.isSound: _ = slots.bytes
             default: break
             }
-            return try message.bytes
+            return message.bytes
         }
     }
 
