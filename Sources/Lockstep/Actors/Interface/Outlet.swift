@@ -66,7 +66,7 @@ extension LockstepSystem {
 
     /// Sends the outcome of a postponed call to the group that has made it, unless that group has no use for it.
     package func complete(_ address: ReturnAddress, with outcome: EncodedOutcome) throws {
-        if case .result = outcome, !address.wantsResult { return }
+        if outcome.hasReturned, !address.wantsResult { return }
         let completion = PlacedOutcome(place: address.id.place, outcome: outcome)
         try leave(EncodedCall(RuntimeMethod.completion) { try $0.add(completion) }, toRuntimeOf: address.id.group)
     }

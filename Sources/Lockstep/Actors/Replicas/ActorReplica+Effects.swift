@@ -44,7 +44,8 @@ extension ActorReplica {
             system.origin = .group(
                 ReturnAddress(id: EffectID(group: origin.id.group, place: place), wantsResult: wantsResults))
             let outcome = actor.run(method, arguments)
-            if case .result(let bytes) = outcome, !wantsResults || bytes.isEmpty { return }
+            if outcome.hasReturned, !wantsResults { return }
+            if case .result(let bytes) = outcome, bytes.isEmpty { return }
             outcomes.append(PlacedOutcome(place: place, outcome: outcome))
         }
         metrics.noteCalls(inOneUpdate: all.count)

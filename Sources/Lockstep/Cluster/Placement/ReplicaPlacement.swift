@@ -71,7 +71,7 @@ public struct ReplicaPlacement: Sendable, CustomStringConvertible {
         do {
             return .replicas(try assign(request).map(\.incarnation).sorted())
         } catch {
-            return .failed("\(error)")
+            return .failed("\(error)".cutToSentence)
         }
     }
 

@@ -3,7 +3,7 @@ extension Incarnation {
     func remove(_ name: String, isForced: Bool) async throws {
         let view = membership.view
         guard let member = view.members.first(where: { $0.name == name && $0.rank != view.rank }) else {
-            if name != view.me.name, await hasVoter(name) { return try await retire(name) }
+            if name != view.me.name, try await hasVoter(name) { return try await retire(name) }
             throw LockstepError(
                 .invalidConfiguration,
                 "No other member of view \(view.number) is called \"\(name)\": `lockstep members` lists them, and `lockstep status` the voters."
@@ -22,11 +22,15 @@ extension Incarnation {
             returning: Void.self)
     }
 
-    private func hasVoter(_ name: String) async -> Bool {
-        let answer = try? await within(NodeOrder.patience / 4) { [registry] () -> Bool in
+    private func hasVoter(_ name: String) async throws -> Bool {
+        let answer = try await within(NodeOrder.patience / 4) { [registry] () -> Bool in
             try await registry.on(registry.pollers.first) { $0.catalogue.state.hasVoter(name) }
         }
-        return answer == true
+        guard let answer else {
+            throw LockstepError(
+                .noAnswer, "\"\(membership.view.me.name)\" is too busy to look up the voters. Try again.")
+        }
+        return answer
     }
 
     /// Throws if a group would lose its state or be suspended without a member.

@@ -58,8 +58,7 @@ enum CallRelay {
         from registry: GroupRegistry
     ) async throws -> [UInt8] {
         // The runtime's own messages name no type. They carry state that the group has accepted, and must arrive.
-        try (type == nil ? ValueLimit(bytes: ValueLimit.range.upperBound) : registry.parts.limit).check(
-            call: message.byteCount)
+        try (type == nil ? ValueLimit.largest : registry.parts.limit).check(call: message.byteCount)
         guard sender.incarnation != registry.view.me.incarnation else {
             return try await channel(to: target, of: type, in: registry).relay(message, by: deadline)
         }

@@ -188,7 +188,8 @@ package final class MemberCalls: Sendable {
             take(call, from: node, reply: replying(to: call.question, of: node))
         case RelayedCall.kind:
             guard let call = try? RelayedCall(checking: bytes) else { return }
-            let reply = replying(to: call.question, of: node)
+            // Calls of another group stay in its outbox, and hold up all later calls, until their outcomes arrive.
+            let reply = replying(to: call.question, of: node, within: call.isForwarded ? .largest : nil)
             guard let relay = state.withLock({ $0.relay }) else { return reply(.refused("The member hosts no group.")) }
             relay(call, reply)
         case LongMessages.partKind:
@@ -213,11 +214,17 @@ package final class MemberCalls: Sendable {
     }
 
     /// Returns the function that sends the reply to a node's question.
-    private func replying(to question: UInt64, of node: UInt64) -> @Sendable (MemberReply) -> Void {
+    ///
+    /// - Parameter limit: The limit of the result; nil for the node's own limit.
+    private func replying(to question: UInt64, of node: UInt64, within limit: ValueLimit? = nil)
+        -> @Sendable (MemberReply) -> Void
+    {
         { [weak self] reply in
-            guard let self, case (let mesh?, let limit) = state.withLock({ ($0.mesh, $0.valueLimit) }) else { return }
+            guard let self, case (let mesh?, let ownLimit) = state.withLock({ ($0.mesh, $0.valueLimit) }) else {
+                return
+            }
             let time = state.withLock(\.clock)?.latestUpdate ?? 0
-            let bytes = MemberReplyBytes(question: question, reply.limited(to: limit), at: time).bytes
+            let bytes = MemberReplyBytes(question: question, reply.limited(to: limit ?? ownLimit), at: time).bytes
             messages.send(MemberReplyBytes.kind, bytes, to: node, over: mesh)
         }
     }

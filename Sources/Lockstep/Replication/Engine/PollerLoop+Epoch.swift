@@ -271,7 +271,7 @@ extension PollerLoop {
         engine.value.refuseState(because: error)
         // Without the catalogue this node cannot be a member.
         if shard == CatalogueShard.index { return membership.giveUp(error) }
-        announce(.refused(group: engine.value.group.name, reason: error.message))
+        announce(.refused(group: engine.value.group.name, reason: error.message.cutToSentence))
         answerSearch(shard)
     }
 
@@ -305,9 +305,21 @@ extension PollerLoop {
 
     /// Sends all members an update about this node's groups.
     func announce(_ update: CatalogueUpdate) {
-        Task(executorPreference: PollerTasks(poller)) { [catalogueQueue] in
-            // If it cannot be sent, this node is no member any more.
-            _ = try? await catalogueQueue.send(update.encoded(), for: .none)
+        Task(executorPreference: PollerTasks(poller)) { [catalogueQueue, membership] in
+            do {
+                try await catalogueQueue.send(update.encoded(), for: .none)
+            } catch let error as LockstepError where error.code == .messageTooLarge {
+                // The other members would wait for the update as long as this node is a member.
+                membership.giveUp(
+                    LockstepError(
+                        .messageTooLarge,
+                        """
+                        This node has left, because a report about its groups exceeds \(catalogueQueue.payloadMax) bytes. \
+                        Use fewer replicas, or shorter names for the nodes.
+                        """, cause: error))
+            } catch {
+                // After any other error, this node is no member any more.
+            }
         }
     }
 }

@@ -40,6 +40,7 @@ final class ReplayRun {
                 "The directory \"\(directory)\" has no log of \"\(actor.group)\". `lockstep log describe` lists its groups."
             )
         }
+        try reader.history.stored.checkSchema(of: actor.group, in: directory)
         if let former = reader.history.stored.schema,
             let difference = actor.schema.difference(fromDisk: former)
         {

@@ -52,7 +52,7 @@ extension EncodedAnswer {
             self = .success(writer.bytes)
         } catch {
             self = .failure(
-                LockstepError(.noAnswer, "The result cannot be encoded: \(error)", cause: error))
+                LockstepError(.noAnswer, "\(EncodedOutcome.unencodableResult): \(error)", cause: error))
         }
     }
 

@@ -41,6 +41,18 @@ package enum EncodedOutcome: Codable, Sendable, Hashable {
             repeat the update.
             """)
 
+    /// The beginning of the message for a result that cannot be encoded.
+    static let unencodableResult = "The method has run, but its result cannot be encoded"
+
+    /// True if the method has returned without an error, even if its result cannot be encoded.
+    var hasReturned: Bool {
+        switch self {
+        case .result: true
+        case .failed(_, let message): message.hasPrefix(Self.unencodableResult)
+        case .threw, .redirected: false
+        }
+    }
+
     /// Returns the outcome, with an error in place of a result that exceeds a limit.
     func limited(to limit: ValueLimit) -> EncodedOutcome {
         limit.refusal(ofResult: byteCount).map { .failed(code: $0.code.description, message: $0.message) } ?? self

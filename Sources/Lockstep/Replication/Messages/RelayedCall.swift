@@ -10,6 +10,9 @@ struct RelayedCall: Hashable, Sendable, Codable {
     /// The target's actor, as its schema spells it; nil for any actor.
     let type: String?
     let payload: [UInt8]
+
+    /// True if the payload has calls of another group.
+    var isForwarded: Bool { payload.withUnsafeBytes { CallHeader($0)?.kind == .forwarded } }
 }
 
 extension RelayedCall: ControlValue {

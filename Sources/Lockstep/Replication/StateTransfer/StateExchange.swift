@@ -227,7 +227,7 @@ package final class StateExchange: Sendable {
     /// Gives a member the state of a group as it is now.
     private func give(_ group: GroupID, _ log: LogRequest?, in view: UInt64, to receiver: Receiver) {
         let refuse: @Sendable (String?) -> Void = { [self] in
-            mesh.send(.noState(request: receiver.request, reason: $0), to: receiver.node)
+            mesh.send(.noState(request: receiver.request, reason: $0?.cutToSentence), to: receiver.node)
         }
         pollers.poller(of: group).run { [self] loop in
             loop.giveState(of: group, in: view) { [self] given in

@@ -49,6 +49,7 @@ final class GroupLog: Sendable {
         (self.group, self.schema, self.policy, self.node) = (group, schema, policy, node)
         var reader = node.store.reader(of: group.name, sharingReads: Self.pause)
         let stored = reader.history.stored
+        try stored.checkSchema(of: group, in: node.store.disk.path)
         self.build = build
         isNewRelease = stored.schema != nil && (stored.schema, stored.build) != (schema, build)
         let former = isNewRelease ? stored.schema : nil

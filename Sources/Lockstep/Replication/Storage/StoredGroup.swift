@@ -115,6 +115,11 @@ package struct StoredGroup: Sendable, Hashable, Codable {
         return waiting
     }
 
+    /// Throws if the stored schema cannot be decoded. Any actor would otherwise count as able to load the log.
+    func checkSchema(of group: GroupID, in directory: String) throws(LogError) {
+        if encodedSchema != nil, schema == nil { throw .unreadableMetadata(of: group.name, in: directory) }
+    }
+
     mutating func skip(only entries: Set<LogEntryID>) { (skipped, skipTerm) = (entries, vote.term) }
 }
 
@@ -125,6 +130,7 @@ private struct EncodedSchema: Sendable, Hashable, Codable, WireCodable {
 
     init(_ schema: ActorSchema) { bytes = WireWriter.bytes(ofPlain: schema) }
 
+    /// The schema; nil if it cannot be decoded, which ``StoredGroup/checkSchema(of:in:)`` reports.
     var value: ActorSchema? { try? WireReader.value(in: bytes) }
 
     init(wire reader: inout WireReader) throws {
@@ -142,6 +148,7 @@ private struct EncodedSchema: Sendable, Hashable, Codable, WireCodable {
 
 extension GroupHistory {
     package var stored: StoredGroup {
+        // A new history has no metadata. `LogStore.open` refuses any other metadata that cannot be decoded.
         get { (try? WireReader.value(in: metadata)) ?? StoredGroup() }
         set { metadata = WireWriter.bytes(ofPlain: newValue) }
     }
@@ -172,7 +179,26 @@ extension LogStore {
     package static func open(_ disk: any Disk, _ access: Access, segmentBytes: Int = usualSegmentBytes) throws(LogError)
         -> LogStore
     {
-        try LogStore(disk, access, coding: .wire, segmentBytes: segmentBytes)
+        let store = try LogStore(disk, access, coding: .wire, segmentBytes: segmentBytes)
+        // Without its metadata, a group would forget its votes and the updates that an operator has skipped.
+        for (group, history) in store.manifest.groups where !history.metadata.isEmpty {
+            do {
+                let _: StoredGroup = try WireReader.value(in: history.metadata)
+            } catch {
+                store.close()
+                throw LogError.unreadableMetadata(of: group, in: disk.path)
+            }
+        }
+        return store
+    }
+}
+
+extension LogError {
+    fileprivate static func unreadableMetadata(of group: String, in directory: String) -> LogError {
+        .damaged(
+            "\(directory)/manifest-a",
+            "this release cannot read the metadata of the group \"\(group)\". Run the release of Lockstep that wrote the file"
+        )
     }
 }
 
@@ -188,6 +214,7 @@ extension LogStore {
     /// restored node is away, and this directory waits for that node.
     package static func prepare(_ disk: any Disk, for node: String, awaiting restored: Manifest) throws(LogError) {
         let empty = Manifest(owner: LogOwner(cluster: restored.owner.cluster, node: node), identity: randomNumber())
+        // The directory need not exist yet. `open` lists it again, and reports any other error.
         guard ((try? disk.list()) ?? []).allSatisfy({ $0 == "lost+found" }) else { throw .notEmpty(disk.path) }
         let store = try open(disk, .create(empty))
         defer { store.close() }

@@ -3,6 +3,8 @@ struct ValueLimit: Sendable {
     static let usual = ValueLimit(bytes: 256 << 20)
     /// The limits that a node may have.
     static let range = 1 << 16...1 << 30
+    /// The limit of the messages that must arrive, whatever the node's setting is.
+    static let largest = ValueLimit(bytes: range.upperBound)
 
     let bytes: Int
 

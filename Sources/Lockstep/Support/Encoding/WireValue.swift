@@ -7,6 +7,13 @@ extension WireWriter {
         try writer.write(value)
         return writer.bytes
     }
+
+    /// Encodes a value of Lockstep's own that consists of numbers and strings.
+    static func bytes(ofPlain value: some Encodable) -> [UInt8] {
+        // An error is a broken invariant.
+        guard let bytes = try? bytes(of: value) else { preconditionFailure("a plain value must have an encoding") }
+        return bytes
+    }
 }
 
 extension WireReader {

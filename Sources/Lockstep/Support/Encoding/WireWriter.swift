@@ -205,12 +205,3 @@ extension WireWriter {
         first == WireTag.absent.rawValue || first == WireTag.some.rawValue
     }
 }
-
-extension WireWriter {
-    /// Encodes a value of Lockstep's own that consists of numbers and strings.
-    static func bytes(ofPlain value: some Encodable) -> [UInt8] {
-        // An error is a broken invariant.
-        guard let bytes = try? bytes(of: value) else { preconditionFailure("a plain value must have an encoding") }
-        return bytes
-    }
-}

@@ -72,7 +72,7 @@ struct NetworkDamageTests {
             .tookChunks(request: 1, count: .max),
             .noState(request: 1, reason: "It has none."),
         ]
-        try Damage().check(messages.map { try $0.bytes }) { bytes in
+        try Damage().check(messages.map(\.bytes)) { bytes in
             let message = try ClusterMessage(bytes)
             switch message {
             case .view(let view): _ = view.view

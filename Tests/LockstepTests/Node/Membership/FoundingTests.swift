@@ -212,6 +212,22 @@ struct FoundingTests {
         await leave(nodes)
     }
 
+    @Test("A node whose report is too large for the catalogue leaves with an error")
+    func reportTooLarge() async throws {
+        let nodes = try await ClusterFixture(size: 3).found()
+        let name = String(repeating: "x", count: CatalogueShard.ringSize)
+        nodes[2].lifecycle.incarnation.registry.pollers.first.run { $0.announce(.retired(node: name)) }
+        #expect(await code { try await nodes[2].run() } == .messageTooLarge)
+        await leave(nodes)
+    }
+
+    @Test("A node that cannot look up the voters does not answer that a voter is unknown")
+    func votersUnavailable() async throws {
+        let node = try await ClusterFixture(size: 1).join("a")
+        await node.leave()
+        #expect(await code { try await node.lifecycle.incarnation.remove("b", isForced: false) } == .notMember)
+    }
+
     @Test("A member releases the memory of a former member whose place a newcomer takes")
     func displacedMemoryIsReleased() async throws {
         let cluster = ClusterFixture(size: 1)

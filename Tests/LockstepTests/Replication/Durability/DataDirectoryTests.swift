@@ -81,6 +81,26 @@ struct DataDirectoryTests {
         }
     }
 
+    @Test("A group whose stored vote or schema cannot be read is refused", arguments: ["vote", "methods"])
+    func unreadableMetadata(field: String) async throws {
+        try await DurableCluster.with { cluster in
+            try await cluster.startDiary(on: "a")[0].add(1)
+            await cluster.crash()
+            // The field gets another last letter, as if another release had renamed it.
+            var metadata = try cluster.history(at: "a").metadata
+            let names = metadata.ranges(of: Array(field.utf8))
+            try #require(!names.isEmpty)
+            for name in names { metadata[name.upperBound - 1] += 1 }
+            let store = try LogStore.open(LocalDisk(cluster.directory(of: "a")), .write)
+            try store.change { $0.groups["diary"]?.metadata = metadata }
+            store.close()
+
+            let error = await #expect(throws: LockstepError.self) { try await cluster.startDiary(on: "a") }
+            #expect(error?.code == .storageFailed)
+            #expect(error?.message.contains("metadata of the group \"diary\"") == true)
+        }
+    }
+
     @Test("A data directory of a newer format is refused")
     func newerFormat() async throws {
         try await DurableCluster.with { cluster in
