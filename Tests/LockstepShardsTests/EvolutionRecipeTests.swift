@@ -39,6 +39,7 @@ private final class ShopCluster {
     private func options(ofRelease release: UInt64) -> GroupOptions {
         var options = GroupOptions(durability: isDurable ? .everyMember : .inMemory)
         options.build = release
+        options.auditInterval = 2
         return options
     }
 
@@ -136,6 +137,9 @@ private final class ShopCluster {
                 }
             }
             #expect(hashes.count == 1)
+        }
+        for name in cluster.names {
+            for group in try await cluster[name].status.groups { #expect(group.status?.divergence == nil) }
         }
     }
 

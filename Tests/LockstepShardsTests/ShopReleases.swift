@@ -91,6 +91,8 @@ enum SecondShop {
         private var orders = KeyedMap<String, Order>()
         @PerShard private var shipments = 0
 
+        @Migration(to: 2) private static func dropReceipts(_ state: inout SavedState) throws {}
+
         @Keyed(by: "item") distributed func receive(
             _ quantity: Int, of item: String, times: Int = 1, note: String? = nil
         ) {

@@ -68,7 +68,9 @@ struct Outbox {
     private static let runningMax = 16
     /// The most calls in one message, and the size after which no further call is added.
     private static let (batchMax, batchBytes) = (1024, 48 << 10)
-    private static let (name, callsName) = ("lockstep.outbox", "lockstep.calls")
+    /// The name of the external effects in snapshots and hashes.
+    static let name = "lockstep.outbox"
+    private static let callsName = "lockstep.calls"
 
     private var effects = PendingEffects<Entry>()
     private var effectOrder: Deque<EffectID.Place> = []

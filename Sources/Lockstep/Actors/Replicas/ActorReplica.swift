@@ -578,7 +578,9 @@ final class ActorReplica<Actor: ReplicatedActor>: Replica, MessageRunner {
     }
 
     private func compare(_ report: StateAudit.Report, of member: String) {
-        let (properties, isNew) = audit.value.compare(report, of: member)
+        // An effect has other bytes in a release that has added a value to its case.
+        let ignored = queue.unavailableMethods.mixesSchemas ? Outbox.name : nil
+        let (properties, isNew) = audit.value.compare(report, of: member, except: ignored)
         guard !properties.isEmpty else { return }
         requestPoll(about: properties, with: member)
         guard isNew, let divergence else { return }

@@ -98,12 +98,14 @@ struct StateAudit {
     /// Compares another member's report with this node's.
     ///
     /// - Returns: The properties that differ, and whether they have become the ``divergence``.
-    mutating func compare(_ report: Report, of member: String) -> (properties: [String], isNew: Bool) {
+    mutating func compare(_ report: Report, of member: String, except ignored: String? = nil) -> (
+        properties: [String], isNew: Bool
+    ) {
         guard let mine = own.last(where: { $0.version == report.version }) else {
             if report.version > own.last?.version ?? 0 { early[member] = report }
             return ([], false)
         }
-        let properties = mine.differences(from: report).compactMap { names[$0] }.sorted()
+        let properties = mine.differences(from: report).compactMap { names[$0] }.filter { $0 != ignored }.sorted()
         guard !properties.isEmpty else {
             agreedVersions[member] = report.version
             onceEqual.insert(member)

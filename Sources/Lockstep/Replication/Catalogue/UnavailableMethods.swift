@@ -6,11 +6,14 @@ struct UnavailableMethods: Sendable {
     private var unknownCases: [(member: String, cases: UnknownCases)] = []
     /// The methods of which a replica has refused a timer, with the refusal.
     var refusedTimers: [UInt32: LockstepError] = [:]
+    /// True if the members have different schemas.
+    private(set) var mixesSchemas = false
     var admission = Admission()
 
     /// Compares the schemas of all members.
     init(_ schemas: [(member: String, schema: ActorSchema)] = []) {
         guard schemas.contains(where: { $0.schema != schemas[0].schema }) else { return }
+        mixesSchemas = true
         let forms = schemas.flatMap(\.schema.methods).flatMap(\.forms)
         let names = Dictionary(forms.map { ($0.number, $0.name) }) { first, _ in first }
         for (member, schema) in schemas {
@@ -33,6 +36,7 @@ struct UnavailableMethods: Sendable {
     /// Takes the missing methods and cases of another view, and keeps the refusals.
     mutating func enter(_ next: UnavailableMethods) {
         missing = next.missing
+        mixesSchemas = next.mixesSchemas
         unknownCases = next.unknownCases
     }
 

@@ -92,7 +92,7 @@ struct StateUpgrade {
         guard old.schema.keyedMaps != nil else { return nil }
         for method in new.schema.methods {
             guard let same = old.schema.methods.first(where: { method.numbers.contains($0.number) }),
-                same.keyPositions != method.keyPositions
+                same.keyPositions(in: same.number) != method.keyPositions(in: same.number)
             else { continue }
             return
                 "\(method.name) has other keys on \(new.place) than on \(old.place); add a method with another name for these keys"
@@ -135,6 +135,10 @@ struct StateUpgrade {
 }
 
 extension ActorSchema.Method {
-    /// The positions of the parameters that are keys.
-    fileprivate var keyPositions: Set<Int> { Set((keys ?? []).compactMap { parameterNames?.firstIndex(of: $0) }) }
+    /// Returns the positions of the keys among the parameters of one form of the method. An omitted key has the position nil.
+    fileprivate func keyPositions(in form: UInt32) -> Set<Int?> {
+        let omitted = (shorterForms ?? []).prefix(numbers.firstIndex(of: form) ?? 0).map(\.place)
+        let names = (parameterNames ?? []).enumerated().filter { !omitted.contains($0.offset) }.map(\.element)
+        return Set((keys ?? []).map { names.firstIndex(of: $0) })
+    }
 }
