@@ -48,6 +48,12 @@ struct StateUpgradeTests {
         }
     }
 
+    @Test("A release that migrates a keyed map may drop another property")
+    func migratesAndDrops() {
+        let new = schema(level: 2, maps: [map("cents", from: "euros")])
+        #expect(StateUpgrade.loss(reading: schema(["calls"], maps: [map("euros")]), by: new) == nil)
+    }
+
     @Test("A new keyed map needs a new level to run beside the old release", arguments: [1, 2])
     func newMap(level: Int) {
         let old = schema(maps: [map("euros")])

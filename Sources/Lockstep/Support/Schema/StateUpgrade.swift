@@ -103,9 +103,10 @@ struct StateUpgrade {
     /// A property that goes while another property comes was probably renamed, unless a migration is there to decide.
     private var renamedProperty: String? {
         let migrates = new.schema.migrationLevels?.contains { $0 > old.schema.level } == true
+        let inherited = new.keyedMaps.filter { !old.properties.isDisjoint(with: $0.all) }.map(\.current)
         guard !migrates,
             let removed = old.properties.subtracting(new.schema.properties.keys).min(),
-            let added = new.properties.subtracting(old.properties).min()
+            let added = new.properties.subtracting(old.properties).subtracting(inherited).min()
         else { return nil }
         return """
             the property "\(removed)" is only on \(old.place) and "\(added)" is only on \(new.place), so a value would be lost; \
