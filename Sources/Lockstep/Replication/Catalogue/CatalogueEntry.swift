@@ -104,7 +104,7 @@ struct CatalogueEntry: Codable, Sendable {
             status: known?.status ?? .spare,
             isLeaving: isLeaving
         )
-        if mixesBuilds || registration.directory?.isNewRelease == true { audit.wasUpgraded = true }
+        if mixesBuilds || registration.directory?.wasUpgraded == true { audit.wasUpgraded = true }
         if stage == .active, plan.isCustom { poll.ask() }
         activateIfComplete(in: view, loads)
         return place

@@ -16,8 +16,8 @@ struct DataDirectory: Codable, Sendable {
     let leaseTime: Int64
     let lastSet: HolderSet?
     var skips = LogSkips()
-    /// True if another release has hosted the group in this directory last.
-    var isNewRelease = false
+    /// True if another release has hosted the group in this directory, and no verdict has followed that upgrade.
+    var wasUpgraded = false
 }
 
 /// A member's answer in a recovery, given after it has promised the new term.
@@ -43,7 +43,7 @@ extension DataDirectory {
             expected: rules.contains(.directories) ? configuration.expecting : 1,
             shrinks: shrinks || !rules.contains(.floor), leaseTime: configuration.failureTimeout.nanoseconds,
             lastSet: vote.sets.last,
-            skips: history.skips, isNewRelease: log.isNewRelease)
+            skips: history.skips, wasUpgraded: log.isNewRelease || history.stored.wasUpgraded)
     }
 }
 

@@ -152,7 +152,7 @@ final class GroupLog: Sendable {
             node.logger.warning(
                 "a skip is dropped, because other members have run the update", metadata: ["group": "\(group)"])
         }
-        (stored.schema, stored.build) = (schema, build)
+        stored.noteRelease(schema, build: build)
         stored.skip(only: skipped)
         history.stored = stored
     }
@@ -166,7 +166,10 @@ final class GroupLog: Sendable {
         let apply: @Sendable (inout GroupHistory) -> Void = { [schema, build] history in
             var stored = history.stored
             stored.vote.merge(vote)
-            if isHolder { (history.isDamaged, stored.schema, stored.build) = (false, schema, build) }
+            if isHolder {
+                history.isDamaged = false
+                stored.noteRelease(schema, build: build)
+            }
             history.stored = stored
         }
         node.apply((group.name, apply)) { if $0 == nil { done() } }

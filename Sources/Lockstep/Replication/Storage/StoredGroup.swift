@@ -94,10 +94,27 @@ package struct StoredGroup: Sendable, Hashable, Codable {
     private(set) var skipTerm: UInt64 = 0
     /// The last ``AuditVerdict`` after which this directory got a snapshot of the state that was kept.
     var snapshotVerdict: VerdictID?
+    private var lastUpgrade: Upgrade?
+
+    /// A change of the build that hosts the group.
+    private struct Upgrade: Sendable, Hashable, Codable {
+        /// The last verdict before the change; nil if there was none.
+        let verdict: VerdictID?
+    }
+
+    /// True from a change of the build until the next verdict. The first audit after an upgrade may come many restarts later.
+    var wasUpgraded: Bool { lastUpgrade == Upgrade(verdict: vote.verdict?.id) }
 
     private enum CodingKeys: String, CodingKey {
-        case vote, build, acceptsLoss, betterBackups, skipped, skipTerm, snapshotVerdict
+        case vote, build, acceptsLoss, betterBackups, skipped, skipTerm, snapshotVerdict, lastUpgrade
         case encodedSchema = "schema"
+    }
+
+    /// Records the release that hosts the group now.
+    mutating func noteRelease(_ schema: ActorSchema, build: UInt64) {
+        if encodedSchema != nil, build != self.build { lastUpgrade = Upgrade(verdict: vote.verdict?.id) }
+        self.schema = schema
+        self.build = build
     }
 
     fileprivate mutating func restore(as origin: UInt64, isComplete: Bool) {

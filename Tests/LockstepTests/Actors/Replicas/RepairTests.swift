@@ -192,11 +192,19 @@ struct RepairTests {
         }
     }
 
-    @Test("Replicas that an upgrade has left different become equal without an operator")
-    func upgrade() async throws {
+    @Test("Replicas that an upgrade has left different become equal without an operator", arguments: [false, true])
+    func upgrade(restartsBeforeAudit: Bool) async throws {
         try await DurableCluster.with { cluster in
             try await host([1, 1, 1], on: cluster.start("abc")) { $0.build = 1 }[0].draw()
             await cluster.crash()
+            if restartsBeforeAudit {
+                let unaudited = try await host([4, 5, 6], on: cluster.start("abc")) {
+                    $0.build = 2
+                    $0.auditInterval = 0
+                }
+                for raffle in unaudited { try await raffle.step() }
+                await cluster.crash()
+            }
             let raffles = try await host([4, 5, 6], on: cluster.start("abc")) { $0.build = 2 }
             try await raffles[0].step {
                 var winners: Set<Int?> = []
