@@ -57,6 +57,18 @@ final class FenceKeeper: Sendable {
         refresh()
     }
 
+    /// Records a fence that is safe whether or not the mirror hears of this node's present fence. Only the next grant tells which
+    /// fence the mirror knows, and the node may restart with its former fence before that grant.
+    func prepareToAnnounceFence() throws {
+        try change { record in
+            if record.policy == nil || record.policy == .noFence {
+                record.policy = node.policy
+            } else if node.policy != record.policy, node.policy != .noFence {
+                record.policy = .stopWithMirror
+            }
+        }
+    }
+
     /// Notes the grant of a request that was sent at a time.
     func noteGrant(askedAt time: Int64, byWitness: Bool) {
         let end = min(time, now()) + Pace.leaseTerm

@@ -142,7 +142,10 @@ final class MirrorFeed {
             return link.send([.refusal(sentence, isReplaced: false)])
         }
         // A node without a mirror records none yet, because the other members may refuse this one, or it may have another history.
-        if record.mirror != nil { try bind(to: greeting, isPaused: false) }
+        if record.mirror != nil {
+            try bind(to: greeting, isPaused: false)
+            try keeper.prepareToAnnounceFence()
+        }
         for former in [mirror?.link, mirror?.leaseLink] { former?.close() }
         (strangers[link.channel], mirror) = (nil, Connection(link, greeting, node))
         link.send([.welcome(node.policy, promotions: record.promotions, isBound: record.mirror != nil)])
