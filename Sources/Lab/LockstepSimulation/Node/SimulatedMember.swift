@@ -140,7 +140,7 @@ package final class SimulatedMember: @unchecked Sendable {
     package func refuses(_ group: GroupID) -> Bool { loop?.replicaState(of: group)?.refusal?.code == .incompatible }
 
     /// True if the replicas of a group differ, and an operator has to choose the replica to keep.
-    func awaitsChoice(in group: GroupID) -> Bool { loop?.replicaState(of: group)?.refusal?.code == .replicasDiffer }
+    func awaitsChoice(in group: GroupID) -> Bool { loop?.catalogue.state.dispute(in: group) != nil }
 
     /// Describes a durable group as this node sees it, with the reasons why it waits or the node has left.
     package func condition(of group: GroupID) -> String {

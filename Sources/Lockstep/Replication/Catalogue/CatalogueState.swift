@@ -324,7 +324,7 @@ package struct CatalogueState: Codable, Sendable {
     func audit(of group: GroupID) -> AuditRecord? { groups[group.name]?.audit }
 
     /// Returns the error for the calls of a group whose replicas differ without a majority; nil for any other group.
-    func dispute(in group: GroupID) -> LockstepError? {
+    package func dispute(in group: GroupID) -> LockstepError? {
         groups[group.name]?.disputed.map { LockstepError.replicasDiffer(group, in: $0) }
     }
 

@@ -1,4 +1,5 @@
 import LockstepFabric
+
 // This node's part in the decisions about replicas that differ. `docs/internals/divergence.md` has the rules.
 extension PollerLoop {
     /// Saves the state of a replica that the catalogue has just stopped, and plans its refill. The replica becomes a spare next.
@@ -34,6 +35,8 @@ extension PollerLoop {
         guard !wasDisputed, engine.value.isActive else { return }
         engine.value.setRunsEffects(false)
         engine.value.saveEvidence(because: error.message)
+        // After a restart, a replay could give another state than the evidence by which the operator chooses.
+        engine.value.durable?.requestSnapshot(PendingReply(), whole: false)
     }
 }
 

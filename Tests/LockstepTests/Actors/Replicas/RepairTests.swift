@@ -178,7 +178,11 @@ struct RepairTests {
             let first = try await host([1, 2, 3], on: cluster.start("abc"))
             try await first[0].draw()
             for raffle in first { try await raffle.waitForDispute() }
-            for raffle in first { _ = try await raffle.group.takeSnapshot() }
+            for name in ["a", "b", "c"] {
+                try await first[0].step {
+                    try cluster.history(of: "raffle", at: name).snapshots.last?.position.index != 0
+                }
+            }
             await cluster.crash()
             let reporting = try await host([0, 0, 0], on: cluster.start("abc")) { $0.onDivergence = .report }
             for (raffle, lot) in zip(reporting, 1...) { #expect(try await raffle.result() == lot) }
