@@ -38,6 +38,7 @@ struct FarDeadlineTests {
             try await member.store.group.wait(forMembers: 2, timeout: far)
             try await member.store.group.wait(timeout: far) { _ in true }
             var configuration = ClientConfiguration(cluster: nodes[0].configuration.cluster)
+            configuration.key = nodes[0].configuration.key
             configuration.connectTimeout = far
             configuration.callTimeout = far
             let client = try await Client.connect(configuration)

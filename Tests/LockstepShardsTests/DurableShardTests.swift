@@ -30,7 +30,9 @@ struct DurableShardTests {
     @Test("The changes of every shard go on when their node joins again", arguments: [1, 3])
     func changesOutliveARejoining(count: Int) async throws {
         try await withTestCluster(of: 3, durable: true) { cluster in
-            let all = try await hostAccounts(on: cluster.names.map { try cluster[$0] }, shards: count, options: durable)
+            let all = try await hostAccounts(
+                on: cluster.names.map { try cluster[$0] }, shards: count, placement: .replicas(3, atLeast: 1),
+                options: durable)
             try await all[2].fill()
             var readers: [Task<Bool, any Error>] = []
             for index in 0..<count {
