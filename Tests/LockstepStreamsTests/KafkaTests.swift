@@ -264,9 +264,8 @@ struct KafkaTests {
                     .int32(1), .string("\(topic)"), .int32(1), .int16(1), .int32(0), .int32(1), .string(name),
                     .string(value), .int32(0),
                 ]
-                #expect(
-                    try await KafkaClient(servers[0]).code(.createTopics, 0, fields, skipping: 7) == expected, "\(name)"
-                )
+                let code = try await KafkaClient(servers[0]).code(.createTopics, 0, fields, skipping: 7)
+                #expect(code == expected, "\(name)")
             }
         }
     }
