@@ -310,6 +310,9 @@ public final class Coordination: Sendable {
             return await outcomes.first { _ in true } ?? false
         }.value
     }
+
+    /// Ends the holds of this process before its node leaves.
+    package func prepareToLeave() async { await scopes.end() }
 }
 
 /// The coordination of a node, and the options with which it has begun.
@@ -317,7 +320,7 @@ private struct StartedCoordination: LeaveAware {
     let coordination: Coordination
     let options: Coordination.Options
 
-    func prepareToLeave() async { await coordination.scopes.end() }
+    func prepareToLeave() async { await coordination.prepareToLeave() }
 }
 
 extension Node {
