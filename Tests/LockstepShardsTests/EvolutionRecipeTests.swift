@@ -111,7 +111,7 @@ private final class ShopCluster {
     /// Keeps a member silent until "b" has gone on without it and `body` has run.
     func pause(_ name: String, during body: () async throws -> Void) async throws {
         try await cluster.partition([name])
-        _ = try await cluster["b"].view { $0.members.count == 2 }
+        while try cluster["b"].membership.view.members.count != 2 { try await Task.sleep(for: .milliseconds(10)) }
         try await body()
         try await cluster.heal()
         try await waitUntilReady()
