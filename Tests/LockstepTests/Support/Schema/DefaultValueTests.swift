@@ -19,7 +19,7 @@ private enum Shifted {
             others.reduce(count * times, +)
         }
 
-        distributed func stamp(at date: Date = .now, id: UUID = UUID()) {}
+        @Direct distributed func stamp(at date: Date = .now, id: UUID = UUID()) {}
 
         @Direct distributed func wait(_ time: Duration = .seconds(1), by step: Double = -0.5, as name: String = "")
             -> Duration

@@ -54,7 +54,8 @@ private enum Plain {
         }
     }
 
-    struct Partial: Codable {
+    /// `@unchecked Sendable`: the tests describe the type, and make no value of it.
+    struct Partial: Codable, @unchecked Sendable {
         var first: Int
         var payload: Payload
         var picky: Picky
